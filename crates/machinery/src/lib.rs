@@ -2,6 +2,7 @@
 //! versions, patches, server-side apply, structural schemas, the algebra of RBAC rules. No I/O, no clock, no kinds of ours.
 
 pub mod apply;
+pub mod backoff;
 pub mod duration;
 pub mod field;
 pub mod gotext;
