@@ -8,6 +8,7 @@
 //! The index names every document with a digest of what it is made of; no document is written for it. One
 //! that is asked for by its digest may be kept by clients for ever; by an old digest leads to the new one.
 
+mod builder;
 mod cache;
 mod custom;
 mod document;
@@ -15,7 +16,6 @@ mod gnostic;
 mod names;
 mod operations;
 mod parameters;
-mod parts;
 mod render;
 mod types;
 

@@ -6,7 +6,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::print::cells;
-use crate::builtin::rules::look::list;
+use crate::builtin::rules::accessors::list;
 use crate::builtin::rules::{Errors, Rules};
 
 /// Their group.
@@ -56,12 +56,12 @@ fn refuse_policy(_: &Map, errors: &mut Errors) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::builtin::rules::judged;
+    use crate::builtin::rules::testing;
 
     #[track_caller]
     fn check(rules: &Rules, new: &str, expect: &[&str]) {
         let new = allotment_machinery::json::parse(new.as_bytes()).expect("is JSON");
-        judged::check(rules, None, new, expect);
+        testing::check(rules, None, new, expect);
     }
 
     #[test]

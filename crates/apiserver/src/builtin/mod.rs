@@ -11,7 +11,7 @@ mod networking;
 mod policy;
 mod print;
 mod rbac;
-mod rows;
+mod resources;
 mod rules;
 mod storage;
 mod types;
@@ -19,14 +19,14 @@ mod types;
 pub(crate) use self::core::namespace::FINALIZER as NAMESPACE_FINALIZER;
 pub(crate) use self::core::pod::secrets_of as secrets_of_pod;
 pub(crate) use self::core::pod::{MIRROR as MIRROR_POD, check_mountable as check_mountable_secrets};
-pub(crate) use self::core::service::addresses::{Claim, Refusal, Stock, allocate, claims};
+pub(crate) use self::core::service::allocation::{Claim, Refusal, Stock, allocate, claims};
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;
-pub use rows::kinds;
+pub use resources::kinds;
 pub(crate) use rules::Errors;
 pub(crate) use rules::checks::domain_prefixed;
+pub(crate) use types::canonical::decode_whole;
 pub(crate) use types::describe::{describe, descriptions};
-pub(crate) use types::shape::decode_whole;
 pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_of_kind, table};
 
 /// The type of scales, which kinds of every group show.

@@ -8,13 +8,13 @@ use jiff::Timestamp;
 
 use crate::builtin::print::cells;
 use crate::builtin::print::{self, or_none};
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, object_at, text, texts};
 use crate::builtin::rules::addresses::{self, block_warning};
-use crate::builtin::rules::balancer::{status_warnings, validate_ingress_status};
 use crate::builtin::rules::checks::{
     domain_prefixed, faults, given_name, immutable, label_selector, one_of, optional_name, port_name, port_number,
     required_name,
 };
-use crate::builtin::rules::look::{int, is_given, items, list, object, object_at, text, texts};
+use crate::builtin::rules::load_balancer::{status_warnings, validate_ingress_status};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
 use crate::registry::{Operation, Warnings};
 
@@ -394,7 +394,7 @@ mod tests {
     use allotment_machinery::json::parse;
 
     use super::*;
-    use crate::builtin::rules::judged;
+    use crate::builtin::rules::testing;
 
     fn ingress(metadata: &str, spec: &str) -> Value {
         parse(format!(r#"{{"metadata":{{"name":"i"{metadata}}},"spec":{{{spec}}}}}"#).as_bytes()).expect("is JSON")
@@ -405,10 +405,10 @@ mod tests {
         const BACKEND: &str = r#""defaultBackend":{"service":{"name":"s","port":{"number":80}}}"#;
         let check = |annotation: &str, class: &str, expect: &[&str], warned: usize| {
             let new = ingress(annotation, &format!("{BACKEND}{class}"));
-            assert_eq!(class_warnings(&judged::object(new.clone())).len(), warned, "{new}");
-            judged::check(&INGRESS, None, new.clone(), expect);
+            assert_eq!(class_warnings(&testing::object(new.clone())).len(), warned, "{new}");
+            testing::check(&INGRESS, None, new.clone(), expect);
             // Whoever made it before the rule was there can still change it.
-            judged::check(&INGRESS, Some(new.clone()), new, &[]);
+            testing::check(&INGRESS, Some(new.clone()), new, &[]);
         };
         let annotated = r#","annotations":{"kubernetes.io/ingress.class":"a"}"#;
         check("", "", &[], 0);
@@ -430,7 +430,7 @@ mod tests {
     fn tables_show_three_hosts_and_how_many_rules_come_behind_them() {
         let check = |hosts: &[&str], more: &str, expect: [&str; 4]| {
             let rules: Vec<String> = hosts.iter().map(|host| format!(r#"{{"host":"{host}"}}"#)).collect();
-            let object = judged::object(ingress("", &format!(r#""rules":[{}]{more}"#, rules.join(","))));
+            let object = testing::object(ingress("", &format!(r#""rules":[{}]{more}"#, rules.join(","))));
             assert_eq!(ingress_cells(&object, Timestamp::UNIX_EPOCH)[1..5], expect.map(Value::from), "{hosts:?}");
         };
         check(&[], "", ["<none>", "*", "", "80"]);

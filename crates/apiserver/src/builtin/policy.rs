@@ -7,10 +7,10 @@ use allotment_machinery::names;
 use allotment_machinery::object::metadata_str;
 
 use crate::builtin::print::cells;
+use crate::builtin::rules::accessors::{flag, int, is_given, object, text};
 use crate::builtin::rules::checks::{
     at_most_all, immutable, label_selector, not_negative, number_or_percent, one_of, required_name, selector_text,
 };
-use crate::builtin::rules::look::{flag, int, is_given, object, text};
 use crate::builtin::rules::{Errors, Rules};
 use crate::registry::{MetadataChecks, NameRule};
 

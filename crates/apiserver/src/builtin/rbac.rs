@@ -209,7 +209,7 @@ fn check_subject(subject: &Map, namespaced: bool, path: &Path, errors: &mut Erro
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::builtin::rules::judged::check;
+    use crate::builtin::rules::testing::check;
 
     #[test]
     fn rules_are_on_resources_or_on_paths() {

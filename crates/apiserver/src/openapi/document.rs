@@ -1,5 +1,5 @@
 //! Which documents there are, what each is called, and which kinds it tells of. What it says of them is
-//! left to [`super::parts`].
+//! left to [`super::builder`].
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,8 +9,8 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_pki::token_digest;
 
+use super::builder::Parts;
 use super::names::Form;
-use super::parts::Parts;
 use crate::builtin;
 use crate::registry::{Kind, Registry, Version};
 

@@ -4,8 +4,8 @@
 //! Members that a table does not name and that are no extensions (`x-…`) are left out: the old form has no
 //! place for `oneOf`, say.
 
-pub(super) mod three;
-pub(super) mod two;
+pub(super) mod v2;
+pub(super) mod v3;
 
 use allotment_machinery::json::{Map, Value};
 
@@ -187,7 +187,7 @@ fn write(number: u32, field: &Field, value: &Value, out: &mut Vec<u8>) {
             bytes(number, &inner, out);
         }
         Field::Each(field) => list.iter().for_each(|value| write(number, field, value, out)),
-        Field::OldParameter => bytes(number, &two::parameter(value), out),
+        Field::OldParameter => bytes(number, &v2::parameter(value), out),
     }
 }
 
@@ -221,31 +221,27 @@ mod tests {
 
     #[test]
     fn schemas_of_the_new_form_stand_within_a_choice_of_schema_and_reference() {
-        check(&three::SCHEMA, r#"{"type":"string"}"#, b"\xca\x01\x06string");
-        check(&three::SCHEMA, r#"{"default":""}"#, b"\x8a\x02\x02\x1a\x00");
-        check(&three::SCHEMA, r#"{"default":false}"#, b"\x8a\x02\x02\x10\x00");
-        check(&three::SCHEMA, r#"{"default":{}}"#, b"\x8a\x02\x00");
-        check(&three::SCHEMA, r##"{"items":{"$ref":"#/a"}}"##, b"\xf2\x01\x09\x0a\x07\x12\x05\x0a\x03#/a".as_slice());
-        check(&three::SCHEMA, r#"{"additionalProperties":true}"#, b"\x82\x02\x02\x10\x01");
-        check(&three::SCHEMA, r#"{"x-a":true}"#, b"\xa2\x02\x0d\x0a\x03x-a\x12\x06\x12\x04true");
-        check(&three::SCHEMA, r#"{"unknown":1}"#, b"");
+        check(&v3::SCHEMA, r#"{"type":"string"}"#, b"\xca\x01\x06string");
+        check(&v3::SCHEMA, r#"{"default":""}"#, b"\x8a\x02\x02\x1a\x00");
+        check(&v3::SCHEMA, r#"{"default":false}"#, b"\x8a\x02\x02\x10\x00");
+        check(&v3::SCHEMA, r#"{"default":{}}"#, b"\x8a\x02\x00");
+        check(&v3::SCHEMA, r##"{"items":{"$ref":"#/a"}}"##, b"\xf2\x01\x09\x0a\x07\x12\x05\x0a\x03#/a".as_slice());
+        check(&v3::SCHEMA, r#"{"additionalProperties":true}"#, b"\x82\x02\x02\x10\x01");
+        check(&v3::SCHEMA, r#"{"x-a":true}"#, b"\xa2\x02\x0d\x0a\x03x-a\x12\x06\x12\x04true");
+        check(&v3::SCHEMA, r#"{"unknown":1}"#, b"");
     }
 
     #[test]
     fn schemas_of_the_old_form_hold_their_reference_themselves() {
-        check(&two::SCHEMA, r##"{"$ref":"#/a"}"##, b"\x0a\x03#/a");
-        check(&two::SCHEMA, r#"{"type":"string"}"#, b"\xb2\x01\x08\x0a\x06string");
-        check(&two::SCHEMA, r#"{"oneOf":[{}]}"#, b"");
-        check(
-            &two::SCHEMA,
-            r#"{"properties":{"a":{"maxLength":5}}}"#,
-            b"\xca\x01\x09\x0a\x07\x0a\x01a\x12\x02\x58\x05",
-        );
+        check(&v2::SCHEMA, r##"{"$ref":"#/a"}"##, b"\x0a\x03#/a");
+        check(&v2::SCHEMA, r#"{"type":"string"}"#, b"\xb2\x01\x08\x0a\x06string");
+        check(&v2::SCHEMA, r#"{"oneOf":[{}]}"#, b"");
+        check(&v2::SCHEMA, r#"{"properties":{"a":{"maxLength":5}}}"#, b"\xca\x01\x09\x0a\x07\x0a\x01a\x12\x02\x58\x05");
     }
 
     #[test]
     fn parameters_of_the_old_form_are_told_apart_by_their_place() {
-        let parameter = |text: &str| two::parameter(&parse(text.as_bytes()).expect(text));
+        let parameter = |text: &str| v2::parameter(&parse(text.as_bytes()).expect(text));
         assert_eq!(parameter(r#"{"in":"query","name":"q"}"#), b"\x0a\x0e\x12\x0c\x1a\x0a\x12\x05query\x22\x01q");
         assert_eq!(parameter(r#"{"in":"path","name":"p"}"#), b"\x0a\x0d\x12\x0b\x22\x09\x12\x04path\x22\x01p");
         assert_eq!(parameter(r#"{"in":"body","name":"b"}"#), b"\x0a\x0b\x0a\x09\x12\x01b\x1a\x04body");

@@ -12,11 +12,11 @@ use jiff::Timestamp;
 use crate::builtin::core::pod::{drop_closed, name_warning, template_warnings, validate_template};
 use crate::builtin::print::cells;
 use crate::builtin::print::{self, number, ratio};
+use crate::builtin::rules::accessors::{int, is_given, items, object, object_at, text};
 use crate::builtin::rules::checks::{
     IMMUTABLE, at_most_all, immutable, is_empty_selector, is_nothing, label_selector, not_negative, number_or_percent,
     selector_shown,
 };
-use crate::builtin::rules::look::{int, is_given, items, object, object_at, text};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
 use crate::registry::{Operation, Warnings};
 
@@ -156,7 +156,7 @@ const DAEMON_STATUS: &[&str] = &[
 /// The spec of an object; empty where there is none.
 fn spec(object: &Map) -> &Map {
     static EMPTY: std::sync::LazyLock<Map> = std::sync::LazyLock::new(Map::new);
-    crate::builtin::rules::look::object(object, "spec").unwrap_or(&EMPTY)
+    crate::builtin::rules::accessors::object(object, "spec").unwrap_or(&EMPTY)
 }
 
 fn with_spec(object: &Map, errors: &mut Errors, check: fn(&Map, &Path, &mut Errors)) {
@@ -415,7 +415,7 @@ fn keeps_running(template: &Map, of: &str, path: &Path, errors: &mut Errors) {
 fn status(object: &Map, numbers: &[&str], ready: &str, errors: &mut Errors) {
     const PARTS: [&str; 5] =
         ["fullyLabeledReplicas", "updatedReplicas", "readyReplicas", "currentReplicas", "availableReplicas"];
-    let Some(status) = crate::builtin::rules::look::object(object, "status") else { return };
+    let Some(status) = crate::builtin::rules::accessors::object(object, "status") else { return };
     let path = Path::new("status");
     not_negative(status, numbers, &path, errors);
     let count = |name: &str| int(status, name).unwrap_or_default();
@@ -470,7 +470,8 @@ fn daemon_cells(object: &Map, now: Timestamp) -> Vec<Value> {
         "updatedNumberScheduled",
         "numberAvailable",
     ];
-    let nodes = object_at(object, TEMPLATE).and_then(|pod| crate::builtin::rules::look::object(pod, "nodeSelector"));
+    let nodes =
+        object_at(object, TEMPLATE).and_then(|pod| crate::builtin::rules::accessors::object(pod, "nodeSelector"));
     let mut row = vec![cells::name(object)];
     row.extend(counts.map(|name| Value::from(number(object, &["status", name]))));
     row.extend([
@@ -486,7 +487,7 @@ fn daemon_cells(object: &Map, now: Timestamp) -> Vec<Value> {
 fn revision_cells(object: &Map, now: Timestamp) -> Vec<Value> {
     let owners = object_at(object, &["metadata"]).map(|metadata| items(metadata, "ownerReferences"));
     let controller =
-        owners.into_iter().flatten().find(|(_, owner)| crate::builtin::rules::look::flag(owner, "controller"));
+        owners.into_iter().flatten().find(|(_, owner)| crate::builtin::rules::accessors::flag(owner, "controller"));
     let shown = controller.map_or(String::new(), |(_, owner)| {
         let group = text(owner, "apiVersion").split_once('/').map(|(group, _)| format!(".{group}"));
         format!("{}{}/{}", text(owner, "kind").to_lowercase(), group.unwrap_or_default(), text(owner, "name"))
@@ -500,7 +501,7 @@ mod tests {
     use allotment_machinery::json;
 
     use super::*;
-    use crate::builtin::rules::judged::check;
+    use crate::builtin::rules::testing::check;
 
     #[test]
     fn the_template_of_a_controller_that_selects_nothing_is_judged_too() {

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::builtin::core::pod::{claim_warnings, template_warnings};
 use crate::builtin::print::{self, cells, number, ratio};
+use crate::builtin::rules::accessors::{int, items, object, object_at, text};
 use crate::builtin::rules::checks::{not_negative, one_of, optional_name};
-use crate::builtin::rules::look::{int, items, object, object_at, text};
 use crate::builtin::rules::{Errors, Rules};
 use crate::builtin::storage;
 use crate::registry::{NameRule, Operation, Warnings};
@@ -99,7 +99,7 @@ fn stateful_warnings(operation: Operation<'_>, object: &Map) -> Warnings {
             Operation::Create => path.index(index),
             Operation::Update { .. } => path.index(index).child("Spec"),
         };
-        if let Some(claim) = crate::builtin::rules::look::object(claim, "spec") {
+        if let Some(claim) = crate::builtin::rules::accessors::object(claim, "spec") {
             claim_warnings(claim, &at, &mut warnings);
         }
     }

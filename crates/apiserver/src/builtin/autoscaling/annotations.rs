@@ -4,7 +4,7 @@
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::builtin::rules::look::{items, object, text};
+use crate::builtin::rules::accessors::{items, object, text};
 
 /// The parts of a source: what v1 calls each, and where it stands in v2.
 type Parts = [(&'static str, &'static [&'static str])];

@@ -1,9 +1,9 @@
 //! HorizontalPodAutoscalers (`k8s.io/kubernetes/pkg/apis/autoscaling/validation`). Nothing scales here.
 //!
-//! Version v2; version v1 is another form of the same objects ([`older`]).
+//! Version v2; version v1 is another form of the same objects ([`v1`]).
 
 mod annotations;
-pub(super) mod older;
+pub(super) mod v1;
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -13,8 +13,8 @@ use jiff::Timestamp;
 use crate::builtin::core::resources::{container_resource, read};
 use crate::builtin::print::cells;
 use crate::builtin::print::number;
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, text};
 use crate::builtin::rules::checks::{faults, not_negative, one_of, required_name};
-use crate::builtin::rules::look::{int, is_given, items, list, object, text};
 use crate::builtin::rules::{Errors, Rules};
 
 /// The kinds of metrics, and the member that says more of each.

@@ -15,12 +15,12 @@ use jiff::Timestamp;
 use crate::builtin::core::pod::{drop_closed, name_warning, template_warnings, validate_template};
 use crate::builtin::print::cells;
 use crate::builtin::print::{self, number, ratio};
+use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, object_at, text};
 use crate::builtin::rules::checks::{
     domain_prefixed, immutable, not_negative, one_of, one_of_required, selector_shown,
 };
-use crate::builtin::rules::look::{flag, int, is_given, items, list, object, object_at, text};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
-use crate::builtin::types::depends::{labels_of_template, take_labels};
+use crate::builtin::types::conditional_defaults::{labels_of_template, take_labels};
 use crate::registry::{Operation, Warnings};
 
 /// The names of time zones, one a line: what is taken does not depend on the machine.
@@ -410,7 +410,7 @@ fn fixed_template(spec: &Map, free: bool) -> Option<Map> {
             }
         }
         for list in ["containers", "initContainers"] {
-            crate::builtin::rules::look::items_mut(pod, list).for_each(|container| {
+            crate::builtin::rules::accessors::items_mut(pod, list).for_each(|container| {
                 container.remove("resources");
             });
         }
@@ -541,11 +541,11 @@ mod tests {
     use allotment_machinery::json;
 
     use super::*;
-    use crate::builtin::rules::judged;
+    use crate::builtin::rules::testing;
 
     /// The labels of a new job, sorted, after those of its template and its own.
     fn labels(metadata: Value, of_template: Value) -> Vec<String> {
-        let mut job = judged::object(json!({
+        let mut job = testing::object(json!({
             "metadata": metadata,
             "spec": {"template": {"metadata": {"labels": of_template}, "spec": {}}},
         }));

@@ -8,8 +8,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, text};
 use crate::builtin::rules::checks::{faults, not_negative};
-use crate::builtin::rules::look::{int, is_given, items, list, object, text};
 
 /// How many rules a policy may have, and how many conditions a rule.
 const MOST_RULES: usize = 20;

@@ -8,8 +8,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::time;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, text};
 use crate::builtin::rules::checks::not_negative;
-use crate::builtin::rules::look::{flag, int, is_given, items, list, object, text};
 
 use super::policies::{first_of_both, read_indexes};
 

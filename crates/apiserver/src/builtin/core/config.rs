@@ -235,7 +235,7 @@ mod tests {
     use allotment_machinery::json;
 
     use super::*;
-    use crate::builtin::rules::judged::{check, object};
+    use crate::builtin::rules::testing::{check, object};
 
     #[test]
     fn string_data_is_merged_over_data_and_dropped() {

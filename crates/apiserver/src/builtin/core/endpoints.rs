@@ -9,11 +9,11 @@ use jiff::Timestamp;
 
 use crate::builtin::print::cells;
 use crate::builtin::print::{first_of, or_none};
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, object_at, text, texts};
 use crate::builtin::rules::addresses::{address, address_warning, canonical_address, reachable};
 use crate::builtin::rules::checks::{
     faults, given_name, immutable, one_of_required, optional_name, port_number, required,
 };
-use crate::builtin::rules::look::{int, is_given, items, list, object, object_at, text, texts};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
 use crate::registry::{MetadataChecks, Operation, Warnings};
 
@@ -49,7 +49,7 @@ pub(crate) const ENDPOINT_SLICE: Rules = Rules {
     counts_metadata: Some("labels"),
     prepare: |_, slice| {
         // Only older versions of the group had it.
-        for endpoint in crate::builtin::rules::look::items_mut(slice, "endpoints") {
+        for endpoint in crate::builtin::rules::accessors::items_mut(slice, "endpoints") {
             endpoint.remove("deprecatedTopology");
         }
     },
@@ -264,7 +264,7 @@ mod tests {
     use allotment_machinery::json::parse;
 
     use super::*;
-    use crate::builtin::rules::judged;
+    use crate::builtin::rules::testing;
 
     /// A slice of one endpoint.
     fn slice(kind: &str, address: &str, more: &str) -> Value {
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn a_domain_of_a_slice_has_two_labels_at_least() {
         let check = |domain: &str, expect: &[&str]| {
-            judged::check(&ENDPOINT_SLICE, None, slice("FQDN", domain, ""), expect);
+            testing::check(&ENDPOINT_SLICE, None, slice("FQDN", domain, ""), expect);
         };
         check("a.example.com", &[]);
         check("a.example.com.", &[]);
@@ -286,7 +286,7 @@ mod tests {
                      separated by dots";
         check("a", &[short]);
         check("a.", &[short]);
-        let warned = |slice: Value| (ENDPOINT_SLICE.warn)(Operation::Create, &judged::object(slice));
+        let warned = |slice: Value| (ENDPOINT_SLICE.warn)(Operation::Create, &testing::object(slice));
         assert_eq!(*warned(slice("FQDN", "a.b", "")), ["spec.addressType: FQDN endpoints are deprecated"]);
         assert!(warned(slice("IPv4", "192.0.2.1", "")).is_empty());
     }
@@ -295,7 +295,7 @@ mod tests {
     fn hints_are_names_had_once_and_eight_at_most() {
         let check = |hints: &str, expect: &[&str]| {
             let more = format!(r#","hints":{{{hints}}}"#);
-            judged::check(&ENDPOINT_SLICE, None, slice("IPv4", "192.0.2.1", &more), expect);
+            testing::check(&ENDPOINT_SLICE, None, slice("IPv4", "192.0.2.1", &more), expect);
         };
         let zones = |count: usize| {
             let zones: Vec<String> = (0..count).map(|zone| format!(r#"{{"name":"z{zone}"}}"#)).collect();
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn tables_show_what_a_slice_leaves_open() {
         let check = |slice: &str, expect: [&str; 3]| {
-            let object = judged::object(parse(slice.as_bytes()).expect("is JSON"));
+            let object = testing::object(parse(slice.as_bytes()).expect("is JSON"));
             assert_eq!(slice_cells(&object, Timestamp::UNIX_EPOCH)[1..4], expect.map(Value::from), "{slice}");
         };
         check(r#"{"addressType":"IPv4"}"#, ["IPv4", "<unset>", "<unset>"]);

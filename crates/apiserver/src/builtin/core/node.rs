@@ -12,9 +12,9 @@ use jiff::Timestamp;
 
 use crate::builtin::core::resources::{amount, entries};
 use crate::builtin::print::{cells, or_none};
+use crate::builtin::rules::accessors::{flag, is_given, items, items_mut, object, text, texts};
 use crate::builtin::rules::addresses::block;
 use crate::builtin::rules::checks::{faults, one_of, required};
-use crate::builtin::rules::look::{flag, is_given, items, items_mut, object, text, texts};
 use crate::builtin::rules::{Errors, Rules};
 use crate::registry::Operation;
 
@@ -243,7 +243,7 @@ fn roles(node: &Map) -> BTreeSet<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::builtin::rules::judged;
+    use crate::builtin::rules::testing;
     use crate::registry::Strategy as _;
 
     fn value(text: &str) -> Value {
@@ -251,12 +251,12 @@ mod tests {
     }
 
     fn parsed(text: &str) -> Map {
-        judged::object(value(text))
+        testing::object(value(text))
     }
 
     #[track_caller]
     fn check(old: Option<&str>, new: &str, expect: &[&str]) {
-        judged::check(&NODE, old.map(value), value(new), expect);
+        testing::check(&NODE, old.map(value), value(new), expect);
     }
 
     #[test]

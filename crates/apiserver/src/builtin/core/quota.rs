@@ -11,8 +11,8 @@ use jiff::Timestamp;
 
 use crate::builtin::core::resources::{entries, is_of_quotas, read, validate_quota_list, validate_range_list};
 use crate::builtin::print::cells;
+use crate::builtin::rules::accessors::{is_given, items, list, object, object_at, text, texts};
 use crate::builtin::rules::checks::faults;
-use crate::builtin::rules::look::{is_given, items, list, object, object_at, text, texts};
 use crate::builtin::rules::{Errors, Rules};
 use crate::registry::MetadataChecks;
 

@@ -7,8 +7,8 @@ use allotment_machinery::names;
 use allotment_machinery::quantity::Quantity;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{items, object};
 use crate::builtin::rules::checks::faults;
-use crate::builtin::rules::look::{items, object};
 
 const HUGE_PAGES: &str = "hugepages-";
 /// What belongs to Kubernetes itself though it has a domain.

@@ -7,7 +7,7 @@ pub(super) mod columns;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::selector::LabelSelector;
 
-use crate::builtin::rules::look::{items, object, object_at, text};
+use crate::builtin::rules::accessors::{items, object, object_at, text};
 
 /// How many of a list are shown.
 const SHOWN: usize = 3;

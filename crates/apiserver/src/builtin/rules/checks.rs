@@ -7,7 +7,7 @@ use allotment_machinery::names::{self, Faults};
 use allotment_machinery::selector;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::look::{int, is_given, object, text};
+use crate::builtin::rules::accessors::{int, is_given, object, text};
 
 /// A text that may not be changed.
 pub(crate) const IMMUTABLE: &str = "field is immutable";

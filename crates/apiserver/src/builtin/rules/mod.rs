@@ -1,13 +1,13 @@
 //! A kind's strategy as data: what is particular about it in a few flags and functions, so that a kind more
 //! is a row more. What all kinds with a status have in common, status set by `/status` alone, stands here.
 
+pub(super) mod accessors;
 pub(super) mod addresses;
-pub(super) mod balancer;
 pub(super) mod checks;
 mod errors;
+pub(super) mod load_balancer;
 #[cfg(test)]
-pub(super) mod judged;
-pub(super) mod look;
+pub(super) mod testing;
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use allotment_machinery::json::{Map, Value};
 use jiff::Timestamp;
 
 use crate::builtin::types;
-use crate::builtin::types::shape;
+use crate::builtin::types::canonical;
 use crate::registry::{MetadataChecks, NameRule, Operation, Strategy, Warnings};
 
 pub(crate) use errors::Errors;
@@ -127,7 +127,7 @@ impl Rules {
     fn keep_status(&self, operation: Operation<'_>, object: &mut Map) {
         let kept = match operation {
             Operation::Create if self.born_with_status && object.get("status").is_some() => return,
-            Operation::Create => types::message(self.message).and_then(|message| shape::empty(message, "status")),
+            Operation::Create => types::message(self.message).and_then(|message| canonical::empty(message, "status")),
             Operation::Update { old, subresource: "" | "scale" } => old.get("status").cloned(),
             Operation::Update { .. } => return,
         };

@@ -8,8 +8,8 @@ use allotment_machinery::quantity::Quantity;
 use super::{VOLUME_MODES, access_modes, positive};
 use crate::builtin::core::resources::{amount, read};
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{is_given, list, object, object_at, text};
 use crate::builtin::rules::checks::{IMMUTABLE, label_selector, one_of, optional_name, required};
-use crate::builtin::rules::look::{is_given, list, object, object_at, text};
 use crate::registry::Warnings;
 
 /// Where a claim told its class before there was a member for it.

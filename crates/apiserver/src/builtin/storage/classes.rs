@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use crate::builtin::core::node::old_label;
 use crate::builtin::print::cells;
 use crate::builtin::print::name_or_default;
+use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, text, texts};
 use crate::builtin::rules::checks::{faults, immutable, one_of};
-use crate::builtin::rules::look::{flag, int, is_given, items, list, object, text, texts};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
 use crate::registry::{Operation, Warnings};
 
@@ -237,7 +237,7 @@ mod tests {
     use allotment_machinery::json;
 
     use super::*;
-    use crate::builtin::rules::judged::check;
+    use crate::builtin::rules::testing::check;
 
     #[test]
     fn no_two_topologies_of_a_class_say_the_same() {

@@ -17,8 +17,8 @@ use jiff::Timestamp;
 
 use crate::builtin::core::resources::read;
 use crate::builtin::print::cells;
+use crate::builtin::rules::accessors::{is_given, list, object, text, texts};
 use crate::builtin::rules::checks::{one_of, optional_name};
-use crate::builtin::rules::look::{is_given, list, object, text, texts};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
 use crate::registry::{MetadataChecks, Operation, Warnings};
 

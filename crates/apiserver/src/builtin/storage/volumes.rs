@@ -5,8 +5,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{is_given, items, items_mut, object, object_at, text};
 use crate::builtin::rules::checks::{IMMUTABLE, faults, required};
-use crate::builtin::rules::look::{is_given, items, items_mut, object, object_at, text};
 use crate::registry::Warnings;
 
 /// All sources, in the order in which they are looked for.
@@ -274,7 +274,7 @@ mod tests {
 
     use super::super::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
     use super::*;
-    use crate::builtin::rules::judged::check;
+    use crate::builtin::rules::testing::check;
     use crate::registry::{Operation, Strategy as _};
 
     fn volume(more: Value) -> Value {
@@ -374,7 +374,7 @@ mod tests {
         let with = |status: Value| {
             let mut volume = volume(json!({"hostPath": {"path": "/a"}}));
             volume.as_object_mut().expect("an object").insert("status", status);
-            crate::builtin::rules::judged::object(volume)
+            crate::builtin::rules::testing::object(volume)
         };
         let old = with(json!({"phase": "Pending", "lastPhaseTransitionTime": (since.clone())}));
         let prepared = |status: Value| {

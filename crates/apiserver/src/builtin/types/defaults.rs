@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::quantity::Quantity;
 
-use crate::builtin::types::depends;
+use crate::builtin::types::conditional_defaults;
 use crate::builtin::types::{self, Field, Message, Type};
 
 const TABLE: &str = include_str!("defaults.txt");
@@ -52,7 +52,7 @@ pub(crate) fn apply(message: &'static Message, object: &mut Map) {
             }
         }
     }
-    depends::apply(message.name, object);
+    conditional_defaults::apply(message.name, object);
     for field in &message.fields {
         parts(field, object);
     }
@@ -129,7 +129,7 @@ mod tests {
     fn check(name: &str, input: &str, expect: &str) {
         let message = types::message(name).expect(name);
         let mut object = json::parse(input.as_bytes()).expect(input).as_object().expect("an object").clone();
-        crate::builtin::types::shape::decode(message, &mut object).expect("fits its type");
+        crate::builtin::types::canonical::decode(message, &mut object).expect("fits its type");
         apply(message, &mut object);
         assert_eq!(Value::Object(object.clone()).to_string(), expect, "{input}");
         let once = object.clone();

@@ -1,15 +1,15 @@
 //! Reads the generated table of the built-in types, a message at a time, when it is first asked for.
 //!
-//! Owns the table's form. What values of these types look like in JSON is left to [`crate::builtin::types::shape`], on
+//! Owns the table's form. What values of these types look like in JSON is left to [`crate::builtin::types::canonical`], on
 //! the wire to [`crate::protobuf`].
 
+pub(super) mod canonical;
+pub(super) mod conditional_defaults;
 pub(super) mod defaults;
-pub(super) mod depends;
 pub(super) mod describe;
 pub(super) mod expand;
 pub(super) mod gojson;
 pub(super) mod schema;
-pub(super) mod shape;
 
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, OnceLock};

@@ -7,9 +7,9 @@ use allotment_machinery::json::Map;
 use allotment_machinery::patch::strategic;
 use allotment_machinery::schema::NamedSchema;
 
+use crate::builtin::types::canonical;
 use crate::builtin::types::defaults;
 use crate::builtin::types::expand;
-use crate::builtin::types::shape;
 use crate::builtin::types::{self, Message};
 use crate::registry::{DecodeError, Decoded, PatchError, Published, Schema};
 
@@ -42,12 +42,12 @@ impl TypeSchema {
 
 impl Schema for TypeSchema {
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError> {
-        shape::decode(self.message()?, object)
+        canonical::decode(self.message()?, object)
     }
 
     fn drop_empty(&self, object: &mut Map) {
         if let Ok(message) = self.message() {
-            shape::drop_empty(message, object);
+            canonical::drop_empty(message, object);
         }
     }
 

@@ -5,7 +5,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::look::{object, text};
+use crate::builtin::rules::accessors::{object, text};
 
 use super::containers::visit;
 use super::mounts::descending;

@@ -11,8 +11,8 @@ use super::volumes::Volumes;
 use super::{environment, mounts, probes, restarts, security};
 use crate::builtin::core::resources;
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, text};
 use crate::builtin::rules::checks::{faults, one_of_required, port_name, port_number, required, required_name};
-use crate::builtin::rules::look::{int, is_given, items, list, object, text};
 
 /// What a container may refer to in its pod.
 pub(crate) struct Around<'a> {

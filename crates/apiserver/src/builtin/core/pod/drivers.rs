@@ -6,8 +6,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{flag, int, is_given, list, object, text};
 use crate::builtin::rules::checks::{faults, in_range, one_of, optional_name, required, required_name};
-use crate::builtin::rules::look::{flag, int, is_given, list, object, text};
 
 use super::mounts::descending;
 use super::volumes::{driver_name, reference};

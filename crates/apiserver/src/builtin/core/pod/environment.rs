@@ -7,8 +7,8 @@ use allotment_machinery::names;
 
 use crate::builtin::core::resources::read;
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{is_given, items, object, text};
 use crate::builtin::rules::checks::{faults, required, required_name};
-use crate::builtin::rules::look::{is_given, items, object, text};
 
 use super::mounts::no_way_up;
 

@@ -3,22 +3,22 @@
 //! somebody writes their status.
 
 mod annotations;
-mod change;
 mod containers;
 mod drivers;
 mod environment;
 mod mounts;
-mod parts;
 mod paths;
 mod ports;
+mod printer;
 mod probes;
-mod quality;
+mod qos;
 mod restarts;
 mod scheduling;
 mod secrets;
 mod security;
-mod shown;
 mod spec;
+mod subresources;
+mod update;
 mod volumes;
 mod warnings;
 mod windows;
@@ -30,8 +30,8 @@ use allotment_machinery::metadata as rules;
 use allotment_machinery::object::metadata_str;
 
 use crate::builtin::print::{self, cells};
+use crate::builtin::rules::accessors::{flag, int, is_given, items, items_mut, list, object, object_at, text};
 use crate::builtin::rules::checks::labels;
-use crate::builtin::rules::look::{flag, int, is_given, items, items_mut, list, object, object_at, text};
 use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
 use crate::registry::Operation;
 
@@ -75,11 +75,11 @@ pub(crate) const POD: Rules = Rules {
     prepare,
     validate,
     validate_new: validate_create,
-    validate_change: change::validate,
-    validate_status: change::validate_status,
-    parts: &[("ephemeralcontainers", parts::validate_ephemeral), ("resize", parts::validate_sizes)],
+    validate_change: update::validate,
+    validate_status: update::validate_status,
+    parts: &[("ephemeralcontainers", subresources::validate_ephemeral), ("resize", subresources::validate_sizes)],
     warn: warnings::of_pod,
-    cells: Some(shown::cells),
+    cells: Some(printer::cells),
     select,
     ..Rules::of("core/v1.Pod")
 };
@@ -140,9 +140,9 @@ fn select(pod: &Map, field: &str) -> Option<String> {
 fn prepare(operation: Operation<'_>, pod: &mut Map) {
     match operation {
         Operation::Create => {}
-        Operation::Update { old, subresource: "status" } => return change::keep_of_status(old, pod),
-        Operation::Update { old, subresource: "ephemeralcontainers" } => parts::keep_all_but_ephemeral(old, pod),
-        Operation::Update { old, subresource: "resize" } => parts::keep_all_but_sizes(old, pod),
+        Operation::Update { old, subresource: "status" } => return update::keep_of_status(old, pod),
+        Operation::Update { old, subresource: "ephemeralcontainers" } => subresources::keep_all_but_ephemeral(old, pod),
+        Operation::Update { old, subresource: "resize" } => subresources::keep_all_but_sizes(old, pod),
         Operation::Update { .. } => {}
     }
     if let Operation::Update { old, subresource } = operation {
@@ -156,7 +156,7 @@ fn prepare(operation: Operation<'_>, pod: &mut Map) {
     }
     let given =
         object(pod, "status").map(|status| text(status, "qosClass").to_owned()).filter(|class| !class.is_empty());
-    let class = given.unwrap_or_else(|| quality::class(pod).to_owned());
+    let class = given.unwrap_or_else(|| qos::class(pod).to_owned());
     let mut status = json!({"phase": "Pending", "qosClass": class});
     let born = metadata_str(pod, "creationTimestamp").unwrap_or_default();
     if object(pod, "spec").is_some_and(|spec| !list(spec, "schedulingGates").is_empty())

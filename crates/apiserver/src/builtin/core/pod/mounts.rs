@@ -7,8 +7,8 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Map;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{flag, is_given, items, object, text};
 use crate::builtin::rules::checks::required;
-use crate::builtin::rules::look::{flag, is_given, items, object, text};
 
 use super::containers::Around;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_machinery::json::Map;
 
-use crate::builtin::rules::look::{is_given, items, object, text};
+use crate::builtin::rules::accessors::{is_given, items, object, text};
 use crate::registry::Warnings;
 
 /// A file of a volume, and what it is made of where a volume is made of several things.

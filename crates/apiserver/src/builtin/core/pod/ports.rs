@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use allotment_machinery::field::Path;
 use allotment_machinery::json::Map;
 
-use crate::builtin::rules::look::{int, items, text};
+use crate::builtin::rules::accessors::{int, items, text};
 use crate::registry::Warnings;
 
 use super::containers::visit;

@@ -5,8 +5,8 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, text};
 use crate::builtin::rules::checks::{not_negative, port, required};
-use crate::builtin::rules::look::{int, is_given, items, list, object, text};
 
 use super::containers::Around;
 

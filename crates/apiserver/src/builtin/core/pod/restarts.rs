@@ -7,7 +7,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::look::{int, is_given, items, list, object, text};
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, text};
 
 /// How many rules a container may have.
 const MOST_RULES: usize = 20;

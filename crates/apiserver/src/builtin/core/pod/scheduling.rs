@@ -8,8 +8,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, is_given, items, items_mut, list, object, text, texts};
 use crate::builtin::rules::checks::{faults, label_selector, one_of, optional_name};
-use crate::builtin::rules::look::{int, is_given, items, items_mut, list, object, text, texts};
 
 pub(crate) const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 pub(crate) const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";

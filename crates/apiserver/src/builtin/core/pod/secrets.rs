@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use allotment_machinery::json::Map;
 use allotment_machinery::object::metadata_str;
 
-use crate::builtin::rules::look::{items, object, object_at, text};
+use crate::builtin::rules::accessors::{items, object, object_at, text};
 
 use super::containers::visit;
 

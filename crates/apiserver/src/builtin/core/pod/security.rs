@@ -7,8 +7,8 @@ use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, text, texts};
 use crate::builtin::rules::checks::{in_range, one_of};
-use crate::builtin::rules::look::{flag, int, is_given, items, list, object, text, texts};
 
 use super::containers::Around;
 use super::mounts::descending;

@@ -9,9 +9,9 @@ use allotment_machinery::names;
 
 use crate::builtin::core::resources;
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, text, texts};
 use crate::builtin::rules::addresses::address;
 use crate::builtin::rules::checks::{faults, in_range, labels, one_of_required, optional_name, required_name};
-use crate::builtin::rules::look::{flag, int, is_given, items, list, object, text, texts};
 
 use super::containers::{self, Around, visit};
 use super::{Sort, mounts, scheduling, security, volumes, windows};

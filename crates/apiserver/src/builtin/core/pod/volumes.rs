@@ -10,8 +10,8 @@ use allotment_machinery::names;
 
 use crate::builtin::core::resources;
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, is_given, items, object, text};
 use crate::builtin::rules::checks::{faults, labels, one_of_required, required, required_name};
-use crate::builtin::rules::look::{int, is_given, items, object, text};
 use crate::builtin::storage;
 
 use super::Sort;

@@ -11,7 +11,7 @@ use allotment_machinery::object::metadata_str;
 
 use crate::builtin::core::node::old_label;
 use crate::builtin::core::resources;
-use crate::builtin::rules::look::{int, is_given, items, object, object_at, text, texts};
+use crate::builtin::rules::accessors::{int, is_given, items, object, object_at, text, texts};
 use crate::registry::{Operation, Warnings};
 
 use super::annotations::{APP_ARMOR, SECCOMP_OF_CONTAINER, SECCOMP_OF_POD};

@@ -6,8 +6,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{flag, is_given, list, object, text};
 use crate::builtin::rules::checks::faults;
-use crate::builtin::rules::look::{flag, is_given, list, object, text};
 
 use super::containers::visit;
 

@@ -1,8 +1,8 @@
 //! Services: what an update keeps and drops, and what tables show. What they have to be stands in
-//! [`rules`], which addresses and ports they get in [`addresses`].
+//! [`validation`], which addresses and ports they get in [`allocation`].
 
-pub(in crate::builtin) mod addresses;
-mod rules;
+pub(in crate::builtin) mod allocation;
+mod validation;
 
 use allotment_machinery::field::Path;
 use allotment_machinery::json;
@@ -13,9 +13,9 @@ use jiff::Timestamp;
 use crate::builtin::print::cells;
 use crate::builtin::print::{self, or_none};
 use crate::builtin::rules::Rules;
+use crate::builtin::rules::accessors::{int, is_given, items, items_mut, list, object, object_at, text, texts};
 use crate::builtin::rules::addresses::{address_warning, block_warning};
-use crate::builtin::rules::balancer::{status_warnings, validate_service_status};
-use crate::builtin::rules::look::{int, is_given, items, items_mut, list, object, object_at, text, texts};
+use crate::builtin::rules::load_balancer::{status_warnings, validate_service_status};
 use crate::registry::{Operation, Warnings};
 
 /// The address of a Service that wants none.
@@ -31,8 +31,8 @@ pub(crate) const SERVICE: Rules = Rules {
     creates_on_update: true,
     answers_object: true,
     prepare,
-    validate: rules::validate,
-    validate_change: rules::validate_change,
+    validate: validation::validate,
+    validate_change: validation::validate_change,
     change_first: true,
     validate_status: |_, service, errors| validate_service_status(service, errors),
     warn: |operation, service| match operation {

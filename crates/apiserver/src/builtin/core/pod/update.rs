@@ -9,9 +9,9 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, items, items_mut, list, object, text};
 use crate::builtin::rules::addresses::address;
 use crate::builtin::rules::checks::{faults, immutable, in_range, required};
-use crate::builtin::rules::look::{int, items, items_mut, list, object, text};
 
 use super::containers::only_for_pods;
 use super::{annotations, restarts, scheduling};

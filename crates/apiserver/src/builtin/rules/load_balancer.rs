@@ -6,9 +6,9 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use super::Errors;
+use super::accessors::{items, object_at, text};
 use super::addresses::{address, address_warning, is_address};
 use super::checks::faults;
-use super::look::{items, object_at, text};
 
 use crate::registry::Warnings;
 

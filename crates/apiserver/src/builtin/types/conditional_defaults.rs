@@ -4,7 +4,7 @@
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::builtin::rules::look::{flag, is_given, items_mut, text};
+use crate::builtin::rules::accessors::{flag, is_given, items_mut, text};
 
 type Fill = fn(&mut Map);
 

@@ -7,11 +7,11 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::look::{items, items_mut, list, object, object_at, text};
+use crate::builtin::rules::accessors::{items, items_mut, list, object, object_at, text};
 
 use super::annotations::{self, MIRROR};
-use super::change::validate_annotations;
-use super::quality;
+use super::qos;
+use super::update::validate_annotations;
 
 /// Members of metadata that only the object itself changes.
 const KEPT: [&str; 4] = ["labels", "annotations", "finalizers", "ownerReferences"];
@@ -124,7 +124,7 @@ pub(crate) fn validate_sizes(old: &Map, new: &Map, errors: &mut Errors) {
     }
     let path = Path::new("spec");
     let class = |pod: &Map| object(pod, "status").map_or("", |status| text(status, "qosClass")).to_owned();
-    if class(old) != quality::class(new) {
+    if class(old) != qos::class(new) {
         let detail = "Pod QOS Class may not change as a result of resizing";
         errors.push(FieldError::invalid(&path, class(new).as_str(), detail));
     }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::builtin::print::cells::{self, human_duration};
 use crate::builtin::print::or_none;
-use crate::builtin::rules::look::{flag, int, is_given, items, list, object, object_at, text};
+use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, object_at, text};
 
 /// The cells of a pod.
 pub(crate) fn cells(pod: &Map, now: Timestamp) -> Vec<Value> {

@@ -15,9 +15,9 @@ use super::annotations::{
     source_to_new, source_written,
 };
 use crate::builtin::rules::Rules;
-use crate::builtin::rules::look::{int, items, object, object_at, text};
+use crate::builtin::rules::accessors::{int, items, object, object_at, text};
 use crate::builtin::types;
-use crate::builtin::types::shape;
+use crate::builtin::types::canonical;
 use crate::registry::{MetadataChecks, Operation, Strategy};
 
 const METRICS: &str = "autoscaling.alpha.kubernetes.io/metrics";
@@ -101,7 +101,7 @@ fn to_new(old: &Map) -> Map {
         let kind = (new.remove("apiVersion"), new.remove("kind"));
         // What lay in annotations may be of any shape; what fits nowhere is dropped.
         let whole = new.clone();
-        if shape::decode_whole(message, &mut new).is_err() {
+        if canonical::decode_whole(message, &mut new).is_err() {
             new = whole;
             if let Some(spec) = new.object_mut("spec") {
                 spec.remove("metrics");
@@ -111,7 +111,7 @@ fn to_new(old: &Map) -> Map {
                 status.remove("currentMetrics");
                 status.remove("conditions");
             }
-            let _ = shape::decode_whole(message, &mut new);
+            let _ = canonical::decode_whole(message, &mut new);
         }
         types::defaults::apply(message, &mut new);
         put(&mut new, "apiVersion", kind.0);

@@ -8,7 +8,7 @@ use allotment_store::Resource;
 use super::{Row, row, ruled, scaled, status};
 use crate::builtin::apps;
 use crate::builtin::autoscaling;
-use crate::builtin::autoscaling::older::OldAutoscaler;
+use crate::builtin::autoscaling::v1::OldAutoscaler;
 use crate::builtin::batch;
 use crate::builtin::core::endpoints;
 use crate::builtin::core::node;

@@ -7,7 +7,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
 use super::document::{Document, Served, Subject, base};
-use super::gnostic::{self, three, two};
+use super::gnostic::{self, v2, v3};
 use super::names::{self, Form, META};
 use super::operations::{self, Of, PathItem};
 use super::types::{self, Leaf};
@@ -384,19 +384,19 @@ impl Parts<'_> {
                     "swagger": "2.0", "info": (document.info()), "security": [{ SECURITY: [] }],
                     "securityDefinitions": { SECURITY: (security()) }
                 });
-                let mut out = gnostic::encode(&two::DOCUMENT, &head);
-                gnostic::bytes(8, &self.entries(2, &two::PATH_ITEM, Members::Paths).await, &mut out);
-                gnostic::bytes(9, &self.entries(1, &two::SCHEMA, Members::Schemas).await, &mut out);
+                let mut out = gnostic::encode(&v2::DOCUMENT, &head);
+                gnostic::bytes(8, &self.entries(2, &v2::PATH_ITEM, Members::Paths).await, &mut out);
+                gnostic::bytes(9, &self.entries(1, &v2::SCHEMA, Members::Schemas).await, &mut out);
                 out
             }
             Form::Three => {
                 let head = json!({"openapi": "3.0.0", "info": (document.info())});
-                let mut out = gnostic::encode(&three::DOCUMENT, &head);
-                gnostic::bytes(4, &self.entries(1, &three::PATH_ITEM, Members::Paths).await, &mut out);
-                let mut components = wrap(1, &self.entries(1, &three::SCHEMA, Members::Schemas).await);
+                let mut out = gnostic::encode(&v3::DOCUMENT, &head);
+                gnostic::bytes(4, &self.entries(1, &v3::PATH_ITEM, Members::Paths).await, &mut out);
+                let mut components = wrap(1, &self.entries(1, &v3::SCHEMA, Members::Schemas).await);
                 if !document.is_custom() {
                     let head = json!({"securitySchemes": { SECURITY: (security()) }});
-                    components.extend_from_slice(&gnostic::encode(&three::COMPONENTS, &head));
+                    components.extend_from_slice(&gnostic::encode(&v3::COMPONENTS, &head));
                 }
                 gnostic::bytes(5, &components, &mut out);
                 out

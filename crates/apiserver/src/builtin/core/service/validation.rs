@@ -9,11 +9,11 @@ use allotment_machinery::names;
 
 use super::{HEADLESS, TOPOLOGY_HINTS, is_external, is_headless, needs_address, needs_health_port};
 use crate::builtin::rules::Errors;
+use crate::builtin::rules::accessors::{int, is_given, items, list, object, object_at, text, texts};
 use crate::builtin::rules::addresses::{address, block, reachable};
 use crate::builtin::rules::checks::{
     faults, given_name, labels, one_of, one_of_required, optional_name, port, port_number, required,
 };
-use crate::builtin::rules::look::{int, is_given, items, list, object, object_at, text, texts};
 
 const TYPES: &[&str] = &["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 const PROTOCOLS: &[&str] = &["SCTP", "TCP", "UDP"];

@@ -7,7 +7,7 @@ use allotment_machinery::json::Map;
 use allotment_machinery::quantity::Quantity;
 
 use crate::builtin::core::resources::{entries, read};
-use crate::builtin::rules::look::{items, object};
+use crate::builtin::rules::accessors::{items, object};
 
 const COUNTED: [&str; 2] = ["cpu", "memory"];
 

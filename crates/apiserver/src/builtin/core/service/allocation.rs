@@ -10,10 +10,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
-use super::rules;
+use super::validation;
 use super::{HEADLESS, is_headless, needs_address, needs_health_port, needs_node_port};
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::look::{flag, int, is_given, items, items_mut, list, object, text, texts};
+use crate::builtin::rules::accessors::{flag, int, is_given, items, items_mut, list, object, text, texts};
 
 /// Addresses of Services: 10.0.0.0/16.
 const BASE: u32 = u32::from_be_bytes([10, 0, 0, 0]);
@@ -151,7 +151,7 @@ fn families(was: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
         spec.insert("ipFamilyPolicy", policy);
     }
     let mut errors = Errors::default();
-    rules::validate_families(spec, &mut errors);
+    validation::validate_families(spec, &mut errors);
     if !errors.is_empty() {
         return Err(Refusal::Invalid(errors.into_vec()));
     }
