@@ -1,12 +1,12 @@
-//! OpenAPI: the documents at `/openapi/v2` and below `/openapi/v3`, for `kubectl explain`, for clients that
-//! check objects before they send them, and for those that ask which parameters a write takes.
+//! Serves `/openapi/v2` and `/openapi/v3`, which clients use for `kubectl explain`, client-side validation and
+//! discovery of supported parameters.
 //!
-//! Owns how documents are asked for and cached by clients. Which there are and what they say is left to
-//! [`document`], what is kept of them to [`cache`].
+//! This module handles content negotiation and HTTP caching. [`document`] defines the documents, and [`cache`] stores
+//! the rendered ones.
 //!
-//! # Flow
-//! The index names every document with a digest of what it is made of; no document is written for it. One
-//! that is asked for by its digest may be kept by clients for ever; by an old digest leads to the new one.
+//! # Caching
+//! The v3 index lists each document with a digest of its inputs, so serving the index renders nothing. A response to a
+//! request with the current digest is immutable. A request with a stale digest is redirected to the current one.
 
 mod builder;
 mod cache;
@@ -34,22 +34,22 @@ use crate::query::Query;
 use crate::registry::Registry;
 use crate::server::Context;
 use crate::service::{GZIP_THRESHOLD, accepts_gzip, response, text};
-use cache::Written;
+use cache::CachedDocument;
 use document::{Document, Encoding};
 
 const JSON: &str = "application/json";
-/// The old form in protobuf, with the name that clients asked for first.
-const TWO: [&str; 2] = [
+/// The protobuf media type for OpenAPI v2, followed by its deprecated spelling.
+const PROTOBUF_V2: [&str; 2] = [
     "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf",
 ];
-/// The same of the new form.
-const THREE: [&str; 2] = [
+/// The protobuf media type for OpenAPI v3, followed by its deprecated spelling.
+const PROTOBUF_V3: [&str; 2] = [
     "application/com.github.proto-openapi.spec.v3.v1.0+protobuf",
     "application/com.github.proto-openapi.spec.v3@v1.0+protobuf",
 ];
 
-/// Answers a path below `/openapi`; `None` where there is nothing.
+/// Serves a path below `/openapi`. Returns `None` if the path is unknown.
 pub(crate) async fn answer(
     cx: &Context,
     parts: &Parts,
@@ -60,9 +60,9 @@ pub(crate) async fn answer(
     let version = &cx.tenant.version;
     match segments {
         ["v2"] => {
-            let document = document::everything(&registry, version);
+            let document = document::v2_document(&registry, version);
             let digest = document.digest();
-            Some(send(cx, parts, &document, &digest, TWO).await)
+            Some(serve_document(cx, parts, &document, &digest, PROTOBUF_V2).await)
         }
         ["v3"] => {
             let body = index(&registry, version).to_vec();
@@ -70,24 +70,24 @@ pub(crate) async fn answer(
         }
         ["v3", path @ ..] => {
             let path = path.join("/");
-            let mut all = document::documents(&registry, version);
-            Some(match all.remove(&path) {
-                Some(document) => below_three(cx, parts, query, &path, &document).await,
-                None => nothing(),
+            let mut documents = document::documents(&registry, version);
+            Some(match documents.remove(&path) {
+                Some(document) => serve_v3(cx, parts, query, &path, &document).await,
+                None => not_found(),
             })
         }
         _ => None,
     }
 }
 
-/// What is answered where there is no document: nothing at all, as by kube-apiserver.
-fn nothing() -> Response<ResponseBody> {
-    let mut answer = response(404, JSON, ResponseBody::empty());
-    answer.headers_mut().remove(header::CONTENT_TYPE);
-    answer
+/// Returns a 404 with an empty body, as kube-apiserver does for an unknown document.
+fn not_found() -> Response<ResponseBody> {
+    let mut res = response(404, JSON, ResponseBody::empty());
+    res.headers_mut().remove(header::CONTENT_TYPE);
+    res
 }
 
-/// The URL of a document, with its digest.
+/// Returns the URL of a document, including its digest.
 fn url(path: &str, digest: &str) -> String {
     format!("/openapi/v3/{path}?hash={digest}")
 }
@@ -103,9 +103,8 @@ fn index(registry: &Registry, version: &str) -> Value {
     json!({ "paths": (Value::Object(paths)) })
 }
 
-/// A document of the new form: for ever where it is asked for by its digest, by way of the present one
-/// where it is asked for by another.
-async fn below_three(
+/// Serves a v3 document. It is immutable if `hash` is the current digest. Any other `hash` gets a redirect.
+async fn serve_v3(
     cx: &Context,
     parts: &Parts,
     query: &Query,
@@ -113,29 +112,29 @@ async fn below_three(
     document: &Document<'_>,
 ) -> Response<ResponseBody> {
     let digest = document.digest();
-    let asked = query.get("hash").filter(|hash| !hash.is_empty());
-    if asked.is_some_and(|asked| asked != digest) {
-        let mut answer = response(301, JSON, ResponseBody::empty());
-        // What stands before is the prefix of a tenant.
+    let requested = query.get("hash").filter(|hash| !hash.is_empty());
+    if requested.is_some_and(|requested| requested != digest) {
+        let mut res = response(301, JSON, ResponseBody::empty());
+        // Keep the tenant's path prefix.
         let prefix = parts.uri.path().split_once("/openapi/v3").map_or("", |(prefix, _)| prefix);
-        set(&mut answer, header::LOCATION, &format!("{prefix}{}", url(path, &digest)));
-        set(&mut answer, header::ETAG, &format!("\"{digest}\""));
-        set(&mut answer, header::VARY, "Accept");
-        return answer;
+        set_header(&mut res, header::LOCATION, &format!("{prefix}{}", url(path, &digest)));
+        set_header(&mut res, header::ETAG, &format!("\"{digest}\""));
+        set_header(&mut res, header::VARY, "Accept");
+        return res;
     }
-    let mut answer = send(cx, parts, document, &digest, THREE).await;
-    if asked.is_some() && answer.status() != StatusCode::NOT_ACCEPTABLE {
-        set(&mut answer, header::CACHE_CONTROL, "public, immutable");
+    let mut res = serve_document(cx, parts, document, &digest, PROTOBUF_V3).await;
+    if requested.is_some() && res.status() != StatusCode::NOT_ACCEPTABLE {
+        set_header(&mut res, header::CACHE_CONTROL, "public, immutable");
         let expires = cx.server.clock().now().to_zoned(jiff::tz::TimeZone::UTC).checked_add(1.year());
         if let Ok(expires) = expires {
-            set(&mut answer, header::EXPIRES, &expires.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string());
+            set_header(&mut res, header::EXPIRES, &expires.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string());
         }
     }
-    answer
+    res
 }
 
-/// How the client wants a document, and the media type that this is called.
-fn encoding(parts: &Parts, protobuf: [&'static str; 2]) -> Option<(Encoding, &'static str)> {
+/// Chooses the encoding and response media type from the `Accept` header.
+fn negotiate_encoding(parts: &Parts, protobuf: [&'static str; 2]) -> Option<(Encoding, &'static str)> {
     let accepted = text(&parts.headers, &header::ACCEPT).filter(|accepted| !accepted.trim().is_empty());
     let Some(accepted) = accepted else { return Some((Encoding::Json, JSON)) };
     clauses(accepted).iter().find_map(|clause| {
@@ -146,52 +145,52 @@ fn encoding(parts: &Parts, protobuf: [&'static str; 2]) -> Option<(Encoding, &'s
     })
 }
 
-async fn send(
+async fn serve_document(
     cx: &Context,
     parts: &Parts,
     document: &Document<'_>,
     digest: &str,
     protobuf: [&'static str; 2],
 ) -> Response<ResponseBody> {
-    let Some((encoding, media)) = encoding(parts, protobuf) else {
-        let mut answer = response(406, JSON, ResponseBody::empty());
-        answer.headers_mut().remove(header::CONTENT_TYPE);
-        set(&mut answer, header::VARY, "Accept");
-        return answer;
+    let Some((encoding, media)) = negotiate_encoding(parts, protobuf) else {
+        let mut res = response(406, JSON, ResponseBody::empty());
+        res.headers_mut().remove(header::CONTENT_TYPE);
+        set_header(&mut res, header::VARY, "Accept");
+        return res;
     };
     let etag = format!("\"{digest}\"");
-    let mut answer = if has(parts, &etag) {
-        let mut answer = response(304, media, ResponseBody::empty());
-        answer.headers_mut().remove(header::CONTENT_TYPE);
-        answer
+    let mut res = if has(parts, &etag) {
+        let mut res = response(304, media, ResponseBody::empty());
+        res.headers_mut().remove(header::CONTENT_TYPE);
+        res
     } else {
-        let written = cx.server.documents().get(digest, document, encoding).await;
-        body(parts, media, &written)
+        let cached = cx.server.documents().get(digest, document, encoding).await;
+        document_response(parts, media, &cached)
     };
-    set(&mut answer, header::ETAG, &etag);
-    answer.headers_mut().append(header::VARY, HeaderValue::from_static("Accept"));
-    answer
+    set_header(&mut res, header::ETAG, &etag);
+    res.headers_mut().append(header::VARY, HeaderValue::from_static("Accept"));
+    res
 }
 
-/// Whether the client has the document that `etag` names.
+/// Returns whether the `If-None-Match` header matches `etag`.
 pub(crate) fn has(parts: &Parts, etag: &str) -> bool {
     text(&parts.headers, &header::IF_NONE_MATCH)
         .is_some_and(|tags| tags.split(',').any(|tag| tag.trim().trim_start_matches("W/") == etag || tag.trim() == "*"))
 }
 
-/// A document, compressed already for those who take that.
-fn body(parts: &Parts, media: &'static str, written: &Written) -> Response<ResponseBody> {
-    if written.len <= GZIP_THRESHOLD || !accepts_gzip(&parts.headers) {
-        return response(200, media, ResponseBody::full(written.plain()));
+/// Builds the response, using the cached gzip data if the document is large and the client accepts it.
+fn document_response(parts: &Parts, media: &'static str, cached: &CachedDocument) -> Response<ResponseBody> {
+    if cached.len <= GZIP_THRESHOLD || !accepts_gzip(&parts.headers) {
+        return response(200, media, ResponseBody::full(cached.decompress()));
     }
-    let mut answer = response(200, media, ResponseBody::full(written.gzip.clone()));
-    set(&mut answer, header::CONTENT_ENCODING, "gzip");
-    set(&mut answer, header::VARY, "Accept-Encoding");
-    answer
+    let mut res = response(200, media, ResponseBody::full(cached.gzip.clone()));
+    set_header(&mut res, header::CONTENT_ENCODING, "gzip");
+    set_header(&mut res, header::VARY, "Accept-Encoding");
+    res
 }
 
-fn set(answer: &mut Response<ResponseBody>, name: HeaderName, value: &str) {
+fn set_header(res: &mut Response<ResponseBody>, name: HeaderName, value: &str) {
     if let Ok(value) = HeaderValue::from_str(value) {
-        answer.headers_mut().insert(name, value);
+        res.headers_mut().insert(name, value);
     }
 }

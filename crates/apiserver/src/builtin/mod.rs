@@ -1,6 +1,6 @@
-//! The built-in kinds: their types from a generated table, their rows and what is particular about each.
+//! The built-in Kubernetes kinds: their generated type table, registration and strategies.
 //!
-//! Everything here is pure. What controllers do about these kinds is left to [`crate::loops`].
+//! This module is pure. It does not contain the controllers for these kinds.
 
 mod admissionregistration;
 mod apps;
@@ -17,7 +17,7 @@ mod storage;
 mod types;
 
 pub(crate) use self::core::namespace::FINALIZER as NAMESPACE_FINALIZER;
-pub(crate) use self::core::pod::secrets_of as secrets_of_pod;
+pub(crate) use self::core::pod::referenced_secrets as secrets_of_pod;
 pub(crate) use self::core::pod::{MIRROR as MIRROR_POD, check_mountable as check_mountable_secrets};
 pub(crate) use self::core::service::allocation::{Claim, Refusal, Stock, allocate, claims};
 pub(crate) use policy::system_priority;
@@ -29,12 +29,12 @@ pub(crate) use types::canonical::decode_whole;
 pub(crate) use types::describe::{describe, descriptions};
 pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_of_kind, table};
 
-/// The type of scales, which kinds of every group show.
+/// Returns the schema of `autoscaling/v1` Scale, which the `/scale` subresources of all groups use.
 pub(crate) fn scale_schema() -> allotment_machinery::schema::NamedSchema {
     types::expand::schema("autoscaling/v1.Scale")
 }
 
-/// Whether an address is one that a pod alone may have: none that leads to the server itself or to many.
+/// Returns whether `address` is a global unicast IP, so that it cannot refer to the server's loopback or to many hosts.
 pub(crate) fn is_reachable(address: &str) -> bool {
     match address.parse() {
         Ok(std::net::IpAddr::V4(v4)) => {
@@ -47,8 +47,8 @@ pub(crate) fn is_reachable(address: &str) -> bool {
     }
 }
 
-/// A time as JSON shows it, to the second or to the microsecond; `None` for years that JSON has no text for.
-pub(crate) fn time_text(time: jiff::Timestamp, micros: bool) -> Option<String> {
+/// Formats a time as RFC 3339, to the second or microsecond. Returns `None` if the year is outside 0 to 9999.
+pub(crate) fn format_time(time: jiff::Timestamp, micros: bool) -> Option<String> {
     let year = jiff::tz::Offset::UTC.to_datetime(time).year();
     let format = if micros { allotment_machinery::time::format_micro } else { allotment_machinery::time::format };
     (0..=9999).contains(&year).then(|| format(time))

@@ -1,5 +1,4 @@
-//! Roles and bindings: what they have to look like. What they grant, and who may grant it, is left to
-//! [`crate::auth`].
+//! Defaulting and validation of roles and bindings. [`crate::auth`] handles authorization and escalation checks.
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::{Map, Value};
@@ -12,13 +11,13 @@ use crate::registry::{MetadataChecks, NameRule, Operation, Strategy};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 
-/// Roles and ClusterRoles.
+/// The strategy for Roles and ClusterRoles.
 #[derive(Debug)]
 pub(crate) struct Role {
     pub(crate) namespaced: bool,
 }
 
-/// RoleBindings and ClusterRoleBindings.
+/// The strategy for RoleBindings and ClusterRoleBindings.
 #[derive(Debug)]
 pub(crate) struct Binding {
     pub(crate) namespaced: bool,
@@ -44,27 +43,27 @@ impl Strategy for Role {
     fn validate(&self, _operation: Operation<'_>, object: &Map) -> Vec<FieldError> {
         let mut errors = Errors::default();
         for (index, rule) in list(object, "rules").iter().enumerate() {
-            check_rule(rule, self.namespaced, &Path::new("rules").index(index), &mut errors);
+            validate_rule(rule, self.namespaced, &Path::new("rules").index(index), &mut errors);
         }
         if let Some(Value::Object(rule)) = object.get("aggregationRule") {
-            check_aggregation(rule, &mut errors);
+            validate_aggregation(rule, &mut errors);
         }
         errors.into_vec()
     }
 }
 
-fn check_rule(rule: &Value, namespaced: bool, path: &Path, errors: &mut Errors) {
+fn validate_rule(rule: &Value, namespaced: bool, path: &Path, errors: &mut Errors) {
     let has = |field: &str| rule.get(field).and_then(Value::as_array).is_some_and(|items| !items.is_empty());
     if !has("verbs") {
         errors.push(FieldError::required(&path.child("verbs"), "verbs must contain at least one value"));
     }
     if let Some(urls) = rule.get("nonResourceURLs").filter(|_| has("nonResourceURLs")) {
-        let mut refuse = |detail: &str| errors.push(FieldError::invalid(&path.child("nonResourceURLs"), urls, detail));
+        let mut reject = |detail: &str| errors.push(FieldError::invalid(&path.child("nonResourceURLs"), urls, detail));
         if namespaced {
-            refuse("namespaced rules cannot apply to non-resource URLs");
+            reject("namespaced rules cannot apply to non-resource URLs");
         }
         if has("apiGroups") || has("resources") || has("resourceNames") {
-            refuse("rules cannot apply to both regular resources and non-resource URLs");
+            reject("rules cannot apply to both regular resources and non-resource URLs");
         }
         return;
     }
@@ -77,7 +76,7 @@ fn check_rule(rule: &Value, namespaced: bool, path: &Path, errors: &mut Errors) 
     }
 }
 
-fn check_aggregation(rule: &Map, errors: &mut Errors) {
+fn validate_aggregation(rule: &Map, errors: &mut Errors) {
     let path = Path::new("aggregationRule").child("clusterRoleSelectors");
     let selectors = list(rule, "clusterRoleSelectors");
     if selectors.is_empty() {
@@ -114,14 +113,14 @@ impl Strategy for Binding {
 
     fn default(&self, object: &mut Map) {
         if let Some(role) = object.object_mut("roleRef")
-            && cells::text(role, &["apiGroup"]).is_empty()
+            && cells::string_at(role, &["apiGroup"]).is_empty()
         {
             role.insert("apiGroup", GROUP);
         }
         for subject in object.get_mut("subjects").and_then(Value::as_array_mut).into_iter().flatten() {
             let Some(subject) = subject.as_object_mut() else { continue };
-            if cells::text(subject, &["apiGroup"]).is_empty()
-                && matches!(cells::text(subject, &["kind"]), "User" | "Group")
+            if cells::string_at(subject, &["apiGroup"]).is_empty()
+                && matches!(cells::string_at(subject, &["kind"]), "User" | "Group")
             {
                 subject.insert("apiGroup", GROUP);
             }
@@ -131,7 +130,7 @@ impl Strategy for Binding {
     fn validate(&self, operation: Operation<'_>, object: &Map) -> Vec<FieldError> {
         let mut errors = Errors::default();
         let path = Path::new("roleRef");
-        let role = |field: &str| cells::text(object, &["roleRef", field]);
+        let role = |field: &str| cells::string_at(object, &["roleRef", field]);
         if role("apiGroup") != GROUP {
             errors.push(FieldError::not_supported(&path.child("apiGroup"), role("apiGroup"), &[GROUP]));
         }
@@ -141,31 +140,33 @@ impl Strategy for Binding {
         if role("name").is_empty() {
             errors.push(FieldError::required(&path.child("name"), ""));
         } else {
-            let faults = names::path_segment(role("name"));
-            errors.extend(faults.iter().map(|fault| FieldError::invalid(&path.child("name"), role("name"), *fault)));
+            let messages = names::path_segment(role("name"));
+            errors.extend(
+                messages.iter().map(|message| FieldError::invalid(&path.child("name"), role("name"), *message)),
+            );
         }
         for (index, subject) in list(object, "subjects").iter().enumerate() {
             if let Some(subject) = subject.as_object() {
-                check_subject(subject, self.namespaced, &Path::new("subjects").index(index), &mut errors);
+                validate_subject(subject, self.namespaced, &Path::new("subjects").index(index), &mut errors);
             }
         }
         if let Operation::Update { old, .. } = operation
             && old.get("roleRef") != object.get("roleRef")
         {
-            let shown = json!({"APIGroup": (role("apiGroup")), "Kind": (role("kind")), "Name": (role("name"))});
-            errors.push(FieldError::invalid(&path, &shown, "cannot change roleRef"));
+            let bad_value = json!({"APIGroup": (role("apiGroup")), "Kind": (role("kind")), "Name": (role("name"))});
+            errors.push(FieldError::invalid(&path, &bad_value, "cannot change roleRef"));
         }
         errors.into_vec()
     }
 
     fn cells(&self, object: &Map, now: Timestamp) -> Option<Vec<Value>> {
-        let role = ["kind", "name"].map(|field| cells::text(object, &["roleRef", field])).join("/");
+        let role = ["kind", "name"].map(|field| cells::string_at(object, &["roleRef", field])).join("/");
         let mut cells = vec![cells::name(object), Value::from(role), cells::age(object, now)];
         for kind in ["User", "Group", "ServiceAccount"] {
             let subjects = list(object, "subjects").iter().filter_map(Value::as_object);
-            let names = subjects.filter(|subject| cells::text(subject, &["kind"]) == kind).map(|subject| {
-                let name = cells::text(subject, &["name"]);
-                match (kind, cells::text(subject, &["namespace"])) {
+            let names = subjects.filter(|subject| cells::string_at(subject, &["kind"]) == kind).map(|subject| {
+                let name = cells::string_at(subject, &["name"]);
+                match (kind, cells::string_at(subject, &["namespace"])) {
                     ("ServiceAccount", namespace) => format!("{namespace}/{name}"),
                     _ => name.to_owned(),
                 }
@@ -176,28 +177,29 @@ impl Strategy for Binding {
     }
 }
 
-fn check_subject(subject: &Map, namespaced: bool, path: &Path, errors: &mut Errors) {
-    let text = |field: &str| cells::text(subject, &[field]);
-    if text("name").is_empty() {
+fn validate_subject(subject: &Map, namespaced: bool, path: &Path, errors: &mut Errors) {
+    let string = |field: &str| cells::string_at(subject, &[field]);
+    if string("name").is_empty() {
         errors.push(FieldError::required(&path.child("name"), ""));
     }
-    match text("kind") {
+    match string("kind") {
         "ServiceAccount" => {
-            if !text("name").is_empty() {
-                let faults = names::dns1123_subdomain(text("name"));
-                errors
-                    .extend(faults.iter().map(|fault| FieldError::invalid(&path.child("name"), text("name"), *fault)));
+            if !string("name").is_empty() {
+                let messages = names::dns1123_subdomain(string("name"));
+                errors.extend(
+                    messages.iter().map(|message| FieldError::invalid(&path.child("name"), string("name"), *message)),
+                );
             }
-            if !text("apiGroup").is_empty() {
-                errors.push(FieldError::not_supported(&path.child("apiGroup"), text("apiGroup"), &[""]));
+            if !string("apiGroup").is_empty() {
+                errors.push(FieldError::not_supported(&path.child("apiGroup"), string("apiGroup"), &[""]));
             }
-            if !namespaced && text("namespace").is_empty() {
+            if !namespaced && string("namespace").is_empty() {
                 errors.push(FieldError::required(&path.child("namespace"), ""));
             }
         }
         "User" | "Group" => {
-            if text("apiGroup") != GROUP {
-                errors.push(FieldError::not_supported(&path.child("apiGroup"), text("apiGroup"), &[GROUP]));
+            if string("apiGroup") != GROUP {
+                errors.push(FieldError::not_supported(&path.child("apiGroup"), string("apiGroup"), &[GROUP]));
             }
         }
         other => {
@@ -212,7 +214,7 @@ mod tests {
     use crate::builtin::rules::testing::check;
 
     #[test]
-    fn rules_are_on_resources_or_on_paths() {
+    fn validates_policy_rules() {
         check(
             &Role { namespaced: true },
             None,
@@ -235,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn bindings_keep_their_role_and_default_their_groups() {
+    fn defaults_and_validates_bindings() {
         let binding = |name: &str| json!({"roleRef": {"kind": "Role", "name": name}, "subjects": [{"kind": "User", "name": "u"}]});
         check(&Binding { namespaced: true }, None, binding("a"), &[]);
         check(

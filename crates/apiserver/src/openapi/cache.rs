@@ -1,4 +1,4 @@
-//! Documents that have been written, compressed, shared by all tenants whose documents are equal.
+//! A cache of compressed OpenAPI documents. Tenants with identical documents share entries.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -12,31 +12,31 @@ use flate2::write::GzEncoder;
 use super::document::{Document, Encoding};
 use crate::recent::Recent;
 
-/// The most bytes of documents that are kept: about ten times what one tenant without definitions can ask
-/// for, so that thousands of tenants with documents of their own cost no more than this.
+/// Cache capacity in bytes: about ten times the documents of a tenant without CRDs. It limits memory use even if
+/// thousands of tenants have distinct documents.
 const CAPACITY: usize = 4 * 1024 * 1024;
 
-/// A document as it is kept.
+/// A rendered document.
 #[derive(Clone, Debug)]
-pub(super) struct Written {
-    /// The document, compressed (RFC 1952).
+pub(super) struct CachedDocument {
+    /// The gzip-compressed document (RFC 1952).
     pub(super) gzip: Bytes,
-    /// How long it is when it is not.
+    /// The uncompressed length in bytes.
     pub(super) len: usize,
 }
 
-impl Written {
+impl CachedDocument {
     fn new(text: &[u8]) -> Self {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         // Writing into memory cannot fail.
         let gzip = encoder.write_all(text).and_then(|()| encoder.finish()).unwrap_or_default();
-        Written { gzip: gzip.into(), len: text.len() }
+        CachedDocument { gzip: gzip.into(), len: text.len() }
     }
 
-    /// The document, not compressed.
-    pub(super) fn plain(&self) -> Vec<u8> {
+    /// Returns the uncompressed document.
+    pub(super) fn decompress(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.len);
-        // It was compressed here; reading from memory cannot fail.
+        // The data was compressed by `new` and is in memory, so this cannot fail.
         let _ = GzDecoder::new(&*self.gzip).read_to_end(&mut out);
         out
     }
@@ -44,60 +44,60 @@ impl Written {
 
 type Key = (String, Encoding);
 
-/// Held while a document is written, so that many who ask for one at once wait for it.
-type Gate = tokio::sync::Mutex<()>;
+/// A lock held while a document is rendered, so that concurrent requests render it only once.
+type RenderLock = tokio::sync::Mutex<()>;
 
 #[derive(Debug)]
-struct Kept {
-    documents: Recent<Key, Written>,
-    /// Those that are being written.
-    gates: BTreeMap<Key, Weak<Gate>>,
+struct State {
+    documents: Recent<Key, CachedDocument>,
+    /// Locks for the documents that are being rendered.
+    render_locks: BTreeMap<Key, Weak<RenderLock>>,
 }
 
-impl Default for Kept {
+impl Default for State {
     fn default() -> Self {
-        Kept { documents: Recent::new(CAPACITY), gates: BTreeMap::new() }
+        State { documents: Recent::new(CAPACITY), render_locks: BTreeMap::new() }
     }
 }
 
-/// The documents of all tenants.
+/// The document cache for all tenants.
 #[derive(Debug, Default)]
 pub(crate) struct Documents {
-    kept: Mutex<Kept>,
+    state: Mutex<State>,
 }
 
 impl Documents {
-    /// The document that `digest` names; written if it is not there.
-    pub(super) async fn get(&self, digest: &str, document: &Document<'_>, encoding: Encoding) -> Written {
+    /// Returns the document with this digest, rendering it on a cache miss.
+    pub(super) async fn get(&self, digest: &str, document: &Document<'_>, encoding: Encoding) -> CachedDocument {
         let key = (digest.to_owned(), encoding);
         if let Some(found) = self.lock().documents.find(&key) {
             return found;
         }
-        // Nobody waits for the documents of others.
-        let gate = self.lock().gate(&key);
-        let _writing = gate.lock().await;
+        // The lock is per document, so requests for other documents are not blocked.
+        let render_lock = self.lock().render_lock(&key);
+        let _guard = render_lock.lock().await;
         if let Some(found) = self.lock().documents.find(&key) {
             return found;
         }
-        let written = Written::new(&document.write(encoding).await);
-        self.lock().documents.keep(key, written.clone(), written.gzip.len());
-        written
+        let cached = CachedDocument::new(&document.render(encoding).await);
+        self.lock().documents.keep(key, cached.clone(), cached.gzip.len());
+        cached
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
-    fn gate(&mut self, key: &Key) -> Arc<Gate> {
-        self.gates.retain(|_, gate| gate.strong_count() > 0);
-        if let Some(gate) = self.gates.get(key).and_then(Weak::upgrade) {
-            return gate;
+impl State {
+    fn render_lock(&mut self, key: &Key) -> Arc<RenderLock> {
+        self.render_locks.retain(|_, render_lock| render_lock.strong_count() > 0);
+        if let Some(render_lock) = self.render_locks.get(key).and_then(Weak::upgrade) {
+            return render_lock;
         }
-        let gate = Arc::new(Gate::default());
-        self.gates.insert(key.clone(), Arc::downgrade(&gate));
-        gate
+        let render_lock = Arc::new(RenderLock::default());
+        self.render_locks.insert(key.clone(), Arc::downgrade(&render_lock));
+        render_lock
     }
 }
 
@@ -106,10 +106,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_come_back_as_they_were() {
+    fn compression_round_trips() {
         let text = b"{\"a\":1}".repeat(1000);
-        let written = Written::new(&text);
-        assert!(written.gzip.len() < text.len() / 10);
-        assert_eq!(written.plain(), text);
+        let cached = CachedDocument::new(&text);
+        assert!(cached.gzip.len() < text.len() / 10);
+        assert_eq!(cached.decompress(), text);
     }
 }

@@ -1,14 +1,13 @@
-//! Schemas of the kinds of definitions, as both forms of OpenAPI can say them
-//! (`k8s.io/apiextensions-apiserver/pkg/controller/openapi`).
+//! Converts CRD schemas to OpenAPI v2 and v3 (`k8s.io/apiextensions-apiserver/pkg/controller/openapi`).
 //!
-//! The new form says everything. Clients of the old one take it at its word where it cannot say enough: a
-//! field whose unknown members are kept, or that may be null, has neither type nor members there.
+//! OpenAPI v3 can express the whole schema. In v2, a field that is nullable or preserves unknown fields loses its type
+//! and properties, because clients would otherwise reject valid objects.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use super::names::{Form, META};
-use super::types::{type_meta, wrapped};
+use super::names::{META, SpecVersion};
+use super::types::{add_type_meta, wrap_ref};
 use crate::builtin::describe;
 
 const PRESERVE: &str = "x-kubernetes-preserve-unknown-fields";
@@ -16,16 +15,16 @@ const EMBEDDED: &str = "x-kubernetes-embedded-resource";
 const INT_OR_STRING: &str = "x-kubernetes-int-or-string";
 const JUNCTORS: [&str; 4] = ["allOf", "anyOf", "not", "oneOf"];
 
-/// The schema of an object of a custom kind. `given` is `openAPIV3Schema` of the definition.
-pub(super) fn of_object(form: Form, given: Value) -> Map {
-    let Value::Object(given) = given else { return untyped() };
-    if form == Form::Two && flag(&given, PRESERVE) {
+/// Returns the published schema of a custom resource. `source` is the CRD's `openAPIV3Schema`.
+pub(super) fn resource_schema(spec: SpecVersion, source: Value) -> Map {
+    let Value::Object(source) = source else { return untyped() };
+    if spec == SpecVersion::V2 && flag(&source, PRESERVE) {
         return untyped();
     }
-    let Value::Object(mut schema) = node(form, given) else { return untyped() };
+    let Value::Object(mut schema) = convert(spec, source) else { return untyped() };
     if let Some(properties) = schema.object_mut("properties") {
-        properties.insert("metadata", metadata(form, "ObjectMeta"));
-        type_meta(properties);
+        properties.insert("metadata", metadata(spec, "ObjectMeta"));
+        add_type_meta(properties);
     }
     schema
 }
@@ -34,22 +33,22 @@ fn untyped() -> Map {
     Map::from_iter([("type".to_owned(), Value::from("object"))])
 }
 
-/// The schema of `metadata`.
-pub(super) fn metadata(form: Form, name: &str) -> Value {
+/// Returns the schema of `metadata`.
+pub(super) fn metadata(spec: SpecVersion, name: &str) -> Value {
     let mut schema = Map::new();
-    schema.insert("$ref", form.reference(&format!("{META}.{name}")));
+    schema.insert("$ref", spec.reference(&format!("{META}.{name}")));
     if let Some(text) = describe("", "metadata") {
         schema.insert("description", text);
     }
-    wrapped(form, schema)
+    wrap_ref(spec, schema)
 }
 
 fn flag(map: &Map, name: &str) -> bool {
     map.get(name) == Some(&Value::Bool(true))
 }
 
-/// Whether a keyword says nothing: `false`, or empty where that is the same as absent.
-fn says_nothing(name: &str, value: &Value) -> bool {
+/// Returns whether a keyword's value is equivalent to omitting the keyword.
+fn is_redundant(name: &str, value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => !matches!(name, "additionalProperties" | "default" | "example"),
         Value::String(text) => text.is_empty() && !matches!(name, "default" | "example"),
@@ -59,41 +58,41 @@ fn says_nothing(name: &str, value: &Value) -> bool {
     }
 }
 
-/// A node of the schema and all below it.
-fn node(form: Form, mut given: Map) -> Value {
-    given.retain(|name, value| !says_nothing(name, value));
-    if flag(&given, INT_OR_STRING) {
-        unfold(&mut given);
+/// Converts a schema node recursively.
+fn convert(spec: SpecVersion, mut source: Map) -> Value {
+    source.retain(|name, value| !is_redundant(name, value));
+    if flag(&source, INT_OR_STRING) {
+        unfold_int_or_string(&mut source);
     }
-    if form == Form::Two {
-        simplify(&mut given);
+    if spec == SpecVersion::V2 {
+        downgrade_to_v2(&mut source);
     }
     let mut out = Map::new();
-    for (name, value) in given {
+    for (name, value) in source {
         let value = match (name.as_str(), value) {
-            ("items" | "additionalProperties", Value::Object(inner)) => node(form, inner),
-            ("properties", Value::Object(properties)) => {
-                Value::Object(properties.into_iter().map(|(name, property)| (name, inner(form, property))).collect())
-            }
+            ("items" | "additionalProperties", Value::Object(inner)) => convert(spec, inner),
+            ("properties", Value::Object(properties)) => Value::Object(
+                properties.into_iter().map(|(name, property)| (name, convert_value(spec, property))).collect(),
+            ),
             (_, other) => other,
         };
         out.insert(name, value);
     }
-    if flag(&out, EMBEDDED) && !(form == Form::Two && flag(&out, PRESERVE)) {
-        embed(form, &mut out);
+    if flag(&out, EMBEDDED) && !(spec == SpecVersion::V2 && flag(&out, PRESERVE)) {
+        add_embedded_fields(spec, &mut out);
     }
     Value::Object(out)
 }
 
-fn inner(form: Form, value: Value) -> Value {
+fn convert_value(spec: SpecVersion, value: Value) -> Value {
     match value {
-        Value::Object(map) => node(form, map),
+        Value::Object(map) => convert(spec, map),
         other => other,
     }
 }
 
-/// Says of a number or text what `x-kubernetes-int-or-string` means, for those who do not know it.
-fn unfold(node: &mut Map) {
+/// Expands `x-kubernetes-int-or-string` to `anyOf`, for clients that do not know the extension.
+fn unfold_int_or_string(node: &mut Map) {
     let choice = || vec![json!({"type": "integer"}), json!({"type": "string"})];
     let is_choice = |value: Option<&Value>| value == Some(&Value::Array(choice()));
     let all_of = node.get("allOf").and_then(Value::as_array);
@@ -110,8 +109,8 @@ fn unfold(node: &mut Map) {
     node.insert("allOf", all);
 }
 
-/// Takes away what the old form has no words for.
-fn simplify(node: &mut Map) {
+/// Removes the keywords that OpenAPI v2 cannot express.
+fn downgrade_to_v2(node: &mut Map) {
     let required_dropped: Vec<String> = node
         .get("properties")
         .and_then(Value::as_object)
@@ -136,7 +135,7 @@ fn simplify(node: &mut Map) {
     if kind == "array" && !node.contains_key("items") || kind == "object" && flag(node, PRESERVE) {
         node.remove("type");
     }
-    // A member that may be null cannot be called required.
+    // A nullable field cannot be required in v2.
     if let Some(required) = node.get_mut("required").and_then(Value::as_array_mut) {
         required.retain(|name| !required_dropped.iter().any(|dropped| name.as_str() == Some(dropped)));
         if required.is_empty() {
@@ -145,16 +144,16 @@ fn simplify(node: &mut Map) {
     }
 }
 
-/// Adds what every object has to an object within an object.
-fn embed(form: Form, node: &mut Map) {
+/// Adds `apiVersion`, `kind` and `metadata` to an embedded resource.
+fn add_embedded_fields(spec: SpecVersion, node: &mut Map) {
     if let Some(properties) = node.object_mut("properties") {
-        properties.insert("metadata", metadata(form, "ObjectMeta"));
-        type_meta(properties);
+        properties.insert("metadata", metadata(spec, "ObjectMeta"));
+        add_type_meta(properties);
     }
     let required = node.get_or_insert_with("required", || Value::Array(Vec::new()));
     if let Some(required) = required.as_array_mut() {
         for name in ["kind", "apiVersion"] {
-            if !required.iter().any(|have| have.as_str() == Some(name)) {
+            if !required.iter().any(|existing| existing.as_str() == Some(name)) {
                 required.push(name.into());
             }
         }
@@ -167,19 +166,19 @@ mod tests {
 
     use super::*;
 
-    /// What becomes of `a` of an object in the new and in the old form.
+    /// Asserts the v3 and v2 output for a property's schema.
     #[track_caller]
-    fn check(property: &str, three: &str, two: &str) {
-        let given = format!(r#"{{"type":"object","properties":{{"a":{property}}}}}"#);
-        for (form, expect) in [(Form::Three, three), (Form::Two, two)] {
-            let schema = Value::Object(of_object(form, parse(given.as_bytes()).expect(&given)));
-            let found = schema.at(&["properties", "a"]).expect("is there");
-            assert_eq!(found, &parse(expect.as_bytes()).expect(expect), "{property} in {form:?}");
+    fn check(property: &str, v3: &str, v2: &str) {
+        let source = format!(r#"{{"type":"object","properties":{{"a":{property}}}}}"#);
+        for (spec, expect) in [(SpecVersion::V3, v3), (SpecVersion::V2, v2)] {
+            let schema = Value::Object(resource_schema(spec, parse(source.as_bytes()).expect(&source)));
+            let found = schema.at(&["properties", "a"]).expect("exists");
+            assert_eq!(found, &parse(expect.as_bytes()).expect(expect), "{property} in {spec:?}");
         }
     }
 
     #[test]
-    fn plain_rules_stand_in_both_forms() {
+    fn keeps_simple_constraints() {
         let text = r#"{"type":"string","maxLength":5,"description":"A."}"#;
         check(text, text, text);
         let text = r#"{"type":"string","default":"x"}"#;
@@ -190,11 +189,11 @@ mod tests {
     }
 
     #[test]
-    fn the_old_form_says_nothing_of_what_it_cannot_say_in_full() {
+    fn v2_drops_unsupported_constraints() {
         check(r#"{"type":"string","nullable":true}"#, r#"{"type":"string","nullable":true}"#, "{}");
-        let free =
+        let preserving =
             r#"{"type":"object","x-kubernetes-preserve-unknown-fields":true,"properties":{"b":{"type":"string"}}}"#;
-        check(free, free, r#"{"x-kubernetes-preserve-unknown-fields":true}"#);
+        check(preserving, preserving, r#"{"x-kubernetes-preserve-unknown-fields":true}"#);
         check(
             r#"{"x-kubernetes-int-or-string":true}"#,
             r#"{"x-kubernetes-int-or-string":true,"anyOf":[{"type":"integer"},{"type":"string"}]}"#,
@@ -211,16 +210,16 @@ mod tests {
             r#"{"type":"object","required":["b"],"properties":{"b":{"type":"string","nullable":true}}}"#,
             r#"{"type":"object","properties":{"b":{}}}"#,
         );
-        let whole = parse(br#"{"type":"object","x-kubernetes-preserve-unknown-fields":true}"#).expect("parses");
-        assert_eq!(of_object(Form::Two, whole.clone()), untyped());
-        assert!(of_object(Form::Three, whole).contains_key("properties"));
+        let root = parse(br#"{"type":"object","x-kubernetes-preserve-unknown-fields":true}"#).expect("parses");
+        assert_eq!(resource_schema(SpecVersion::V2, root.clone()), untyped());
+        assert!(resource_schema(SpecVersion::V3, root).contains_key("properties"));
     }
 
     #[test]
-    fn embedded_objects_have_type_and_metadata() {
-        let given = br#"{"type":"object","properties":{"a":{"type":"object","x-kubernetes-embedded-resource":true}}}"#;
-        let schema = Value::Object(of_object(Form::Three, parse(given).expect("parses")));
-        let embedded = schema.at(&["properties", "a"]).expect("is there");
+    fn adds_metadata_to_embedded_resources() {
+        let source = br#"{"type":"object","properties":{"a":{"type":"object","x-kubernetes-embedded-resource":true}}}"#;
+        let schema = Value::Object(resource_schema(SpecVersion::V3, parse(source).expect("parses")));
+        let embedded = schema.at(&["properties", "a"]).expect("exists");
         assert!(embedded.at(&["properties", "metadata", "allOf"]).is_some(), "{embedded}");
         assert_eq!(embedded.get("required"), Some(&json!(["kind", "apiVersion"])));
     }

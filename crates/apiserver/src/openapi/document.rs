@@ -1,5 +1,4 @@
-//! Which documents there are, what each is called, and which kinds it tells of. What it says of them is
-//! left to [`super::builder`].
+//! The set of OpenAPI documents, with their paths, kinds and digests. [`super::builder`] renders their content.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,16 +8,15 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_pki::token_digest;
 
-use super::builder::Parts;
-use super::names::Form;
+use super::builder::Builder;
+use super::names::SpecVersion;
 use crate::builtin;
 use crate::registry::{Kind, Registry, Version};
 
-/// Changed whenever documents are written in another way: part of every digest, since clients keep a
-/// document for as long as its digest stays the same.
-const WRITTEN_AS: &str = "2";
+/// The version of the rendering code, which is part of every digest. Increment it when the output changes, because
+/// clients cache a document until its digest changes.
+const FORMAT_VERSION: &str = "2";
 
-/// How a document is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Encoding {
     Json,
@@ -28,10 +26,10 @@ pub(super) enum Encoding {
 /// A kind in one of its versions.
 pub(super) type Served<'a> = (&'a Kind, &'a Version);
 
-/// What a document is about.
+/// The part of the API that a document covers. Its `Debug` output is part of the digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Subject {
-    /// Everything, in the old form.
+    /// The whole API, as OpenAPI v2.
     All,
     /// `/api`
     Core,
@@ -53,18 +51,18 @@ pub(super) enum Subject {
     Keys,
 }
 
-/// A document that there is, with the kinds that it tells of.
+/// An OpenAPI document and the kinds that it describes.
 #[derive(Debug)]
 pub(super) struct Document<'a> {
     pub(super) subject: Subject,
-    /// What `/version` answers, without a leading `v`.
+    /// The server version, without a leading `v`.
     pub(super) version: &'a str,
     pub(super) kinds: Vec<Served<'a>>,
 }
 
-/// The documents of the new form, by their path below `/openapi/v3`.
+/// Returns the OpenAPI v3 documents, by path below `/openapi/v3`.
 pub(super) fn documents<'a>(registry: &'a Registry, version: &'a str) -> BTreeMap<String, Document<'a>> {
-    let mut all = BTreeMap::new();
+    let mut by_path = BTreeMap::new();
     let fixed = [
         ("api", Subject::Core),
         ("apis", Subject::Groups),
@@ -73,26 +71,26 @@ pub(super) fn documents<'a>(registry: &'a Registry, version: &'a str) -> BTreeMa
         ("openid/v1/jwks", Subject::Keys),
     ];
     for (path, subject) in fixed {
-        all.insert(path.to_owned(), Document { subject, version, kinds: Vec::new() });
+        by_path.insert(path.to_owned(), Document { subject, version, kinds: Vec::new() });
     }
     for kind in registry.kinds() {
         if !kind.group.is_empty() && !kind.custom {
             let subject = Subject::Group(kind.group.clone());
-            all.insert(format!("apis/{}", kind.group), Document { subject, version, kinds: Vec::new() });
+            by_path.insert(format!("apis/{}", kind.group), Document { subject, version, kinds: Vec::new() });
         }
-        for of_kind in kind.versions.iter().filter(|version| version.served) {
-            let (group, name) = (kind.group.clone(), of_kind.name.clone());
+        for kind_version in kind.versions.iter().filter(|version| version.served) {
+            let (group, name) = (kind.group.clone(), kind_version.name.clone());
             let path = base(&group, &name);
             let subject = Subject::GroupVersion { group, version: name };
-            let document = all.entry(path).or_insert_with(|| Document { subject, version, kinds: Vec::new() });
-            document.kinds.push((kind.as_ref(), of_kind));
+            let document = by_path.entry(path).or_insert_with(|| Document { subject, version, kinds: Vec::new() });
+            document.kinds.push((kind.as_ref(), kind_version));
         }
     }
-    all
+    by_path
 }
 
-/// The one document of the old form.
-pub(super) fn everything<'a>(registry: &'a Registry, version: &'a str) -> Document<'a> {
+/// Returns the single OpenAPI v2 document.
+pub(super) fn v2_document<'a>(registry: &'a Registry, version: &'a str) -> Document<'a> {
     let served = |kind: &'a Kind| {
         let versions = kind.versions.iter().filter(|version| version.served);
         versions.map(move |version| (kind, version))
@@ -101,13 +99,13 @@ pub(super) fn everything<'a>(registry: &'a Registry, version: &'a str) -> Docume
     Document { subject: Subject::All, version, kinds }
 }
 
-/// The path of a group and version, without a leading slash.
+/// Returns the path of a group version, without a leading slash.
 pub(super) fn base(group: &str, version: &str) -> String {
     if group.is_empty() { format!("api/{version}") } else { format!("apis/{group}/{version}") }
 }
 
-/// Names the type table and its descriptions.
-static TABLES: LazyLock<String> = LazyLock::new(|| {
+/// The digest of the type table and the descriptions.
+static TABLES_DIGEST: LazyLock<String> = LazyLock::new(|| {
     let digest = |text: &str| hexadecimal(&token_digest(text.as_bytes()));
     digest(builtin::table()) + &digest(builtin::descriptions())
 });
@@ -120,10 +118,10 @@ fn hexadecimal(bytes: &[u8]) -> String {
 }
 
 impl Document<'_> {
-    /// Names the content: what goes into it, not the text that comes out, so that an index costs no
-    /// document. Equal for all tenants whose documents are equal.
+    /// Returns a digest of the document's inputs, so that the index can be served without rendering any document.
+    /// Tenants with identical documents get the same digest.
     pub(super) fn digest(&self) -> String {
-        let mut text = format!("{WRITTEN_AS} {} {} {:?}\n", *TABLES, self.version, self.subject);
+        let mut text = format!("{FORMAT_VERSION} {} {} {:?}\n", *TABLES_DIGEST, self.version, self.subject);
         for (kind, version) in &self.kinds {
             let _ = writeln!(
                 text,
@@ -146,17 +144,17 @@ impl Document<'_> {
         hexadecimal(&token_digest(text.as_bytes()))
     }
 
-    /// The text of the document.
-    pub(super) async fn write(&self, encoding: Encoding) -> Vec<u8> {
-        let form = if self.subject == Subject::All { Form::Two } else { Form::Three };
-        let parts = Parts::collect(self, form);
+    /// Renders the document.
+    pub(super) async fn render(&self, encoding: Encoding) -> Vec<u8> {
+        let spec = if self.subject == Subject::All { SpecVersion::V2 } else { SpecVersion::V3 };
+        let builder = Builder::collect(self, spec);
         match encoding {
-            Encoding::Json => parts.json(self).await,
-            Encoding::Protobuf => parts.protobuf(self).await,
+            Encoding::Json => builder.json(self).await,
+            Encoding::Protobuf => builder.protobuf(self).await,
         }
     }
 
-    /// Only definitions are told of.
+    /// Returns whether the document describes only custom resources.
     pub(super) fn is_custom(&self) -> bool {
         !self.kinds.is_empty() && self.kinds.iter().all(|(kind, _)| kind.custom)
     }
@@ -165,7 +163,7 @@ impl Document<'_> {
         if self.is_custom() && self.subject != Subject::All {
             return json!({"title": "Kubernetes CRD Swagger", "version": "v0.1.0"});
         }
-        // Major and minor version, as kube-apiserver says it.
+        // kube-apiserver reports only the major and minor version.
         let version: Vec<&str> = self.version.splitn(3, '.').take(2).collect();
         json!({"title": "Kubernetes", "version": (version.join("."))})
     }
@@ -194,13 +192,13 @@ mod tests {
         "x-kubernetes-preserve-unknown-fields":true},"d":{"type":"integer","default":1}}}}}}}]}}"#;
 
     fn sample() -> Registry {
-        let Ok(Value::Object(definition)) = parse(SAMPLE.as_bytes()) else { panic!("the sample is an object") };
+        let Ok(Value::Object(crd)) = parse(SAMPLE.as_bytes()) else { panic!("the sample is an object") };
         let (tenant, resource) =
             (Tenant::platform(), Resource::new("customresourcedefinitions", "apiextensions.k8s.io"));
         let key = Key { tenant, resource, namespace: "".into(), name: "things.example.org".into() };
         let body = Encoded { bytes: SAMPLE.into(), splice: "{\"metadata\":{".len() };
         let stored = Arc::new(Entry::of(key, Revision(1), body));
-        let custom = kind_from_definition(&definition, Some(&stored), &Interner::new()).expect("the sample is right");
+        let custom = kind_from_definition(&crd, Some(&stored), &Interner::new()).expect("the sample CRD is valid");
         let builtin = kinds().into_iter().filter(|kind| matches!(kind.plural.as_str(), "configmaps" | "roles"));
         Registry::new(builtin).with_custom([Arc::new(custom)])
     }
@@ -216,32 +214,32 @@ mod tests {
         }
     }
 
-    /// Clients keep a document for as long as its digest is the same, and the digest does not come from
-    /// the text: whoever changes how documents are written has to change [`WRITTEN_AS`].
+    /// Clients cache documents by digest, and the digest does not cover the output. Any change to the rendering must
+    /// therefore increment [`FORMAT_VERSION`].
     #[tokio::test]
-    async fn documents_are_written_as_the_digest_says() {
+    async fn output_matches_format_version() {
         let registry = sample();
-        let mut all = documents(&registry, "1.36.0");
-        all.insert("v2".to_owned(), everything(&registry, "1.36.0"));
+        let mut by_path = documents(&registry, "1.36.0");
+        by_path.insert("v2".to_owned(), v2_document(&registry, "1.36.0"));
         let mut texts = Vec::new();
-        for document in all.values() {
-            let text = document.write(Encoding::Json).await;
+        for document in by_path.values() {
+            let text = document.render(Encoding::Json).await;
             texts.push(without_descriptions(parse(&text).expect("JSON")).to_string());
         }
-        let found = (WRITTEN_AS, hexadecimal(&token_digest(texts.join("\n").as_bytes())[..8]));
+        let found = (FORMAT_VERSION, hexadecimal(&token_digest(texts.join("\n").as_bytes())[..8]));
         let expect = ("2", "416E6D514B46A8A2".to_owned());
-        assert_eq!(found, expect, "raise WRITTEN_AS, then write both down here");
+        assert_eq!(found, expect, "increment FORMAT_VERSION, then update both expected values");
     }
 
     #[test]
-    fn every_served_kind_and_each_of_its_fields_is_described() {
+    fn all_kinds_and_fields_have_descriptions() {
         for kind in kinds() {
             for version in &kind.versions {
                 let message = message_of_kind(&version.api_version(&kind.group), &kind.kind).expect("has a type");
                 for field in std::iter::once("").chain(message.fields.iter().map(|field| field.name)) {
                     assert!(
                         builtin::describe(message.name, field).is_some(),
-                        "{} has no text for '{field}'",
+                        "{} has no description for '{field}'",
                         message.name
                     );
                 }
@@ -250,13 +248,13 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_changes_with_everything_that_a_document_tells() {
-        let digest = |registry: &Registry, version: &str| everything(registry, version).digest();
+    fn digest_changes_with_inputs() {
+        let digest = |registry: &Registry, version: &str| v2_document(registry, version).digest();
         let registry = sample();
-        let same = digest(&registry, "1.36.0");
-        assert_eq!(digest(&sample(), "1.36.0"), same);
-        assert_ne!(digest(&registry, "1.36.1"), same);
-        assert_ne!(digest(&registry.with_custom([]), "1.36.0"), same);
+        let original = digest(&registry, "1.36.0");
+        assert_eq!(digest(&sample(), "1.36.0"), original);
+        assert_ne!(digest(&registry, "1.36.1"), original);
+        assert_ne!(digest(&registry.with_custom([]), "1.36.0"), original);
         let documents = documents(&registry, "1.36.0");
         let digests: std::collections::BTreeSet<String> = documents.values().map(Document::digest).collect();
         assert_eq!(digests.len(), documents.len());

@@ -1,72 +1,65 @@
-//! Documents in protobuf: the messages of gnostic's `OpenAPIv2.proto` and `OpenAPIv3.proto`, written from
-//! the JSON of a document by tables of fields.
+//! Table-driven encoding of JSON OpenAPI documents as gnostic's `OpenAPIv2.proto` and `OpenAPIv3.proto` messages.
 //!
-//! Members that a table does not name and that are no extensions (`x-…`) are left out: the old form has no
-//! place for `oneOf`, say.
+//! Fields that are neither in a table nor extensions (`x-…`) are omitted, such as `oneOf` in v2.
 
 pub(super) mod v2;
 pub(super) mod v3;
 
 use allotment_machinery::json::{Map, Value};
 
-/// A message: its fields and the number of its extensions, 0 where it has none.
+/// A protobuf message's fields, and the field number for its extensions (0 if it has none).
 #[derive(Debug)]
-pub(super) struct Shape {
+pub(super) struct Descriptor {
     pub(super) fields: &'static [(&'static str, u32, Field)],
     pub(super) extensions: u32,
 }
 
-/// How a member of the JSON object is written.
+/// The protobuf encoding of a JSON field.
 #[derive(Debug)]
 pub(super) enum Field {
-    /// A text.
-    Text,
-    /// Texts, one field each.
-    Texts,
-    /// A text as a message of one text: the type of a schema.
-    WrappedText,
-    /// A truth value.
-    Flag,
-    /// A whole number.
+    String,
+    /// A repeated string.
+    Strings,
+    /// A string wrapped in a message, used for a schema's type.
+    WrappedString,
+    Bool,
     Integer,
-    /// A number.
     Double,
     /// Any value, as YAML.
     Any,
-    /// Any values, one field each.
+    /// A repeated `Any`.
     Anys,
-    /// A default: a message with a number, a truth value or a text, empty for anything else.
+    /// A default value: a message with a number, boolean or string. It is empty for other types.
     Scalar,
-    /// A message.
-    Message(&'static Shape),
-    /// Messages, one field each.
-    Messages(&'static Shape),
-    /// A message, or a reference in its place.
-    OrReference(&'static Shape),
-    /// The same, one field each.
-    OrReferences(&'static Shape),
-    /// A message within a message of one field with this number.
-    Within(u32, &'static Field),
-    /// A message of names and values: the number of the entries in it, and what each value is.
+    Message(&'static Descriptor),
+    /// A repeated message.
+    Messages(&'static Descriptor),
+    /// A `oneof` of a message and a reference.
+    OrReference(&'static Descriptor),
+    /// A repeated `OrReference`.
+    OrReferences(&'static Descriptor),
+    /// A value wrapped in a message, under this field number.
+    Wrapped(u32, &'static Field),
+    /// A message of name-value pairs: the field number of the entries, and the encoding of the values.
     Named(u32, &'static Field),
-    /// A schema or a truth value (`additionalProperties`).
-    OrFlag(&'static Field),
-    /// Values, one field each.
-    Each(&'static Field),
-    /// A parameter of the old form: of the body, of the query or of the path.
-    OldParameter,
+    /// A schema or a boolean (`additionalProperties`).
+    OrBool(&'static Field),
+    /// A repeated field.
+    Repeated(&'static Field),
+    /// An OpenAPI v2 body, query or path parameter.
+    V2Parameter,
 }
 
-/// A document, or a part of one, as the message `shape`.
-pub(super) fn encode(shape: &Shape, value: &Value) -> Vec<u8> {
+/// Encodes a JSON object as the message that `descriptor` describes.
+pub(super) fn encode(descriptor: &Descriptor, value: &Value) -> Vec<u8> {
     let mut out = Vec::new();
     if let Some(map) = value.as_object() {
-        members(shape, map, &mut out);
+        encode_fields(descriptor, map, &mut out);
     }
     out
 }
 
-/// An entry of a message of names and values, with the number that entries have there.
+/// Encodes a name-value pair as field `number`.
 pub(super) fn entry(number: u32, name: &str, value: &[u8]) -> Vec<u8> {
     let mut inner = Vec::with_capacity(name.len() + value.len() + 8);
     bytes(1, name.as_bytes(), &mut inner);
@@ -76,7 +69,7 @@ pub(super) fn entry(number: u32, name: &str, value: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A field of bytes.
+/// Appends a length-delimited field.
 pub(super) fn bytes(number: u32, content: &[u8], out: &mut Vec<u8>) {
     varint(u64::from(number) << 3 | 2, out);
     varint(content.len() as u64, out);
@@ -91,21 +84,21 @@ fn varint(mut value: u64, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
-fn members(shape: &Shape, map: &Map, out: &mut Vec<u8>) {
-    for (name, number, field) in shape.fields {
+fn encode_fields(descriptor: &Descriptor, map: &Map, out: &mut Vec<u8>) {
+    for (name, number, field) in descriptor.fields {
         if let Some(value) = map.get(name) {
             write(*number, field, value, out);
         }
     }
-    if shape.extensions == 0 {
+    if descriptor.extensions == 0 {
         return;
     }
     for (name, value) in map.iter().filter(|(name, _)| name.starts_with("x-")) {
-        out.extend_from_slice(&entry(shape.extensions, name, &any(value)));
+        out.extend_from_slice(&entry(descriptor.extensions, name, &any(value)));
     }
 }
 
-/// `Any`: its field 2 is YAML, of which JSON is a part.
+/// Encodes an `Any`. Its field 2 holds YAML, which is a superset of JSON.
 fn any(value: &Value) -> Vec<u8> {
     let mut out = Vec::new();
     bytes(2, &value.to_vec(), &mut out);
@@ -115,14 +108,14 @@ fn any(value: &Value) -> Vec<u8> {
 fn write(number: u32, field: &Field, value: &Value, out: &mut Vec<u8>) {
     let list = value.as_array().unwrap_or_default();
     match field {
-        Field::Text => bytes(number, value.as_str().unwrap_or_default().as_bytes(), out),
-        Field::Texts => list.iter().for_each(|text| write(number, &Field::Text, text, out)),
-        Field::WrappedText => {
+        Field::String => bytes(number, value.as_str().unwrap_or_default().as_bytes(), out),
+        Field::Strings => list.iter().for_each(|text| write(number, &Field::String, text, out)),
+        Field::WrappedString => {
             let mut inner = Vec::new();
-            write(1, &Field::Text, value, &mut inner);
+            write(1, &Field::String, value, &mut inner);
             bytes(number, &inner, out);
         }
-        Field::Flag => {
+        Field::Bool => {
             if value.as_bool() == Some(true) {
                 varint(u64::from(number) << 3, out);
                 varint(1, out);
@@ -139,31 +132,31 @@ fn write(number: u32, field: &Field, value: &Value, out: &mut Vec<u8>) {
             let mut inner = Vec::new();
             match value {
                 Value::Number(_) => double(1, value, &mut inner),
-                // A choice is written even where it is false.
+                // A `oneof` field is encoded even if it is false.
                 Value::Bool(flag) => inner.extend_from_slice(&[2 << 3, u8::from(*flag)]),
                 Value::String(text) => bytes(3, text.as_bytes(), &mut inner),
                 Value::Null | Value::Array(_) | Value::Object(_) => {}
             }
             bytes(number, &inner, out);
         }
-        Field::Message(shape) => bytes(number, &encode(shape, value), out),
-        Field::Messages(shape) => list.iter().for_each(|value| bytes(number, &encode(shape, value), out)),
-        Field::OrReference(shape) => {
+        Field::Message(descriptor) => bytes(number, &encode(descriptor, value), out),
+        Field::Messages(descriptor) => list.iter().for_each(|value| bytes(number, &encode(descriptor, value), out)),
+        Field::OrReference(descriptor) => {
             let mut inner = Vec::new();
             match value.get("$ref") {
                 Some(target) => {
                     let mut reference = Vec::new();
-                    write(1, &Field::Text, target, &mut reference);
+                    write(1, &Field::String, target, &mut reference);
                     bytes(2, &reference, &mut inner);
                 }
-                None => bytes(1, &encode(shape, value), &mut inner),
+                None => bytes(1, &encode(descriptor, value), &mut inner),
             }
             bytes(number, &inner, out);
         }
-        Field::OrReferences(shape) => {
-            list.iter().for_each(|value| write(number, &Field::OrReference(shape), value, out));
+        Field::OrReferences(descriptor) => {
+            list.iter().for_each(|value| write(number, &Field::OrReference(descriptor), value, out));
         }
-        Field::Within(inner_number, field) => {
+        Field::Wrapped(inner_number, field) => {
             let mut inner = Vec::new();
             write(*inner_number, field, value, &mut inner);
             bytes(number, &inner, out);
@@ -178,7 +171,7 @@ fn write(number: u32, field: &Field, value: &Value, out: &mut Vec<u8>) {
             }
             bytes(number, &inner, out);
         }
-        Field::OrFlag(field) => {
+        Field::OrBool(field) => {
             let mut inner = Vec::new();
             match value {
                 Value::Bool(flag) => inner.extend_from_slice(&[2 << 3, u8::from(*flag)]),
@@ -186,14 +179,14 @@ fn write(number: u32, field: &Field, value: &Value, out: &mut Vec<u8>) {
             }
             bytes(number, &inner, out);
         }
-        Field::Each(field) => list.iter().for_each(|value| write(number, field, value, out)),
-        Field::OldParameter => bytes(number, &v2::parameter(value), out),
+        Field::Repeated(field) => list.iter().for_each(|value| write(number, field, value, out)),
+        Field::V2Parameter => bytes(number, &v2::parameter(value), out),
     }
 }
 
 fn double(number: u32, value: &Value, out: &mut Vec<u8>) {
-    let Value::Number(written) = value else { return };
-    let value: f64 = written.as_str().parse().unwrap_or_default();
+    let Value::Number(literal) = value else { return };
+    let value: f64 = literal.as_str().parse().unwrap_or_default();
     varint(u64::from(number) << 3 | 1, out);
     out.extend_from_slice(&value.to_le_bytes());
 }
@@ -205,12 +198,12 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(shape: &Shape, text: &str, expect: &[u8]) {
-        assert_eq!(encode(shape, &parse(text.as_bytes()).expect(text)), expect, "{text}");
+    fn check(descriptor: &Descriptor, text: &str, expect: &[u8]) {
+        assert_eq!(encode(descriptor, &parse(text.as_bytes()).expect(text)), expect, "{text}");
     }
 
     #[test]
-    fn lengths_are_written_seven_bits_a_byte() {
+    fn encodes_varints() {
         let mut out = Vec::new();
         bytes(8, &[0; 300], &mut out);
         assert_eq!(out[..3], [0x42, 0xac, 0x02]);
@@ -220,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn schemas_of_the_new_form_stand_within_a_choice_of_schema_and_reference() {
+    fn encodes_v3_schemas() {
         check(&v3::SCHEMA, r#"{"type":"string"}"#, b"\xca\x01\x06string");
         check(&v3::SCHEMA, r#"{"default":""}"#, b"\x8a\x02\x02\x1a\x00");
         check(&v3::SCHEMA, r#"{"default":false}"#, b"\x8a\x02\x02\x10\x00");
@@ -232,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn schemas_of_the_old_form_hold_their_reference_themselves() {
+    fn encodes_v2_schemas() {
         check(&v2::SCHEMA, r##"{"$ref":"#/a"}"##, b"\x0a\x03#/a");
         check(&v2::SCHEMA, r#"{"type":"string"}"#, b"\xb2\x01\x08\x0a\x06string");
         check(&v2::SCHEMA, r#"{"oneOf":[{}]}"#, b"");
@@ -240,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_of_the_old_form_are_told_apart_by_their_place() {
+    fn encodes_v2_parameters_by_location() {
         let parameter = |text: &str| v2::parameter(&parse(text.as_bytes()).expect(text));
         assert_eq!(parameter(r#"{"in":"query","name":"q"}"#), b"\x0a\x0e\x12\x0c\x1a\x0a\x12\x05query\x22\x01q");
         assert_eq!(parameter(r#"{"in":"path","name":"p"}"#), b"\x0a\x0d\x12\x0b\x22\x09\x12\x04path\x22\x01p");

@@ -1,29 +1,29 @@
-//! What the documents call things: schemas, operations, tags.
+//! Names of OpenAPI schemas, operations and tags.
 
-/// Which of the two forms of OpenAPI is written.
+/// A version of the OpenAPI specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Form {
+pub(super) enum SpecVersion {
     /// OpenAPI 2.0 (Swagger).
-    Two,
+    V2,
     /// OpenAPI 3.0.
-    Three,
+    V3,
 }
 
-impl Form {
-    /// What a reference to the schema `name` says.
+impl SpecVersion {
+    /// Returns the `$ref` value for the schema `name`.
     pub(super) fn reference(self, name: &str) -> String {
         match self {
-            Form::Two => format!("#/definitions/{name}"),
-            Form::Three => format!("#/components/schemas/{name}"),
+            SpecVersion::V2 => format!("#/definitions/{name}"),
+            SpecVersion::V3 => format!("#/components/schemas/{name}"),
         }
     }
 }
 
-/// The package of `apimachinery`'s metadata types, as schemas are named by it.
+/// The schema name prefix for `metav1` types.
 pub(super) const META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1";
 
-/// The schema of a built-in message: `core/v1.ConfigMap` → `io.k8s.api.core.v1.ConfigMap`.
-pub(super) fn of_message(message: &str) -> String {
+/// Returns the schema name of a built-in message: `core/v1.ConfigMap` → `io.k8s.api.core.v1.ConfigMap`.
+pub(super) fn builtin_schema(message: &str) -> String {
     let (package, name) = message.rsplit_once('.').unwrap_or(("", message));
     match package {
         "meta/v1" => format!("{META}.{name}"),
@@ -33,8 +33,8 @@ pub(super) fn of_message(message: &str) -> String {
     }
 }
 
-/// The API group of a built-in message's package: `rbac/v1.Role` → `rbac.authorization.k8s.io`, `v1`.
-pub(super) fn group_of_message(message: &str) -> (String, &str) {
+/// Returns the group and version of a built-in message: `rbac/v1.Role` → `rbac.authorization.k8s.io`, `v1`.
+pub(super) fn message_group_version(message: &str) -> (String, &str) {
     let package = message.rsplit_once('.').map_or("", |(package, _)| package);
     let (group, version) = package.split_once('/').unwrap_or((package, ""));
     let group = match group {
@@ -46,13 +46,13 @@ pub(super) fn group_of_message(message: &str) -> (String, &str) {
     (group, version)
 }
 
-/// The schema of a custom kind: the group backwards, version, kind.
-pub(super) fn of_custom(group: &str, version: &str, kind: &str) -> String {
+/// Returns the schema name of a custom resource: the reversed group, the version and the kind.
+pub(super) fn custom_schema(group: &str, version: &str, kind: &str) -> String {
     let reversed: Vec<&str> = group.split('.').rev().filter(|part| !part.is_empty()).collect();
     format!("{}.{version}.{kind}", reversed.join("."))
 }
 
-/// What operations of a group and version have in their ids and as their tag.
+/// The name of a group version in operation IDs and tags.
 pub(super) struct GroupVersionName {
     /// `RbacAuthorizationV1`
     pub(super) id: String,
@@ -60,7 +60,7 @@ pub(super) struct GroupVersionName {
     pub(super) tag: String,
 }
 
-/// The name of `group` in `version`, or of the group alone where that is empty.
+/// Returns the names for a group version, or for the group alone if `version` is empty.
 pub(super) fn group_version(group: &str, version: &str) -> GroupVersionName {
     let group = if group.is_empty() { "core" } else { group.strip_suffix(".k8s.io").unwrap_or(group) };
     let id = format!("{}{}", identifier(group, true), identifier(version, true));
@@ -69,7 +69,7 @@ pub(super) fn group_version(group: &str, version: &str) -> GroupVersionName {
     GroupVersionName { id, tag }
 }
 
-/// Letters, digits and underscores of `text`; what follows anything else is capitalised.
+/// Converts `text` to camel case, keeping only letters, digits and underscores.
 pub(super) fn identifier(text: &str, mut capitalise: bool) -> String {
     let mut out = String::with_capacity(text.len());
     for (index, letter) in text.chars().enumerate() {
@@ -90,16 +90,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schemas_are_named_by_package_or_by_group_backwards() {
-        assert_eq!(of_message("core/v1.ConfigMap"), "io.k8s.api.core.v1.ConfigMap");
-        assert_eq!(of_message("meta/v1.ObjectMeta"), "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta");
-        assert_eq!(of_custom("example.com", "v1", "Thing"), "com.example.v1.Thing");
-        assert_eq!(group_of_message("rbac/v1.Role"), ("rbac.authorization.k8s.io".to_owned(), "v1"));
-        assert_eq!(group_of_message("core/v1.Event"), (String::new(), "v1"));
+    fn builds_schema_names() {
+        assert_eq!(builtin_schema("core/v1.ConfigMap"), "io.k8s.api.core.v1.ConfigMap");
+        assert_eq!(builtin_schema("meta/v1.ObjectMeta"), "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta");
+        assert_eq!(custom_schema("example.com", "v1", "Thing"), "com.example.v1.Thing");
+        assert_eq!(message_group_version("rbac/v1.Role"), ("rbac.authorization.k8s.io".to_owned(), "v1"));
+        assert_eq!(message_group_version("core/v1.Event"), (String::new(), "v1"));
     }
 
     #[test]
-    fn operations_are_named_by_group_and_version() {
+    fn builds_operation_names() {
         let check = |group: &str, version: &str, id: &str, tag: &str| {
             let name = group_version(group, version);
             assert_eq!((name.id.as_str(), name.tag.as_str()), (id, tag));

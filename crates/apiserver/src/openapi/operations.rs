@@ -1,4 +1,4 @@
-//! Which paths a kind has and what each operation on them takes and answers, for both forms of OpenAPI.
+//! The paths and operations of a resource, independent of the OpenAPI version.
 
 use super::names::{self, META};
 use super::parameters::{
@@ -11,7 +11,6 @@ use crate::registry::{Kind, Version};
 pub(super) struct PathItem {
     /// `/api/v1/namespaces/{namespace}/configmaps`
     pub(super) path: String,
-    /// What can be done there.
     pub(super) operations: Vec<Operation>,
 }
 
@@ -20,61 +19,58 @@ pub(super) struct PathItem {
 pub(super) enum RequestBody {
     /// An object of this schema.
     Object(String),
-    /// Options, which may be left out.
+    /// An optional options object of this schema.
     Options(String),
-    /// A patch; strategic merge patch is for built-in kinds alone.
+    /// A patch. Only built-in kinds support strategic merge patch.
     Patch { strategic: bool },
 }
 
-/// Which kind an operation is about.
+/// The kind that an operation acts on.
 #[derive(Clone, Debug)]
-pub(super) struct Subject {
+pub(super) struct GroupVersionKind {
     pub(super) group: String,
     pub(super) version: String,
     pub(super) kind: String,
 }
 
-/// One operation.
 #[derive(Debug)]
 pub(super) struct Operation {
     /// `get`, `put`, `post`, `delete`, `patch`
     pub(super) method: &'static str,
     /// `createCoreV1NamespacedConfigMap`
     pub(super) id: String,
-    /// What it does.
     pub(super) description: String,
     /// `core_v1`
     pub(super) tag: String,
-    /// `x-kubernetes-action` and which kind it is about; absent for discovery.
-    pub(super) about: Option<(&'static str, Subject)>,
-    /// All that it takes, sorted by name.
+    /// `x-kubernetes-action` and `x-kubernetes-group-version-kind`. `None` for discovery.
+    pub(super) target: Option<(&'static str, GroupVersionKind)>,
+    /// All parameters, sorted by name.
     pub(super) parameters: Vec<Parameter>,
-    /// What is sent.
     pub(super) body: Option<RequestBody>,
-    /// Codes of success and their meaning.
-    pub(super) answers: &'static [(u16, &'static str)],
-    /// The schema of what is answered; absent where it is text.
-    pub(super) answer: Option<String>,
-    /// Whether it may be a watch.
+    /// The success status codes and their descriptions.
+    pub(super) success_codes: &'static [(u16, &'static str)],
+    /// The name of the response schema, or `None` for a string.
+    pub(super) response_schema: Option<String>,
+    /// Whether the response can be a watch stream.
     pub(super) watches: bool,
-    /// Whether it is about a custom kind.
+    /// Whether the operation acts on a custom resource.
     pub(super) custom: bool,
-    /// What the answer is written in, where that is one thing only.
+    /// The response media type, if there is only one.
     pub(super) media: Option<&'static str>,
 }
 
 const OK: &[(u16, &str)] = &[(200, "OK")];
-const MADE: &[(u16, &str)] = &[(200, "OK"), (201, "Created")];
-const MADE_OR_TAKEN: &[(u16, &str)] = &[(200, "OK"), (201, "Created"), (202, "Accepted")];
-const TAKEN: &[(u16, &str)] = &[(200, "OK"), (202, "Accepted")];
+const OK_CREATED: &[(u16, &str)] = &[(200, "OK"), (201, "Created")];
+const OK_CREATED_ACCEPTED: &[(u16, &str)] = &[(200, "OK"), (201, "Created"), (202, "Accepted")];
+const OK_ACCEPTED: &[(u16, &str)] = &[(200, "OK"), (202, "Accepted")];
 
-/// A document of discovery: what is read at `path`.
+/// Returns the path item for a discovery endpoint.
 pub(super) fn discovery(
     path: &str,
     id: &str,
     tag: &str,
     description: &str,
-    answer: Option<String>,
+    response_schema: Option<String>,
     media: Option<&'static str>,
 ) -> PathItem {
     let operation = Operation {
@@ -82,20 +78,20 @@ pub(super) fn discovery(
         id: id.to_owned(),
         description: description.to_owned(),
         tag: tag.to_owned(),
-        about: None,
+        target: None,
         parameters: Vec::new(),
         body: None,
-        answers: OK,
+        success_codes: OK,
         media,
         custom: false,
-        answer,
+        response_schema,
         watches: false,
     };
     PathItem { path: path.to_owned(), operations: vec![operation] }
 }
 
 /// A kind in one version, with the names of its schemas.
-pub(super) struct Of<'a> {
+pub(super) struct ResourceInfo<'a> {
     pub(super) kind: &'a Kind,
     pub(super) version: &'a Version,
     /// The schema of an object.
@@ -104,166 +100,177 @@ pub(super) struct Of<'a> {
     pub(super) list: String,
 }
 
-/// Everything about a kind that its operations share.
-struct Plan<'a> {
-    of: &'a Of<'a>,
+/// The context that all operations of a resource share.
+struct OperationBuilder<'a> {
+    resource: &'a ResourceInfo<'a>,
     root: String,
     name: names::GroupVersionName,
 }
 
-impl Plan<'_> {
-    fn verbs(&self, verb: &str) -> bool {
-        self.of.version.verbs.contains(&verb)
+impl OperationBuilder<'_> {
+    fn supports(&self, verb: &str) -> bool {
+        self.resource.version.verbs.contains(&verb)
     }
 
-    /// Whether the media types of watches are told of; kube-apiserver does so for built-in kinds alone.
+    /// Returns whether to list the watch media types. kube-apiserver lists them only for built-in kinds.
     fn watches(&self) -> bool {
-        self.verbs("watch") && !self.of.kind.custom
+        self.supports("watch") && !self.resource.kind.custom
     }
 
-    fn subject(&self) -> Subject {
-        Subject {
-            group: self.of.kind.group.clone(),
-            version: self.of.version.name.clone(),
-            kind: self.of.kind.kind.clone(),
+    fn gvk(&self) -> GroupVersionKind {
+        GroupVersionKind {
+            group: self.resource.kind.group.clone(),
+            version: self.resource.version.name.clone(),
+            kind: self.resource.kind.kind.clone(),
         }
     }
 
-    /// The parameters of an operation: its own, those of its path, and `pretty`.
-    fn parameters(&self, own: &[Parameter], named: bool, in_namespace: bool) -> Vec<Parameter> {
-        let mut all = own.to_vec();
-        all.push(PRETTY);
-        all.extend(named.then_some(NAME));
-        all.extend(in_namespace.then_some(NAMESPACE));
-        all.sort_by_key(|parameter| parameter.name);
-        all
+    /// Returns `query` together with the path parameters and `pretty`.
+    fn parameters(&self, query: &[Parameter], named: bool, in_namespace: bool) -> Vec<Parameter> {
+        let mut parameters = query.to_vec();
+        parameters.push(PRETTY);
+        parameters.extend(named.then_some(NAME));
+        parameters.extend(in_namespace.then_some(NAMESPACE));
+        parameters.sort_by_key(|parameter| parameter.name);
+        parameters
     }
 
     fn namespaced(&self) -> bool {
-        self.of.kind.namespaced
+        self.resource.kind.namespaced
     }
 
-    fn operation(&self, method: &'static str, verb: &str, action: &'static str, rest: &str) -> Operation {
+    fn operation(&self, method: &'static str, verb: &str, action: &'static str, suffix: &str) -> Operation {
         let in_namespace = if self.namespaced() { "Namespaced" } else { "" };
         let middle = if action == "deletecollection" { "Collection" } else { "" };
         Operation {
             method,
-            id: format!("{verb}{}{middle}{in_namespace}{}{rest}", self.name.id, self.of.kind.kind),
+            id: format!("{verb}{}{middle}{in_namespace}{}{suffix}", self.name.id, self.resource.kind.kind),
             description: String::new(),
             tag: self.name.tag.clone(),
-            about: Some((action, self.subject())),
+            target: Some((action, self.gvk())),
             parameters: Vec::new(),
             body: None,
-            answers: OK,
-            answer: Some(self.of.object.clone()),
+            success_codes: OK,
+            response_schema: Some(self.resource.object.clone()),
             watches: false,
             media: None,
-            custom: self.of.kind.custom,
+            custom: self.resource.kind.custom,
         }
     }
 
-    /// Get, put and patch of an object or of a subresource of it.
-    fn object_operations(&self, sub: &str, schema: &str, about: &Subject, verbs: [bool; 3]) -> Vec<Operation> {
-        let rest = names::identifier(sub, true);
-        let what = if sub.is_empty() { about.kind.clone() } else { format!("{sub} of one {}", self.of.kind.kind) };
-        let one = if sub.is_empty() { "one " } else { "the " };
-        let at = |own: &[Parameter]| self.parameters(own, true, self.namespaced());
+    /// Returns the GET, PUT and PATCH operations of an object or subresource.
+    fn object_operations(
+        &self,
+        sub: &str,
+        schema: &str,
+        target: &GroupVersionKind,
+        verbs: [bool; 3],
+    ) -> Vec<Operation> {
+        let suffix = names::identifier(sub, true);
+        let noun =
+            if sub.is_empty() { target.kind.clone() } else { format!("{sub} of one {}", self.resource.kind.kind) };
+        let article = if sub.is_empty() { "one " } else { "the " };
+        let parameters_with = |query: &[Parameter]| self.parameters(query, true, self.namespaced());
         let common = |operation: Operation, text: String, action: &'static str| Operation {
             description: text,
-            about: Some((action, about.clone())),
-            answer: Some(schema.to_owned()),
+            target: Some((action, target.clone())),
+            response_schema: Some(schema.to_owned()),
             ..operation
         };
         let [get, put, patch] = verbs;
-        let mut all = Vec::new();
+        let mut operations = Vec::new();
         if get {
-            let operation = self.operation("get", "read", "get", &rest);
-            let text = format!("Read {one}{what}.");
-            // kube-apiserver tells of it for custom kinds alone.
-            let own = if self.of.kind.custom { &[RESOURCE_VERSION][..] } else { &[] };
-            all.push(Operation { parameters: at(own), ..common(operation, text, "get") });
+            let operation = self.operation("get", "read", "get", &suffix);
+            let text = format!("Read {article}{noun}.");
+            // kube-apiserver lists this parameter only for custom resources.
+            let query = if self.resource.kind.custom { &[RESOURCE_VERSION][..] } else { &[] };
+            operations.push(Operation { parameters: parameters_with(query), ..common(operation, text, "get") });
         }
         if put {
-            all.push(Operation {
-                parameters: at(WRITE),
+            operations.push(Operation {
+                parameters: parameters_with(WRITE),
                 body: Some(RequestBody::Object(schema.to_owned())),
-                answers: MADE,
-                ..common(self.operation("put", "replace", "put", &rest), format!("Replace {one}{what}."), "put")
+                success_codes: OK_CREATED,
+                ..common(self.operation("put", "replace", "put", &suffix), format!("Replace {article}{noun}."), "put")
             });
         }
         if patch {
-            let operation = self.operation("patch", "patch", "patch", &rest);
-            all.push(Operation {
-                parameters: at(PATCH),
-                body: Some(RequestBody::Patch { strategic: !self.of.kind.custom }),
-                answers: if self.of.kind.custom { OK } else { MADE },
-                ..common(operation, format!("Change parts of {one}{what}."), "patch")
+            let operation = self.operation("patch", "patch", "patch", &suffix);
+            operations.push(Operation {
+                parameters: parameters_with(PATCH),
+                body: Some(RequestBody::Patch { strategic: !self.resource.kind.custom }),
+                success_codes: if self.resource.kind.custom { OK } else { OK_CREATED },
+                ..common(operation, format!("Partially update {article}{noun}."), "patch")
             });
         }
-        all
+        operations
     }
 
     fn collection(&self) -> Vec<Operation> {
-        let kind = &self.of.kind.kind;
-        let at = |own: &[Parameter]| self.parameters(own, false, self.namespaced());
-        let mut all = Vec::new();
-        if self.verbs("list") {
-            all.push(Operation {
+        let kind = &self.resource.kind.kind;
+        let parameters_with = |query: &[Parameter]| self.parameters(query, false, self.namespaced());
+        let mut operations = Vec::new();
+        if self.supports("list") {
+            operations.push(Operation {
                 description: format!("List or watch objects of kind {kind}."),
-                parameters: at(LIST),
-                answer: Some(self.of.list.clone()),
+                parameters: parameters_with(LIST),
+                response_schema: Some(self.resource.list.clone()),
                 watches: self.watches(),
                 ..self.operation("get", "list", "list", "")
             });
         }
-        if self.verbs("create") {
-            all.push(Operation {
+        if self.supports("create") {
+            operations.push(Operation {
                 description: format!("Create one {kind}."),
-                parameters: at(WRITE),
-                body: Some(RequestBody::Object(self.of.object.clone())),
-                answers: MADE_OR_TAKEN,
+                parameters: parameters_with(WRITE),
+                body: Some(RequestBody::Object(self.resource.object.clone())),
+                success_codes: OK_CREATED_ACCEPTED,
                 ..self.operation("post", "create", "post", "")
             });
         }
-        if self.verbs("deletecollection") {
+        if self.supports("deletecollection") {
             let options = RequestBody::Options(format!("{META}.DeleteOptions"));
-            let custom = self.of.kind.custom;
-            all.push(Operation {
+            let custom = self.resource.kind.custom;
+            operations.push(Operation {
                 description: format!("Delete objects of kind {kind}."),
-                parameters: at(if custom { LIST } else { DELETE_COLLECTION }),
+                parameters: parameters_with(if custom { LIST } else { DELETE_COLLECTION }),
                 body: (!custom).then_some(options),
-                answer: Some(format!("{META}.Status")),
+                response_schema: Some(format!("{META}.Status")),
                 ..self.operation("delete", "delete", "deletecollection", "")
             });
         }
-        all
+        operations
     }
 
     fn object(&self) -> Vec<Operation> {
-        let verbs = [self.verbs("get"), self.verbs("update"), self.verbs("patch")];
-        let mut all = self.object_operations("", &self.of.object, &self.subject(), verbs);
-        if self.verbs("delete") {
-            let answers_object = self.of.kind.strategy.delete_answers_object();
-            all.push(Operation {
-                description: format!("Delete one {}.", self.of.kind.kind),
+        let verbs = [self.supports("get"), self.supports("update"), self.supports("patch")];
+        let mut operations = self.object_operations("", &self.resource.object, &self.gvk(), verbs);
+        if self.supports("delete") {
+            let returns_object = self.resource.kind.strategy.delete_answers_object();
+            operations.push(Operation {
+                description: format!("Delete one {}.", self.resource.kind.kind),
                 parameters: self.parameters(DELETE, true, self.namespaced()),
                 body: Some(RequestBody::Options(format!("{META}.DeleteOptions"))),
-                answers: TAKEN,
-                answer: Some(if answers_object { self.of.object.clone() } else { format!("{META}.Status") }),
+                success_codes: OK_ACCEPTED,
+                response_schema: Some(if returns_object {
+                    self.resource.object.clone()
+                } else {
+                    format!("{META}.Status")
+                }),
                 ..self.operation("delete", "delete", "delete", "")
             });
         }
-        all
+        operations
     }
 
-    /// The list of all namespaces.
-    fn everywhere(&self) -> Operation {
-        let kind = &self.of.kind.kind;
+    /// Returns the list operation across all namespaces.
+    fn list_all_namespaces(&self) -> Operation {
+        let kind = &self.resource.kind.kind;
         Operation {
             id: format!("list{}{kind}ForAllNamespaces", self.name.id),
             description: format!("List or watch objects of kind {kind} in all namespaces."),
             parameters: self.parameters(LIST, false, false),
-            answer: Some(self.of.list.clone()),
+            response_schema: Some(self.resource.list.clone()),
             watches: self.watches(),
             ..self.operation("get", "list", "list", "")
         }
@@ -271,83 +278,88 @@ impl Plan<'_> {
 
     fn subresources(&self) -> Vec<(&'static str, Vec<Operation>)> {
         let all_verbs = [true, true, true];
-        let subresources = &self.of.version.subresources;
-        let mut all = Vec::new();
+        let subresources = &self.resource.version.subresources;
+        let mut by_name = Vec::new();
         if subresources.status {
-            all.push(("status", self.object_operations("status", &self.of.object, &self.subject(), all_verbs)));
+            by_name.push(("status", self.object_operations("status", &self.resource.object, &self.gvk(), all_verbs)));
         }
         if subresources.scale.is_some() {
-            let about = if self.of.kind.custom {
-                self.subject()
+            let target = if self.resource.kind.custom {
+                self.gvk()
             } else {
-                Subject { group: "autoscaling".into(), version: "v1".into(), kind: "Scale".into() }
+                GroupVersionKind { group: "autoscaling".into(), version: "v1".into(), kind: "Scale".into() }
             };
-            let schema = names::of_message("autoscaling/v1.Scale");
-            all.push(("scale", self.object_operations("scale", &schema, &about, all_verbs)));
+            let schema = names::builtin_schema("autoscaling/v1.Scale");
+            by_name.push(("scale", self.object_operations("scale", &schema, &target, all_verbs)));
         }
-        // What leads through to somewhere else takes and answers no objects that a document could describe.
-        for other in subresources.others.iter().filter(|other| !other.streams()) {
-            let own = (self.of.kind.group.as_str(), self.of.version.name.as_str());
-            let (group, version) = other.group_version.unwrap_or(own);
-            let about = Subject { group: group.to_owned(), version: version.to_owned(), kind: other.kind.to_owned() };
-            let schema = subresource_schema(self.of, other);
-            let has = |verb: &str| other.verbs.contains(&verb);
+        // Streaming subresources have no request or response schema.
+        for subresource in subresources.others.iter().filter(|subresource| !subresource.streams()) {
+            let parent = (self.resource.kind.group.as_str(), self.resource.version.name.as_str());
+            let (group, version) = subresource.group_version.unwrap_or(parent);
+            let target = GroupVersionKind {
+                group: group.to_owned(),
+                version: version.to_owned(),
+                kind: subresource.kind.to_owned(),
+            };
+            let schema = subresource_schema(self.resource, subresource);
+            let has = |verb: &str| subresource.verbs.contains(&verb);
             let mut operations =
-                self.object_operations(other.name, &schema, &about, [has("get"), has("update"), has("patch")]);
+                self.object_operations(subresource.name, &schema, &target, [has("get"), has("update"), has("patch")]);
             if has("create") {
-                let rest = names::identifier(other.name, true);
+                let suffix = names::identifier(subresource.name, true);
                 operations.push(Operation {
-                    description: format!("Create the {} of one {}.", other.name, self.of.kind.kind),
-                    about: Some(("post", about)),
+                    description: format!("Create the {} of one {}.", subresource.name, self.resource.kind.kind),
+                    target: Some(("post", target)),
                     parameters: self.parameters(WRITE, true, self.namespaced()),
                     body: Some(RequestBody::Object(schema.clone())),
-                    answers: MADE_OR_TAKEN,
-                    answer: Some(schema),
-                    ..self.operation("post", "create", "post", &rest)
+                    success_codes: OK_CREATED_ACCEPTED,
+                    response_schema: Some(schema),
+                    ..self.operation("post", "create", "post", &suffix)
                 });
             }
-            all.push((other.name, operations));
+            by_name.push((subresource.name, operations));
         }
-        all
+        by_name
     }
 }
 
-/// The schema of a subresource that is neither status nor scale.
-fn subresource_schema(of: &Of<'_>, other: &crate::registry::Subresource) -> String {
-    match other.group_version {
-        None if other.kind == of.kind.kind => of.object.clone(),
-        None => subresource_message(&of.kind.group, &of.version.name, other.kind),
-        Some((group, version)) => subresource_message(group, version, other.kind),
+/// Returns the schema name of a subresource other than `status` and `scale`.
+fn subresource_schema(resource: &ResourceInfo<'_>, subresource: &crate::registry::Subresource) -> String {
+    match subresource.group_version {
+        None if subresource.kind == resource.kind.kind => resource.object.clone(),
+        None => subresource_message(&resource.kind.group, &resource.version.name, subresource.kind),
+        Some((group, version)) => subresource_message(group, version, subresource.kind),
     }
 }
 
 fn subresource_message(group: &str, version: &str, kind: &str) -> String {
     let api_version = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
     crate::builtin::message_of_kind(&api_version, kind)
-        .map_or_else(String::new, |message| names::of_message(message.name))
+        .map_or_else(String::new, |message| names::builtin_schema(message.name))
 }
 
-/// The paths of a kind in one version, below the path of its group and version (`/apis/apps/v1`).
-pub(super) fn of_kind(of: &Of<'_>, base: &str) -> Vec<PathItem> {
-    let plural = &of.kind.plural;
-    let root = if of.kind.namespaced {
+/// Returns the paths of a resource below `base`, its group version path such as `/apis/apps/v1`.
+pub(super) fn resource_paths(resource: &ResourceInfo<'_>, base: &str) -> Vec<PathItem> {
+    let plural = &resource.kind.plural;
+    let root = if resource.kind.namespaced {
         format!("{base}/namespaces/{{namespace}}/{plural}")
     } else {
         format!("{base}/{plural}")
     };
-    let plan = Plan { of, root, name: names::group_version(&of.kind.group, &of.version.name) };
-    let mut all = Vec::new();
-    if of.kind.namespaced && plan.verbs("list") {
-        all.push(PathItem { path: format!("{base}/{plural}"), operations: vec![plan.everywhere()] });
+    let builder =
+        OperationBuilder { resource, root, name: names::group_version(&resource.kind.group, &resource.version.name) };
+    let mut paths = Vec::new();
+    if resource.kind.namespaced && builder.supports("list") {
+        paths.push(PathItem { path: format!("{base}/{plural}"), operations: vec![builder.list_all_namespaces()] });
     }
-    all.push(PathItem { path: plan.root.clone(), operations: plan.collection() });
-    all.push(PathItem { path: format!("{}/{{name}}", plan.root), operations: plan.object() });
-    let subresources = plan.subresources();
-    all.extend(
+    paths.push(PathItem { path: builder.root.clone(), operations: builder.collection() });
+    paths.push(PathItem { path: format!("{}/{{name}}", builder.root), operations: builder.object() });
+    let subresources = builder.subresources();
+    paths.extend(
         subresources
             .into_iter()
-            .map(|(name, operations)| PathItem { path: format!("{}/{{name}}/{name}", plan.root), operations }),
+            .map(|(name, operations)| PathItem { path: format!("{}/{{name}}/{name}", builder.root), operations }),
     );
-    all.retain(|item| !item.operations.is_empty());
-    all
+    paths.retain(|item| !item.operations.is_empty());
+    paths
 }

@@ -1,17 +1,17 @@
-//! Paths and their operations as both forms of OpenAPI write them.
+//! Renders paths and operations as OpenAPI v2 or v3.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use super::names::{Form, META};
+use super::names::{META, SpecVersion};
 use super::operations::{Operation, PathItem, RequestBody};
 use super::parameters::Parameter;
 
-/// What every operation but of text answers in.
+/// The default response media types.
 const MEDIA: &[&str] = &["application/json", "application/yaml"];
-/// The same of those that may be watches.
+/// The response media types of operations that support watch.
 const WATCH_MEDIA: &[&str] = &["application/json", "application/yaml", "application/json;stream=watch"];
-/// The kinds of patches, strategic merge patch last.
+/// The patch media types. Strategic merge patch must be last.
 const PATCHES: &[&str] = &[
     "application/apply-patch+yaml",
     "application/json-patch+json",
@@ -19,67 +19,67 @@ const PATCHES: &[&str] = &[
     "application/strategic-merge-patch+json",
 ];
 
-/// A path with its operations. What all of them take stands beside them, once.
-pub(super) fn path_item(form: Form, item: &PathItem) -> Value {
+/// Renders a path item. Parameters that all its operations share are listed once, on the path.
+pub(super) fn path_item(spec: SpecVersion, item: &PathItem) -> Value {
     let shared = shared_parameters(&item.operations);
     let mut out = Map::new();
     if !shared.is_empty() {
-        out.insert("parameters", shared.iter().map(|parameter| parameter.render(form)).collect::<Vec<_>>());
+        out.insert("parameters", shared.iter().map(|parameter| parameter.render(spec)).collect::<Vec<_>>());
     }
     for operation in &item.operations {
-        out.insert(operation.method, render(form, operation, &shared));
+        out.insert(operation.method, render(spec, operation, &shared));
     }
     Value::Object(out)
 }
 
 fn shared_parameters(operations: &[Operation]) -> Vec<Parameter> {
     let Some((first, rest)) = operations.split_first() else { return Vec::new() };
-    let everywhere = |parameter: &&Parameter| rest.iter().all(|other| other.parameters.contains(parameter));
-    first.parameters.iter().filter(everywhere).copied().collect()
+    let is_shared = |parameter: &&Parameter| rest.iter().all(|other| other.parameters.contains(parameter));
+    first.parameters.iter().filter(is_shared).copied().collect()
 }
 
-fn render(form: Form, operation: &Operation, shared: &[Parameter]) -> Value {
+fn render(spec: SpecVersion, operation: &Operation, shared: &[Parameter]) -> Value {
     let mut out = Map::new();
     out.insert("description", operation.description.as_str());
     out.insert("operationId", operation.id.as_str());
     out.insert("tags", vec![Value::from(operation.tag.as_str())]);
-    if let Some((action, subject)) = &operation.about {
+    if let Some((action, gvk)) = &operation.target {
         out.insert("x-kubernetes-action", *action);
         out.insert(
             "x-kubernetes-group-version-kind",
             json!({
-                "group": (subject.group.as_str()), "version": (subject.version.as_str()),
-                "kind": (subject.kind.as_str())
+                "group": (gvk.group.as_str()), "version": (gvk.version.as_str()),
+                "kind": (gvk.kind.as_str())
             }),
         );
     }
-    let own = operation.parameters.iter().filter(|parameter| !shared.contains(parameter));
-    let mut parameters: Vec<Value> = own.map(|parameter| parameter.render(form)).collect();
+    let specific = operation.parameters.iter().filter(|parameter| !shared.contains(parameter));
+    let mut parameters: Vec<Value> = specific.map(|parameter| parameter.render(spec)).collect();
     let media = match &operation.media {
         Some(only) => std::slice::from_ref(only),
         None if operation.watches => WATCH_MEDIA,
         None => MEDIA,
     };
-    match form {
-        Form::Two => {
-            let texts = |texts: &[&str]| texts.iter().map(|text| Value::from(*text)).collect::<Vec<_>>();
+    match spec {
+        SpecVersion::V2 => {
+            let strings = |strings: &[&str]| strings.iter().map(|text| Value::from(*text)).collect::<Vec<_>>();
             let consumes = match &operation.body {
                 Some(RequestBody::Patch { strategic }) => patches(*strategic),
-                _ if operation.about.is_some() => body_media(operation),
-                // Texts are read, never sent.
-                _ if operation.answer.is_none() => &[],
+                _ if operation.target.is_some() => body_media(operation),
+                // Endpoints that return a string have no request body.
+                _ if operation.response_schema.is_none() => &[],
                 _ => media,
             };
-            out.insert("schemes", texts(&["https"]));
+            out.insert("schemes", strings(&["https"]));
             if !consumes.is_empty() {
-                out.insert("consumes", texts(consumes));
+                out.insert("consumes", strings(consumes));
             }
-            out.insert("produces", texts(media));
+            out.insert("produces", strings(media));
             if let Some(body) = &operation.body {
                 parameters.insert(0, body_parameter(body));
             }
         }
-        Form::Three => {
+        SpecVersion::V3 => {
             if let Some(body) = &operation.body {
                 out.insert("requestBody", request_body(body, body_media(operation)));
             }
@@ -88,11 +88,11 @@ fn render(form: Form, operation: &Operation, shared: &[Parameter]) -> Value {
     if !parameters.is_empty() {
         out.insert("parameters", parameters);
     }
-    out.insert("responses", responses(form, operation, media));
+    out.insert("responses", responses(spec, operation, media));
     Value::Object(out)
 }
 
-/// What bodies other than patches are written in.
+/// Returns the media types of request bodies other than patches.
 fn body_media(operation: &Operation) -> &'static [&'static str] {
     if operation.custom { MEDIA } else { &["*/*"] }
 }
@@ -101,8 +101,8 @@ fn patches(strategic: bool) -> &'static [&'static str] {
     if strategic { PATCHES } else { &PATCHES[..PATCHES.len() - 1] }
 }
 
-fn reference(form: Form, schema: &str) -> Value {
-    json!({"$ref": (form.reference(schema))})
+fn reference(spec: SpecVersion, schema: &str) -> Value {
+    json!({"$ref": (spec.reference(schema))})
 }
 
 fn body_parameter(body: &RequestBody) -> Value {
@@ -113,7 +113,7 @@ fn body_parameter(body: &RequestBody) -> Value {
     if required {
         out.insert("required", true);
     }
-    out.insert("schema", reference(Form::Two, &schema));
+    out.insert("schema", reference(SpecVersion::V2, &schema));
     Value::Object(out)
 }
 
@@ -124,7 +124,7 @@ fn request_body(body: &RequestBody, media: &'static [&'static str]) -> Value {
         RequestBody::Object(_) | RequestBody::Options(_) => media,
     };
     let mut out = Map::new();
-    out.insert("content", content(media, &reference(Form::Three, &schema)));
+    out.insert("content", content(media, &reference(SpecVersion::V3, &schema)));
     if required {
         out.insert("required", true);
     }
@@ -144,18 +144,18 @@ fn content(media: &[&str], schema: &Value) -> Value {
     Value::Object(content)
 }
 
-fn responses(form: Form, operation: &Operation, media: &[&str]) -> Value {
-    let schema = match &operation.answer {
-        Some(schema) => reference(form, schema),
+fn responses(spec: SpecVersion, operation: &Operation, media: &[&str]) -> Value {
+    let schema = match &operation.response_schema {
+        Some(schema) => reference(spec, schema),
         None => json!({"type": "string"}),
     };
     let mut out = Map::new();
-    for (code, meaning) in operation.answers {
-        let answer = match form {
-            Form::Two => json!({"description": (*meaning), "schema": (schema.clone())}),
-            Form::Three => json!({"description": (*meaning), "content": (content(media, &schema))}),
+    for (code, description) in operation.success_codes {
+        let response = match spec {
+            SpecVersion::V2 => json!({"description": (*description), "schema": (schema.clone())}),
+            SpecVersion::V3 => json!({"description": (*description), "content": (content(media, &schema))}),
         };
-        out.insert(code.to_string(), answer);
+        out.insert(code.to_string(), response);
     }
     out.insert("401", json!({"description": "Unauthorized"}));
     Value::Object(out)

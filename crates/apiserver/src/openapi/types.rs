@@ -1,15 +1,14 @@
-//! Schemas of the built-in types: what the type table says, as OpenAPI says it.
+//! Converts the type table to OpenAPI schemas.
 //!
-//! The rules of what has a default, what is required and how a reference with a description looks are
-//! those of kube-openapi's generator (`k8s.io/kube-openapi/pkg/generators`).
+//! Defaults, required fields and references with descriptions follow `k8s.io/kube-openapi/pkg/generators`.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use super::names::{self, Form, META};
+use super::names::{self, META, SpecVersion};
 use crate::builtin::{self, Field, List, Message, Type, describe};
 
-/// A type that is no message of the table: it has a form of its own in JSON.
+/// A type that has a custom JSON encoding and is not a message in the type table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Leaf {
     Time,
@@ -27,8 +26,8 @@ pub(super) enum Leaf {
 }
 
 impl Leaf {
-    /// The type that is a leaf, if it is one.
-    pub(super) fn of(ty: &Type) -> Option<Leaf> {
+    /// Returns the leaf for `ty`, if it is one.
+    pub(super) fn from_type(ty: &Type) -> Option<Leaf> {
         Some(match ty {
             Type::Time => Leaf::Time,
             Type::MicroTime => Leaf::MicroTime,
@@ -54,9 +53,9 @@ impl Leaf {
         })
     }
 
-    /// The name of its schema.
+    /// Returns the schema name.
     pub(super) fn name(self) -> String {
-        let definitions = |name: &str| names::of_message(&format!("apiextensions/v1.{name}"));
+        let definitions = |name: &str| names::builtin_schema(&format!("apiextensions/v1.{name}"));
         match self {
             Leaf::Time => format!("{META}.Time"),
             Leaf::MicroTime => format!("{META}.MicroTime"),
@@ -73,8 +72,7 @@ impl Leaf {
         }
     }
 
-    /// Its schema.
-    pub(super) fn schema(self, form: Form) -> Value {
+    pub(super) fn schema(self, spec: SpecVersion) -> Value {
         let described = |text: &str, mut rest: Value| {
             if let Some(map) = rest.as_object_mut() {
                 map.insert("description", text);
@@ -88,92 +86,96 @@ impl Leaf {
             Leaf::MicroTime => {
                 described("A time in RFC 3339, to the microsecond.", json!({"type": "string", "format": "date-time"}))
             }
-            Leaf::Duration => described("A length of time as Go writes it: 1h30m.", json!({"type": "string"})),
+            Leaf::Duration => described("A duration in Go format, such as 1h30m.", json!({"type": "string"})),
             Leaf::IntOrString => {
-                let text = "A number or a text, as with a port that has a number or a name.";
-                described(text, choice(form, "int-or-string", ["integer", "string"]))
+                let text = "An integer or a string, such as a port number or name.";
+                described(text, one_of(spec, "int-or-string", ["integer", "string"]))
             }
             Leaf::Quantity => {
-                let text = "An amount with an optional suffix: 500m, 1.5Gi, 10e3.";
-                described(text, choice(form, "", ["string", "number"]))
+                let text = "A quantity with an optional suffix, such as 500m, 1.5Gi or 10e3.";
+                described(text, one_of(spec, "", ["string", "number"]))
             }
-            Leaf::RawExtension => described("Any object, kept as it is given.", json!({"type": "object"})),
+            Leaf::RawExtension => described("An arbitrary object, stored unchanged.", json!({"type": "object"})),
             Leaf::FieldsV1 => described("A set of fields, as a tree of their paths.", json!({"type": "object"})),
             Leaf::Json => described("Any JSON value.", json!({})),
             Leaf::SchemaOrArray => described("A schema, or a list of schemas.", json!({})),
             Leaf::SchemaOrBool => described("A schema, or true or false.", json!({})),
             Leaf::SchemaOrStrings => described("A schema, or a list of names.", json!({})),
-            Leaf::VersionInfo => version_info(form),
+            Leaf::VersionInfo => version_info(spec),
         }
     }
 }
 
-/// A value of one of two types, which the old form can only call a text.
-fn choice(form: Form, format: &str, types: [&str; 2]) -> Value {
+/// Returns a `oneOf` of two types. OpenAPI v2 has no `oneOf` and uses `string` instead.
+fn one_of(spec: SpecVersion, format: &str, types: [&str; 2]) -> Value {
     let mut map = Map::new();
     if !format.is_empty() {
         map.insert("format", format);
     }
-    match form {
-        Form::Two => map.insert("type", "string"),
-        Form::Three => map.insert("oneOf", types.map(|name| json!({ "type": name })).to_vec()),
+    match spec {
+        SpecVersion::V2 => map.insert("type", "string"),
+        SpecVersion::V3 => map.insert("oneOf", types.map(|name| json!({ "type": name })).to_vec()),
     };
     Value::Object(map)
 }
 
-/// `/version` (`k8s.io/apimachinery/pkg/version.Info`).
-fn version_info(form: Form) -> Value {
-    const ALWAYS: [&str; 9] =
+/// Returns the schema of `/version` (`k8s.io/apimachinery/pkg/version.Info`).
+fn version_info(spec: SpecVersion) -> Value {
+    const REQUIRED: [&str; 9] =
         ["major", "minor", "gitVersion", "gitCommit", "gitTreeState", "buildDate", "goVersion", "compiler", "platform"];
-    const OTHERS: [&str; 4] = ["emulationMajor", "emulationMinor", "minCompatibilityMajor", "minCompatibilityMinor"];
-    let text = |required: bool| match form {
-        Form::Three if required => json!({"type": "string", "default": ""}),
+    const OPTIONAL: [&str; 4] = ["emulationMajor", "emulationMinor", "minCompatibilityMajor", "minCompatibilityMinor"];
+    let text = |required: bool| match spec {
+        SpecVersion::V3 if required => json!({"type": "string", "default": ""}),
         _ => json!({"type": "string"}),
     };
-    let properties: Map = ALWAYS
+    let properties: Map = REQUIRED
         .iter()
         .map(|name| ((*name).to_owned(), text(true)))
-        .chain(OTHERS.iter().map(|name| ((*name).to_owned(), text(false))))
+        .chain(OPTIONAL.iter().map(|name| ((*name).to_owned(), text(false))))
         .collect();
     json!({
-        "type": "object", "description": "Which version the server has.", "properties": (Value::Object(properties)),
-        "required": (ALWAYS.map(Value::from).to_vec())
+        "type": "object", "description": "The server's version information.", "properties": (Value::Object(properties)),
+        "required": (REQUIRED.map(Value::from).to_vec())
     })
 }
 
-/// Each field of a message. Those of an embedded message stand inline.
-pub(super) fn each_field(message: &'static Message, each: &mut dyn FnMut(&'static Field)) {
+/// Visits each field of a message, including those of embedded messages.
+pub(super) fn visit_fields(message: &'static Message, visit: &mut dyn FnMut(&'static Field)) {
     for field in &message.fields {
         match (field.name, &field.ty) {
             (".", Type::Message(name)) => {
                 if let Some(embedded) = builtin::message(name) {
-                    each_field(embedded, each);
+                    visit_fields(embedded, visit);
                 }
             }
-            _ => each(field),
+            _ => visit(field),
         }
     }
 }
 
-/// Each message and leaf that a type names.
-pub(super) fn each_named(ty: &'static Type, message: &mut dyn FnMut(&'static Message), leaf: &mut dyn FnMut(Leaf)) {
+/// Visits each message and leaf that a type references.
+pub(super) fn visit_references(
+    ty: &'static Type,
+    message: &mut dyn FnMut(&'static Message),
+    leaf: &mut dyn FnMut(Leaf),
+) {
     match ty {
-        Type::List(of) | Type::Map(of) => each_named(of, message, leaf),
+        Type::List(element) | Type::Map(element) => visit_references(element, message, leaf),
         Type::Message(name) => {
             if let Some(found) = builtin::message(name) {
                 message(found);
             }
         }
         other => {
-            if let Some(found) = Leaf::of(other) {
+            if let Some(found) = Leaf::from_type(other) {
                 leaf(found);
             }
         }
     }
 }
 
-/// The schema of a message. `kinds` is what `x-kubernetes-group-version-kind` says.
-pub(super) fn of_message(form: Form, message: &'static Message, kinds: Vec<Value>) -> Value {
+/// Returns the schema of a message. `kinds` is its `x-kubernetes-group-version-kind`.
+pub(super) fn message_schema(spec: SpecVersion, message: &'static Message, kinds: Vec<Value>) -> Value {
     let mut schema = Map::new();
     schema.insert("type", "object");
     if let Some(text) = describe(message.name, "") {
@@ -182,9 +184,9 @@ pub(super) fn of_message(form: Form, message: &'static Message, kinds: Vec<Value
     let mut properties = Map::new();
     let mut required = Vec::new();
     if message.is_kind {
-        type_meta(&mut properties);
+        add_type_meta(&mut properties);
     }
-    fields(form, message, &mut properties, &mut required);
+    add_fields(spec, message, &mut properties, &mut required);
     if !properties.is_empty() {
         schema.insert("properties", properties);
     }
@@ -203,8 +205,8 @@ pub(super) fn of_message(form: Form, message: &'static Message, kinds: Vec<Value
     Value::Object(schema)
 }
 
-/// Which members of a message exclude each other, and the member that says which of them is there, if one does:
-/// the markers `union` and `unionDiscriminator` of Kubernetes' types.
+/// Returns a message's mutually exclusive fields and their discriminator, if any. These correspond to the `+union` and
+/// `+unionDiscriminator` markers in Kubernetes.
 fn union_of(message: &str) -> Option<Value> {
     match message {
         "core/v1.AppArmorProfile" | "core/v1.SeccompProfile" => {
@@ -215,8 +217,8 @@ fn union_of(message: &str) -> Option<Value> {
     }
 }
 
-/// `apiVersion` and `kind`, which every object has.
-pub(super) fn type_meta(properties: &mut Map) {
+/// Adds the `apiVersion` and `kind` properties.
+pub(super) fn add_type_meta(properties: &mut Map) {
     properties.insert(
         "apiVersion",
         json!({"type": "string", "description": (describe("", "apiVersion").unwrap_or_default())}),
@@ -224,23 +226,23 @@ pub(super) fn type_meta(properties: &mut Map) {
     properties.insert("kind", json!({"type": "string", "description": (describe("", "kind").unwrap_or_default())}));
 }
 
-fn fields(form: Form, message: &'static Message, properties: &mut Map, required: &mut Vec<Value>) {
+fn add_fields(spec: SpecVersion, message: &'static Message, properties: &mut Map, required: &mut Vec<Value>) {
     for field in &message.fields {
         if let (".", Type::Message(name)) = (field.name, &field.ty) {
             if let Some(embedded) = builtin::message(name) {
-                fields(form, embedded, properties, required);
+                add_fields(spec, embedded, properties, required);
             }
             continue;
         }
         if field.required {
             required.push(field.name.into());
         }
-        properties.insert(field.name, property(form, message, field));
+        properties.insert(field.name, property(spec, message, field));
     }
 }
 
-fn property(form: Form, message: &Message, field: &'static Field) -> Value {
-    let mut schema = value(form, &field.ty);
+fn property(spec: SpecVersion, message: &Message, field: &'static Field) -> Value {
+    let mut schema = type_schema(spec, &field.ty);
     let values: Vec<Value> = field.values.iter().map(|value| Value::from(value.replace('~', " "))).collect();
     if !values.is_empty() {
         match schema.get_mut("items").and_then(Value::as_object_mut) {
@@ -248,10 +250,9 @@ fn property(form: Form, message: &Message, field: &'static Field) -> Value {
             None => schema.insert("enum", values),
         };
     }
-    if form == Form::Three {
-        let natural =
-            || if field.pointer { None } else { natural_default(&field.ty, field.omit_empty || field.omit_zero) };
-        if let Some(default) = field.default.clone().or_else(natural) {
+    if spec == SpecVersion::V3 {
+        let zero = || if field.pointer { None } else { zero_default(&field.ty, field.omit_empty || field.omit_zero) };
+        if let Some(default) = field.default.clone().or_else(zero) {
             schema.insert("default", default);
         }
     }
@@ -277,12 +278,12 @@ fn property(form: Form, message: &Message, field: &'static Field) -> Value {
     if !field.patch_key.is_empty() {
         schema.insert("x-kubernetes-patch-merge-key", field.patch_key);
     }
-    wrapped(form, schema)
+    wrap_ref(spec, schema)
 }
 
-/// The new form takes nothing beside a reference: it stands within `allOf` then.
-pub(super) fn wrapped(form: Form, mut schema: Map) -> Value {
-    if form == Form::Three
+/// Wraps a `$ref` in `allOf` if it has sibling keywords, which OpenAPI v3 does not allow.
+pub(super) fn wrap_ref(spec: SpecVersion, mut schema: Map) -> Value {
+    if spec == SpecVersion::V3
         && schema.len() > 1
         && let Some(reference) = schema.remove("$ref")
     {
@@ -291,65 +292,65 @@ pub(super) fn wrapped(form: Form, mut schema: Map) -> Value {
     Value::Object(schema)
 }
 
-/// The schema of a type alone.
-fn value(form: Form, ty: &'static Type) -> Map {
+/// Returns the schema of a type, without field markers.
+fn type_schema(spec: SpecVersion, ty: &'static Type) -> Map {
     let mut schema = Map::new();
-    let mut say = |kind: &str, format: &str| {
+    let mut set_type = |kind: &str, format: &str| {
         schema.insert("type", kind);
         if !format.is_empty() {
             schema.insert("format", format);
         }
     };
     match ty {
-        Type::String => say("string", ""),
-        Type::Bool => say("boolean", ""),
-        Type::Int32 => say("integer", "int32"),
-        Type::Int64 => say("integer", "int64"),
-        Type::Double => say("number", "double"),
-        Type::Bytes => say("string", "byte"),
-        Type::List(of) => {
-            say("array", "");
-            schema.insert("items", element(form, of));
+        Type::String => set_type("string", ""),
+        Type::Bool => set_type("boolean", ""),
+        Type::Int32 => set_type("integer", "int32"),
+        Type::Int64 => set_type("integer", "int64"),
+        Type::Double => set_type("number", "double"),
+        Type::Bytes => set_type("string", "byte"),
+        Type::List(element) => {
+            set_type("array", "");
+            schema.insert("items", element_schema(spec, element));
         }
         Type::Items => {
-            say("array", "");
-            schema.insert("items", element(form, &Type::String));
+            set_type("array", "");
+            schema.insert("items", element_schema(spec, &Type::String));
         }
-        Type::Map(of) => {
-            say("object", "");
-            schema.insert("additionalProperties", element(form, of));
+        Type::Map(element) => {
+            set_type("object", "");
+            schema.insert("additionalProperties", element_schema(spec, element));
         }
         Type::Message(name) => {
-            schema.insert("$ref", form.reference(&names::of_message(name)));
+            schema.insert("$ref", spec.reference(&names::builtin_schema(name)));
         }
         other => {
-            if let Some(leaf) = Leaf::of(other) {
-                schema.insert("$ref", form.reference(&leaf.name()));
+            if let Some(leaf) = Leaf::from_type(other) {
+                schema.insert("$ref", spec.reference(&leaf.name()));
             }
         }
     }
     schema
 }
 
-/// The schema of an element of a list, or of a member of a map.
-fn element(form: Form, ty: &'static Type) -> Value {
-    let mut schema = value(form, ty);
-    if form == Form::Three
-        && let Some(default) = natural_default(ty, false)
+/// Returns the schema of a list item or map value.
+fn element_schema(spec: SpecVersion, ty: &'static Type) -> Value {
+    let mut schema = type_schema(spec, ty);
+    if spec == SpecVersion::V3
+        && let Some(default) = zero_default(ty, false)
     {
         schema.insert("default", default);
     }
-    wrapped(form, schema)
+    wrap_ref(spec, schema)
 }
 
-/// What a value is in Go where nothing is given, if JSON shows it.
-fn natural_default(ty: &Type, may_be_left_out: bool) -> Option<Value> {
+/// Returns the Go zero value of a type, unless JSON omits it.
+fn zero_default(ty: &Type, omit_empty: bool) -> Option<Value> {
     match ty {
         Type::Message(name) => {
             let has_fields = builtin::message(name).is_some_and(|message| !message.fields.is_empty());
             has_fields.then(|| Value::Object(Map::new()))
         }
-        _ if may_be_left_out => None,
+        _ if omit_empty => None,
         Type::String => Some("".into()),
         Type::Bool => Some(false.into()),
         Type::Int32 | Type::Int64 | Type::Double => Some(0.into()),
@@ -362,9 +363,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_exclude_each_other_are_told_of() {
+    fn publishes_unions() {
         let unions = |name: &str| {
-            let schema = of_message(Form::Two, builtin::message(name).expect(name), Vec::new());
+            let schema = message_schema(SpecVersion::V2, builtin::message(name).expect(name), Vec::new());
             schema.get("x-kubernetes-unions").map(ToString::to_string)
         };
         assert_eq!(

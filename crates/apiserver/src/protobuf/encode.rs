@@ -1,4 +1,4 @@
-//! Writes objects as Go's generated code does, by the type table, so that tests have bodies of any kind.
+//! A test-only encoder that mimics Go's generated protobuf code for any kind in the type table.
 
 use allotment_machinery::json::{Map, Value};
 use base64::Engine;
@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::MAGIC;
 use crate::builtin::{self, Message, SCHEMA_PROPS, Type};
 
-/// A whole body.
+/// Encodes a request body, including the prefix and the envelope.
 pub(super) fn body(api_version: &str, kind: &str, message: &'static Message, object: &Map) -> Vec<u8> {
     let mut type_meta = Vec::new();
     bytes(1, api_version.as_bytes(), &mut type_meta);
@@ -43,7 +43,7 @@ fn integer(number: u32, value: i64, out: &mut Vec<u8>) {
     varint(value as u64, out);
 }
 
-/// A message. Fields that Go always writes are written where the object has none, too.
+/// Encodes a message. Like Go, it writes non-pointer fields even if they are unset.
 pub(super) fn encode(message: &'static Message, object: &Map) -> Vec<u8> {
     let mut out = Vec::new();
     for field in message.fields.iter().filter(|field| field.number != 0) {
@@ -52,18 +52,18 @@ pub(super) fn encode(message: &'static Message, object: &Map) -> Vec<u8> {
             continue;
         }
         match (object.get(field.name).filter(|value| !value.is_null()), &field.ty) {
-            (Some(Value::Array(items)), Type::List(of)) => {
-                items.iter().for_each(|item| value(field.number, of, item, &mut out))
+            (Some(Value::Array(items)), Type::List(element)) => {
+                items.iter().for_each(|item| value(field.number, element, item, &mut out))
             }
-            (Some(Value::Object(map)), Type::Map(of)) => {
+            (Some(Value::Object(map)), Type::Map(element)) => {
                 for (key, item) in map.iter() {
                     let mut entry = Vec::new();
                     bytes(1, key.as_bytes(), &mut entry);
-                    value(2, of, item, &mut entry);
+                    value(2, element, item, &mut entry);
                     bytes(field.number, &entry, &mut out);
                 }
             }
-            (Some(given), ty) => value(field.number, ty, given, &mut out),
+            (Some(json), ty) => value(field.number, ty, json, &mut out),
             (None, _) if field.pointer => {}
             (None, Type::String) => bytes(field.number, b"", &mut out),
             (None, Type::Bool | Type::Int32 | Type::Int64) => integer(field.number, 0, &mut out),
@@ -77,65 +77,65 @@ pub(super) fn encode(message: &'static Message, object: &Map) -> Vec<u8> {
     out
 }
 
-fn value(number: u32, ty: &'static Type, given: &Value, out: &mut Vec<u8>) {
-    let one = |field: u32, content: &[u8]| {
+fn value(number: u32, ty: &'static Type, json: &Value, out: &mut Vec<u8>) {
+    let wrap = |field: u32, content: &[u8]| {
         let mut inner = Vec::new();
         bytes(field, content, &mut inner);
         inner
     };
     let schema =
-        |given: &Value| encode(builtin::message(SCHEMA_PROPS).expect("is there"), given.as_object().expect("a schema"));
-    let all = |field: u32, items: &[Value], content: &dyn Fn(&Value) -> Vec<u8>| {
+        |json: &Value| encode(builtin::message(SCHEMA_PROPS).expect("exists"), json.as_object().expect("a schema"));
+    let repeated = |field: u32, items: &[Value], content: &dyn Fn(&Value) -> Vec<u8>| {
         let mut inner = Vec::new();
         items.iter().for_each(|item| bytes(field, &content(item), &mut inner));
         inner
     };
-    let text = |given: &Value| given.as_str().unwrap_or_default().as_bytes().to_vec();
-    match (ty, given) {
-        (Type::Bool, given) => integer(number, i64::from(given.as_bool() == Some(true)), out),
-        (Type::Int32 | Type::Int64, given) => integer(number, given.as_i64().unwrap_or(0), out),
-        (Type::Double, Value::Number(given)) => {
+    let text = |json: &Value| json.as_str().unwrap_or_default().as_bytes().to_vec();
+    match (ty, json) {
+        (Type::Bool, json) => integer(number, i64::from(json.as_bool() == Some(true)), out),
+        (Type::Int32 | Type::Int64, json) => integer(number, json.as_i64().unwrap_or(0), out),
+        (Type::Double, Value::Number(json)) => {
             tag(number, 1, out);
-            out.extend_from_slice(&given.as_f64().to_le_bytes());
+            out.extend_from_slice(&json.as_f64().to_le_bytes());
         }
-        (Type::Bytes, given) => bytes(number, &STANDARD.decode(text(given)).expect("base64"), out),
-        (Type::String, given) => bytes(number, &text(given), out),
-        (Type::Quantity, given) => bytes(number, &one(1, &text(given)), out),
-        (Type::Time | Type::MicroTime, Value::String(given)) => {
-            let time: jiff::Timestamp = given.parse().expect("a time");
+        (Type::Bytes, json) => bytes(number, &STANDARD.decode(text(json)).expect("base64"), out),
+        (Type::String, json) => bytes(number, &text(json), out),
+        (Type::Quantity, json) => bytes(number, &wrap(1, &text(json)), out),
+        (Type::Time | Type::MicroTime, Value::String(json)) => {
+            let time: jiff::Timestamp = json.parse().expect("a time");
             let mut inner = Vec::new();
             integer(1, time.as_second(), &mut inner);
             integer(2, i64::from(time.subsec_nanosecond()), &mut inner);
             bytes(number, &inner, out);
         }
         (Type::Time | Type::MicroTime, _) => bytes(number, b"", out),
-        (Type::IntOrString, given) => {
+        (Type::IntOrString, json) => {
             let mut inner = Vec::new();
-            integer(1, i64::from(given.as_str().is_some()), &mut inner);
-            integer(2, given.as_i64().unwrap_or(0), &mut inner);
-            bytes(3, &text(given), &mut inner);
+            integer(1, i64::from(json.as_str().is_some()), &mut inner);
+            integer(2, json.as_i64().unwrap_or(0), &mut inner);
+            bytes(3, &text(json), &mut inner);
             bytes(number, &inner, out);
         }
-        (Type::RawExtension | Type::FieldsV1 | Type::Json, given) => bytes(number, &one(1, &given.to_vec()), out),
-        (Type::Items, Value::Array(items)) => bytes(number, &all(1, items, &text), out),
+        (Type::RawExtension | Type::FieldsV1 | Type::Json, json) => bytes(number, &wrap(1, &json.to_vec()), out),
+        (Type::Items, Value::Array(items)) => bytes(number, &repeated(1, items, &text), out),
         (Type::SchemaOrBool, Value::Bool(allows)) => {
             let mut inner = Vec::new();
             integer(1, i64::from(*allows), &mut inner);
             bytes(number, &inner, out);
         }
-        (Type::SchemaOrBool, given) => {
+        (Type::SchemaOrBool, json) => {
             let mut inner = Vec::new();
             integer(1, 1, &mut inner);
-            bytes(2, &schema(given), &mut inner);
+            bytes(2, &schema(json), &mut inner);
             bytes(number, &inner, out);
         }
-        (Type::SchemaOrArray, Value::Array(items)) => bytes(number, &all(2, items, &schema), out),
-        (Type::SchemaOrStrings, Value::Array(items)) => bytes(number, &all(2, items, &text), out),
-        (Type::SchemaOrArray | Type::SchemaOrStrings, given) => bytes(number, &one(1, &schema(given)), out),
-        (Type::Message(name), given) => {
+        (Type::SchemaOrArray, Value::Array(items)) => bytes(number, &repeated(2, items, &schema), out),
+        (Type::SchemaOrStrings, Value::Array(items)) => bytes(number, &repeated(2, items, &text), out),
+        (Type::SchemaOrArray | Type::SchemaOrStrings, json) => bytes(number, &wrap(1, &schema(json)), out),
+        (Type::Message(name), json) => {
             let message = builtin::message(name).expect(name);
-            bytes(number, &encode(message, given.as_object().unwrap_or(&Map::new())), out);
+            bytes(number, &encode(message, json.as_object().unwrap_or(&Map::new())), out);
         }
-        (ty, given) => panic!("{given} is no {ty:?}"),
+        (ty, json) => panic!("{json} is not a valid {ty:?}"),
     }
 }

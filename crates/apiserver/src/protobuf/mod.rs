@@ -1,10 +1,8 @@
-//! Request bodies in `application/vnd.kubernetes.protobuf`, turned into the JSON that Go would write of
-//! the same object.
+//! Decodes `application/vnd.kubernetes.protobuf` request bodies to the JSON that Go produces for the same object.
 //!
-//! A body is the bytes `k8s\0` and a `runtime.Unknown`, in which the object lies
-//! (`k8s.io/apimachinery/pkg/runtime/serializer/protobuf`). What messages look like comes from the type
-//! table; nothing is written per kind. Input is hostile: depth, the number of values and every length
-//! are bounded, and whatever the bytes are, the answer is a value or an error.
+//! A body is the prefix `k8s\0` followed by a `runtime.Unknown` that wraps the object
+//! (`k8s.io/apimachinery/pkg/runtime/serializer/protobuf`). The type table drives decoding, so there is no per-kind
+//! code. Input is untrusted: depth, value count and lengths are limited, and decoding never panics.
 
 mod message;
 mod wire;
@@ -14,79 +12,79 @@ use allotment_machinery::json::{MAX_DEPTH, Value};
 use crate::builtin::{self, Message};
 use wire::{Field, Reader};
 
-/// What every body begins with.
+/// The prefix of every body.
 const MAGIC: &[u8] = b"k8s\0";
 
-/// Why a body cannot be read.
+/// An error from decoding a protobuf request body.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProtobufError {
-    /// It does not begin as it has to.
+    /// The body does not start with `k8s\0`.
     #[error("provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]")]
     Magic,
-    /// A length or a number goes on behind the end.
+    /// A field extends past the end of the input.
     #[error("unexpected EOF")]
     Truncated,
-    /// A number has more bits than 64.
+    /// A varint exceeds 64 bits.
     #[error("proto: integer overflow")]
     Overflow,
-    /// A tag that no field has.
+    /// A tag has an invalid field number or wire type.
     #[error("proto: illegal tag {0}")]
     Tag(u64),
-    /// A field of a known number has another wire type than its type.
+    /// A known field has the wrong wire type.
     #[error("proto: wrong wireType = {wire_type} for field {field}")]
     WireType {
-        /// `ConfigMap.data`
+        /// The message and field, such as `ConfigMap.data`.
         field: String,
-        /// As on the wire.
+        /// The wire type in the input.
         wire_type: u8,
     },
-    /// Messages are nested deeper than any kind nests them.
+    /// The object exceeds the nesting limit.
     #[error("the object is nested too deep")]
     TooDeep,
-    /// More list elements, map entries and fields than a body of sensible use has.
+    /// The object exceeds the limit on list items, map entries and fields.
     #[error("the object has too many values")]
     TooMany,
-    /// Bytes in which JSON has to lie hold something else.
+    /// A field holds an invalid value, such as malformed embedded JSON.
     #[error("{field}: {reason}")]
     Embedded {
-        /// `CustomResourceDefinition.spec`…: the message and field.
+        /// The message and field, such as `CustomResourceDefinition.spec`.
         field: String,
-        /// What is wrong.
+        /// The cause.
         reason: String,
     },
-    /// A time that no calendar date is.
+    /// A timestamp is outside the supported range.
     #[error("{field}: the time is out of range")]
     Time {
         /// The message and field.
         field: String,
     },
-    /// The object is compressed or not protobuf at all.
+    /// The wrapped object is compressed or is not protobuf.
     #[error("content encoding {encoding:?} and content type {content_type:?} of the object are not supported")]
     Encoding {
-        /// As the envelope says.
+        /// The content encoding in the envelope.
         encoding: String,
-        /// As the envelope says.
+        /// The content type in the envelope.
         content_type: String,
     },
-    /// Nothing is known of this kind.
+    /// The kind is not in the type table.
     #[error("no kind {kind:?} is registered for version {api_version:?}")]
     UnknownKind {
-        /// As the envelope or the caller says.
+        /// The API version from the envelope, or the caller's default.
         api_version: String,
-        /// As the envelope or the caller says.
+        /// The kind from the envelope, or the caller's default.
         kind: String,
     },
 }
 
-/// Reads a body. `api_version` and `kind` are what it holds if it does not say so itself; the object that
-/// is answered names its kind, which may be another one than the caller expects.
+/// Decodes a request body. `api_version` and `kind` are defaults for an envelope that omits them, so the returned
+/// object can have a different kind than the caller expects.
 ///
 /// # Errors
-/// The body is none, or none of a built-in kind or of request options.
+/// Fails if the body is malformed, or holds neither a built-in kind nor request options.
 pub fn decode(content: &[u8], api_version: &str, kind: &str) -> Result<Value, ProtobufError> {
     let envelope = Envelope::read(content.strip_prefix(MAGIC).ok_or(ProtobufError::Magic)?)?;
-    let or = |given: String, default: &str| if given.is_empty() { default.to_owned() } else { given };
-    let (api_version, kind) = (or(envelope.api_version, api_version), or(envelope.kind, kind));
+    let or_default = |value: String, default: &str| if value.is_empty() { default.to_owned() } else { value };
+    let (api_version, kind) = (or_default(envelope.api_version, api_version), or_default(envelope.kind, kind));
     if !envelope.encoding.is_empty() || !matches!(&*envelope.content_type, "" | "application/vnd.kubernetes.protobuf") {
         let (encoding, content_type) = (envelope.encoding, envelope.content_type);
         return Err(ProtobufError::Encoding { encoding, content_type });
@@ -104,17 +102,17 @@ pub fn decode(content: &[u8], api_version: &str, kind: &str) -> Result<Value, Pr
 
 fn read_message(message: &'static Message, raw: &[u8]) -> Result<Value, ProtobufError> {
     let mut map = message::read(message, raw)?;
-    // What was written for lack of a way to leave it out goes here.
+    // Drop the zero values that Go writes in protobuf but omits from JSON.
     builtin::decode_whole(message, &mut map)
         .map_err(|error| ProtobufError::Embedded { field: message.name.to_owned(), reason: error.message })?;
     Ok(Value::Object(map))
 }
 
-fn deeper_than(value: &Value, most: usize) -> bool {
-    let inner = |value: &Value| most == 0 || deeper_than(value, most - 1);
+fn deeper_than(value: &Value, max_depth: usize) -> bool {
+    let inner = |value: &Value| max_depth == 0 || deeper_than(value, max_depth - 1);
     match value {
-        Value::Array(items) => most == 0 || items.iter().any(inner),
-        Value::Object(map) => most == 0 || map.iter().any(|(_, value)| inner(value)),
+        Value::Array(items) => max_depth == 0 || items.iter().any(inner),
+        Value::Object(map) => max_depth == 0 || map.iter().any(|(_, value)| inner(value)),
         _ => false,
     }
 }
@@ -137,8 +135,8 @@ impl<'a> Envelope<'a> {
             match (number, field) {
                 (1, Field::Bytes(bytes)) => envelope.read_type(bytes)?,
                 (2, Field::Bytes(bytes)) => envelope.raw = bytes,
-                (3, Field::Bytes(bytes)) => envelope.encoding = wire::text(bytes),
-                (4, Field::Bytes(bytes)) => envelope.content_type = wire::text(bytes),
+                (3, Field::Bytes(bytes)) => envelope.encoding = wire::string(bytes),
+                (4, Field::Bytes(bytes)) => envelope.content_type = wire::string(bytes),
                 _ => {}
             }
         }
@@ -149,8 +147,8 @@ impl<'a> Envelope<'a> {
         let mut reader = Reader::new(bytes);
         while let Some((number, field)) = reader.next()? {
             match (number, field) {
-                (1, Field::Bytes(bytes)) => self.api_version = wire::text(bytes),
-                (2, Field::Bytes(bytes)) => self.kind = wire::text(bytes),
+                (1, Field::Bytes(bytes)) => self.api_version = wire::string(bytes),
+                (2, Field::Bytes(bytes)) => self.kind = wire::string(bytes),
                 _ => {}
             }
         }

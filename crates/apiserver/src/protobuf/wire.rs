@@ -1,24 +1,23 @@
-//! The wire format of protobuf: fields with numbers, and how to skip one.
+//! A reader for the protobuf wire format.
 
 use super::ProtobufError;
 
-/// One field's value, as far as the wire tells.
+/// A field's raw value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field<'a> {
     /// Wire type 0.
     Varint(u64),
     /// Wire type 1.
     Fixed64(u64),
-    /// Wire type 2: text, bytes, messages, packed lists.
+    /// Wire type 2: strings, bytes, messages and packed lists.
     Bytes(&'a [u8]),
-    /// Wire type 5; no built-in type has it.
+    /// Wire type 5, which no built-in type uses.
     Fixed32,
     /// Wire type 3: a group, skipped.
     Group,
 }
 
 impl Field<'_> {
-    /// The number of the wire type.
     pub(super) fn wire_type(self) -> u8 {
         match self {
             Field::Varint(_) => 0,
@@ -30,7 +29,7 @@ impl Field<'_> {
     }
 }
 
-/// Reads the fields of one message, in order.
+/// A reader over the fields of one message.
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
@@ -41,7 +40,7 @@ impl<'a> Reader<'a> {
         Reader { rest: bytes }
     }
 
-    /// The next field and its number; `None` at the end.
+    /// Returns the next field number and value, or `None` at the end.
     pub(super) fn next(&mut self) -> Result<Option<(u32, Field<'a>)>, ProtobufError> {
         if self.rest.is_empty() {
             return Ok(None);
@@ -52,14 +51,14 @@ impl<'a> Reader<'a> {
                 self.skip_group()?;
                 Field::Group
             }
-            // An end of a group that never began.
+            // An end-group tag without a matching start.
             4 => return Err(ProtobufError::Tag(u64::from(number) << 3 | 4)),
             other => self.scalar(other)?,
         };
         Ok(Some((number, field)))
     }
 
-    /// The next of a list of packed numbers; `None` at the end.
+    /// Returns the next varint of a packed list, or `None` at the end.
     pub(super) fn packed(&mut self) -> Result<Option<u64>, ProtobufError> {
         if self.rest.is_empty() { Ok(None) } else { self.varint().map(Some) }
     }
@@ -91,8 +90,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Skips up to the end of a group that has begun. Groups in it are counted, not followed, so that
-    /// the stack does not grow.
+    /// Skips to the end of the current group. Counts nested groups instead of recursing, to limit stack use.
     fn skip_group(&mut self) -> Result<(), ProtobufError> {
         let mut open = 1_usize;
         while open > 0 {
@@ -127,8 +125,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Text as Go's JSON encoder writes it: what is not UTF-8 is replaced.
-pub(super) fn text(bytes: &[u8]) -> String {
+/// Decodes a string, replacing invalid UTF-8 as Go's JSON encoder does.
+pub(super) fn string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -137,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_read_and_groups_skipped() {
+    fn reads_fields_and_skips_groups() {
         let bytes = [0x08, 0x96, 0x01, 0x1b, 0x23, 0x08, 0x01, 0x24, 0x1c, 0x12, 0x01, b'a'];
         let mut reader = Reader::new(&bytes);
         assert_eq!(reader.next(), Ok(Some((1, Field::Varint(150)))));
@@ -147,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_bytes_are_errors() {
+    fn rejects_malformed_input() {
         for (bytes, expect) in [
             (&[0x08][..], ProtobufError::Truncated),
             (&[0x12, 0x05, b'a'], ProtobufError::Truncated),

@@ -1,17 +1,16 @@
-//! What lies in annotations of autoscalers of version v1: metrics, conditions and behaviour as JSON, in the order of Go's
-//! types, which is what Kubernetes writes there.
+//! The JSON annotations that hold metrics, conditions and behavior in `autoscaling/v1`. As in Kubernetes, fields are
+//! encoded in the order of the Go types.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::builtin::rules::accessors::{items, object, text};
+use crate::builtin::rules::accessors::{items, object, string};
 
-/// The parts of a source: what v1 calls each, and where it stands in v2.
-type Parts = [(&'static str, &'static [&'static str])];
+/// The fields of a metric source: the v1 name and the v2 path of each.
+type FieldMapping = [(&'static str, &'static [&'static str])];
 
-/// What a kind of metric is called in v2, and where its parts stand in v1 and in v2, in the order in which v1 has
-/// them.
-const SOURCES: [(&str, &str, &Parts); 5] = [
+/// Each metric type with its source field and its field mapping, in v1 field order.
+const SOURCES: [(&str, &str, &FieldMapping); 5] = [
     (
         "Object",
         "object",
@@ -63,105 +62,105 @@ const SOURCES: [(&str, &str, &Parts); 5] = [
     ),
 ];
 
-/// Metrics of an annotation, each turned by `turn` from the parts of its source in v1 into those in v2.
-pub(super) fn metrics_read(all: &Value, turn: fn(&Map, &Parts) -> Map) -> Vec<Value> {
-    let read = |metric: &Value| {
+/// Decodes the metrics in an annotation, using `convert` to convert each source from v1 to v2.
+pub(super) fn decode_metrics(metrics: &Value, convert: fn(&Map, &FieldMapping) -> Map) -> Vec<Value> {
+    let decode = |metric: &Value| {
         let metric = metric.as_object()?;
-        let kind = text(metric, "type");
-        let (_, own, parts) = SOURCES.iter().find(|(name, _, _)| *name == kind)?;
-        let source = turn(object(metric, own)?, parts);
-        let own: &str = own;
-        Some(json!({"type": kind, own: (Value::Object(source))}))
+        let kind = string(metric, "type");
+        let (_, source_field, mapping) = SOURCES.iter().find(|(name, _, _)| *name == kind)?;
+        let source = convert(object(metric, source_field)?, mapping);
+        let source_field: &str = source_field;
+        Some(json!({"type": kind, source_field: (Value::Object(source))}))
     };
-    all.as_array().unwrap_or_default().iter().filter_map(read).collect()
+    metrics.as_array().unwrap_or_default().iter().filter_map(decode).collect()
 }
 
-pub(super) fn source_to_new(old: &Map, parts: &Parts) -> Map {
-    let mut new = moved(old, parts.iter().map(|(name, path)| (*name, *path)));
-    let has = |name: &str| object(&new, "target").is_some_and(|target| target.get(name).is_some());
-    // An average beside a value is what counts: v1 has to name the value.
+pub(super) fn source_to_v2(v1: &Map, mapping: &FieldMapping) -> Map {
+    let mut v2 = map_fields(v1, mapping.iter().map(|(name, path)| (*name, *path)));
+    let has = |name: &str| object(&v2, "target").is_some_and(|target| target.get(name).is_some());
+    // An average takes precedence, because v1 always includes the value.
     let kind = match (has("averageUtilization"), has("averageValue")) {
         (true, _) => "Utilization",
         (false, true) => "AverageValue",
         (false, false) => "Value",
     };
-    if let Value::Object(target) = new.get_or_insert_with("target", || Value::Object(Map::new())) {
+    if let Value::Object(target) = v2.get_or_insert_with("target", || Value::Object(Map::new())) {
         target.insert("type", kind);
         if kind == "AverageValue" {
             target.remove("value");
         }
     }
-    new
+    v2
 }
 
-/// What v1 calls what is found, and where it stands in v2.
-fn of_current(name: &str) -> String {
+/// Returns the v1 status field that corresponds to a v1 spec field: `targetValue` → `currentValue`.
+fn status_field_name(name: &str) -> String {
     match name.strip_prefix("target") {
         Some("") | None => name.to_owned(),
         Some(rest) => format!("current{rest}"),
     }
 }
 
-pub(super) fn current_to_new(old: &Map, parts: &Parts) -> Map {
-    let mut new = Map::new();
-    for (name, path) in parts {
-        if let Some(value) = old.get(&of_current(name)).filter(|value| !value.is_null()) {
-            set(&mut new, &current_path(path), value.clone());
+pub(super) fn status_to_v2(v1: &Map, mapping: &FieldMapping) -> Map {
+    let mut v2 = Map::new();
+    for (name, path) in mapping {
+        if let Some(value) = v1.get(&status_field_name(name)).filter(|value| !value.is_null()) {
+            set_path(&mut v2, &current_path(path), value.clone());
         }
     }
-    new
+    v2
 }
 
 fn current_path<'a>(path: &[&'a str]) -> Vec<&'a str> {
     path.iter().map(|part| if *part == "target" { "current" } else { *part }).collect()
 }
 
-fn moved<'a>(old: &Map, parts: impl Iterator<Item = (&'a str, &'a [&'a str])>) -> Map {
-    let mut new = Map::new();
-    for (name, path) in parts {
-        if let Some(value) = old.get(name).filter(|value| !value.is_null()) {
-            set(&mut new, path, value.clone());
+fn map_fields<'a>(v1: &Map, mapping: impl Iterator<Item = (&'a str, &'a [&'a str])>) -> Map {
+    let mut v2 = Map::new();
+    for (name, path) in mapping {
+        if let Some(value) = v1.get(name).filter(|value| !value.is_null()) {
+            set_path(&mut v2, path, value.clone());
         }
     }
-    new
+    v2
 }
 
-fn set(map: &mut Map, path: &[&str], value: Value) {
+fn set_path(map: &mut Map, path: &[&str], value: Value) {
     match path {
         [] => {}
         [last] => drop(map.insert(*last, value)),
         [first, rest @ ..] => {
             if let Value::Object(inner) = map.get_or_insert_with(first, || Value::Object(Map::new())) {
-                set(inner, rest, value);
+                set_path(inner, rest, value);
             }
         }
     }
 }
 
-fn at<'a>(map: &'a Map, path: &[&str]) -> Option<&'a Value> {
+fn get_path<'a>(map: &'a Map, path: &[&str]) -> Option<&'a Value> {
     let (first, rest) = path.split_first()?;
     let value = rest.iter().try_fold(map.get(first)?, |value, name| value.get(name))?;
     Some(value).filter(|value| !value.is_null())
 }
 
-/// A metric as v1 writes it: members in the order of Go's types.
-pub(super) fn metric_written(metric: &Map, write: fn(&Map, &str, &Parts) -> String) -> Option<String> {
-    let kind = text(metric, "type");
-    let (_, own, parts) = SOURCES.iter().find(|(name, _, _)| *name == kind)?;
-    Some(format!("{{\"type\":\"{kind}\",\"{own}\":{}}}", write(object(metric, own)?, kind, parts)))
+/// Encodes a v2 metric as v1 JSON.
+pub(super) fn encode_metric(metric: &Map, encode: fn(&Map, &str, &FieldMapping) -> String) -> Option<String> {
+    let kind = string(metric, "type");
+    let (_, source_field, mapping) = SOURCES.iter().find(|(name, _, _)| *name == kind)?;
+    Some(format!("{{\"type\":\"{kind}\",\"{source_field}\":{}}}", encode(object(metric, source_field)?, kind, mapping)))
 }
 
-fn written(members: impl Iterator<Item = (String, String)>) -> String {
-    let members: Vec<String> = members.map(|(name, value)| format!("\"{name}\":{value}")).collect();
-    format!("{{{}}}", members.join(","))
+fn encode_object(fields: impl Iterator<Item = (String, String)>) -> String {
+    let fields: Vec<String> = fields.map(|(name, value)| format!("\"{name}\":{value}")).collect();
+    format!("{{{}}}", fields.join(","))
 }
 
-pub(super) fn source_written(source: &Map, kind: &str, parts: &Parts) -> String {
-    written(parts.iter().filter_map(|(name, path)| {
-        let value = match at(source, path) {
-            Some(value) if *name == "target" => reference_written(value),
+pub(super) fn encode_source(source: &Map, kind: &str, mapping: &FieldMapping) -> String {
+    encode_object(mapping.iter().filter_map(|(name, path)| {
+        let value = match get_path(source, path) {
+            Some(value) if *name == "target" => encode_reference(value),
             Some(value) => value.to_string(),
-            // Of an object the value is always there.
+            // An Object metric always has a `targetValue` in v1.
             None if kind == "Object" && *name == "targetValue" => "\"0\"".to_owned(),
             None => return None,
         };
@@ -169,69 +168,69 @@ pub(super) fn source_written(source: &Map, kind: &str, parts: &Parts) -> String 
     }))
 }
 
-pub(super) fn current_written(source: &Map, kind: &str, parts: &Parts) -> String {
-    written(parts.iter().filter_map(|(name, path)| {
-        let value = match at(source, &current_path(path)) {
-            Some(value) if *name == "target" => reference_written(value),
+pub(super) fn encode_status(source: &Map, kind: &str, mapping: &FieldMapping) -> String {
+    encode_object(mapping.iter().filter_map(|(name, path)| {
+        let value = match get_path(source, &current_path(path)) {
+            Some(value) if *name == "target" => encode_reference(value),
             Some(value) => value.to_string(),
             None if kind != "External" && name.ends_with("AverageValue") => "\"0\"".to_owned(),
             None if matches!(kind, "Object" | "External") && *name == "targetValue" => "\"0\"".to_owned(),
             None => return None,
         };
-        Some((of_current(name), value))
+        Some((status_field_name(name), value))
     }))
 }
 
-fn reference_written(reference: &Value) -> String {
-    let member = |name: &'static str| Some((name.to_owned(), reference.get(name)?.to_string()));
-    written(["kind", "name", "apiVersion"].into_iter().filter_map(member))
+fn encode_reference(reference: &Value) -> String {
+    let field = |name: &'static str| Some((name.to_owned(), reference.get(name)?.to_string()));
+    encode_object(["kind", "name", "apiVersion"].into_iter().filter_map(field))
 }
 
-pub(super) fn condition_written(condition: &Map) -> String {
+pub(super) fn encode_condition(condition: &Map) -> String {
     let always = |name: &str| matches!(name, "type" | "status" | "lastTransitionTime");
-    let member = |name: &'static str| match condition.get(name) {
+    let field = |name: &'static str| match condition.get(name) {
         Some(value) => Some((name.to_owned(), value.to_string())),
         None => always(name).then(|| (name.to_owned(), "null".to_owned())),
     };
-    written(["type", "status", "lastTransitionTime", "reason", "message"].into_iter().filter_map(member))
+    encode_object(["type", "status", "lastTransitionTime", "reason", "message"].into_iter().filter_map(field))
 }
 
-/// A behaviour as Go writes the type of it that has no names for JSON.
-pub(super) fn behavior_written(behavior: &Map) -> String {
+/// Encodes the behavior with the field names of the internal Go type, which has no JSON tags.
+pub(super) fn encode_behavior(behavior: &Map) -> String {
     let number = |map: &Map, name: &str| map.get(name).unwrap_or(&Value::Null).to_string();
     let policy = |policy: &Map| {
-        let member = |name: &str| (upper(name), number(policy, name));
-        written(["type", "value", "periodSeconds"].map(member).into_iter())
+        let field = |name: &str| (capitalize(name), number(policy, name));
+        encode_object(["type", "value", "periodSeconds"].map(field).into_iter())
     };
     let rules = |rules: &Map| {
-        let policies: Vec<String> = items(rules, "policies").map(|(_, of)| policy(of)).collect();
+        let policies: Vec<String> = items(rules, "policies").map(|(_, item)| policy(item)).collect();
         let policies = if policies.is_empty() { "null".to_owned() } else { format!("[{}]", policies.join(",")) };
-        let member = |name: &str| (upper(name), number(rules, name));
-        let [window, select, tolerance] = ["stabilizationWindowSeconds", "selectPolicy", "tolerance"].map(member);
-        written([window, select, (upper("policies"), policies), tolerance].into_iter())
+        let field = |name: &str| (capitalize(name), number(rules, name));
+        let [window, select, tolerance] = ["stabilizationWindowSeconds", "selectPolicy", "tolerance"].map(field);
+        encode_object([window, select, (capitalize("policies"), policies), tolerance].into_iter())
     };
-    let member = |name: &str| (upper(name), object(behavior, name).map_or_else(|| "null".to_owned(), rules));
-    written(["scaleUp", "scaleDown"].map(member).into_iter())
+    let field = |name: &str| (capitalize(name), object(behavior, name).map_or_else(|| "null".to_owned(), rules));
+    encode_object(["scaleUp", "scaleDown"].map(field).into_iter())
 }
 
-fn upper(name: &str) -> String {
+fn capitalize(name: &str) -> String {
     let mut letters = name.chars();
     letters.next().map(|first| first.to_ascii_uppercase().to_string() + letters.as_str()).unwrap_or_default()
 }
 
-pub(super) fn lower(name: &str) -> String {
+pub(super) fn uncapitalize(name: &str) -> String {
     let mut letters = name.chars();
     letters.next().map(|first| first.to_ascii_lowercase().to_string() + letters.as_str()).unwrap_or_default()
 }
 
-/// The same value with other names of members; members without a value go.
-pub(super) fn renamed(value: &Value, name: fn(&str) -> String) -> Value {
+/// Renames all keys recursively and drops null fields.
+pub(super) fn rename_keys(value: &Value, name: fn(&str) -> String) -> Value {
     match value {
         Value::Object(map) => {
             let kept = map.iter().filter(|(_, value)| !value.is_null());
-            Value::Object(kept.map(|(key, value)| (name(key), renamed(value, name))).collect())
+            Value::Object(kept.map(|(key, value)| (name(key), rename_keys(value, name))).collect())
         }
-        Value::Array(items) => Value::Array(items.iter().map(|item| renamed(item, name)).collect()),
+        Value::Array(items) => Value::Array(items.iter().map(|item| rename_keys(item, name)).collect()),
         other => other.clone(),
     }
 }

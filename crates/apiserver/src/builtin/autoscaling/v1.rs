@@ -1,7 +1,7 @@
-//! HorizontalPodAutoscalers of version v1, which knows a share of the CPU alone: what else there is lies in
-//! annotations, as JSON (`k8s.io/kubernetes/pkg/apis/autoscaling/v1`, conversion.go).
+//! HorizontalPodAutoscalers in `autoscaling/v1`, which has fields only for CPU utilization. Other v2 fields are kept in
+//! JSON annotations (`conversion.go` in `k8s.io/kubernetes/pkg/apis/autoscaling/v1`).
 //!
-//! Objects are kept as version v2. Hooks see v1; what is right is judged as v2, in whose fields faults are told.
+//! Objects are stored as v2. The hooks receive v1, but validation runs on v2 and reports v2 field paths.
 
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json;
@@ -11,11 +11,11 @@ use jiff::Timestamp;
 
 use super::AUTOSCALER;
 use super::annotations::{
-    behavior_written, condition_written, current_to_new, current_written, lower, metric_written, metrics_read, renamed,
-    source_to_new, source_written,
+    decode_metrics, encode_behavior, encode_condition, encode_metric, encode_source, encode_status, rename_keys,
+    source_to_v2, status_to_v2, uncapitalize,
 };
 use crate::builtin::rules::Rules;
-use crate::builtin::rules::accessors::{int, items, object, object_at, text};
+use crate::builtin::rules::accessors::{int, items, object, object_at, string};
 use crate::builtin::types;
 use crate::builtin::types::canonical;
 use crate::registry::{MetadataChecks, Operation, Strategy};
@@ -25,149 +25,155 @@ const CURRENT_METRICS: &str = "autoscaling.alpha.kubernetes.io/current-metrics";
 const CONDITIONS: &str = "autoscaling.alpha.kubernetes.io/conditions";
 const BEHAVIOR: &str = "autoscaling.alpha.kubernetes.io/behavior";
 
-const NEW: &str = "autoscaling/v2.HorizontalPodAutoscaler";
-const OWN: Rules = Rules::of("autoscaling/v1.HorizontalPodAutoscaler");
+const V2_MESSAGE: &str = "autoscaling/v2.HorizontalPodAutoscaler";
+const V1_RULES: Rules = Rules::new("autoscaling/v1.HorizontalPodAutoscaler");
 
-/// HorizontalPodAutoscalers of version v1.
+/// The strategy for `autoscaling/v1`.
 #[derive(Debug)]
-pub(crate) struct OldAutoscaler;
+pub(crate) struct AutoscalerV1;
 
-impl Strategy for OldAutoscaler {
+impl Strategy for AutoscalerV1 {
     fn metadata_checks(&self) -> MetadataChecks {
         AUTOSCALER.metadata_checks()
     }
 
-    fn default(&self, scaler: &mut Map) {
-        // What v2 fills in shows in v1 too, and what cannot be read is as if it were not there.
-        *scaler = to_old(&to_new(scaler));
+    fn default(&self, hpa: &mut Map) {
+        // The round trip applies the v2 defaults and drops malformed annotations.
+        *hpa = to_v1(&to_v2(hpa));
     }
 
-    fn prepare(&self, operation: Operation<'_>, scaler: &mut Map) {
-        OWN.prepare(operation, scaler);
+    fn prepare(&self, operation: Operation<'_>, hpa: &mut Map) {
+        V1_RULES.prepare(operation, hpa);
     }
 
-    fn validate(&self, operation: Operation<'_>, scaler: &Map) -> Vec<FieldError> {
-        let new = to_new(scaler);
+    fn validate(&self, operation: Operation<'_>, hpa: &Map) -> Vec<FieldError> {
+        let new = to_v2(hpa);
         match operation {
             Operation::Create => AUTOSCALER.validate(Operation::Create, &new),
             Operation::Update { old, subresource } => {
-                AUTOSCALER.validate(Operation::Update { old: &to_new(old), subresource }, &new)
+                AUTOSCALER.validate(Operation::Update { old: &to_v2(old), subresource }, &new)
             }
         }
     }
 
-    fn cells(&self, scaler: &Map, now: Timestamp) -> Option<Vec<Value>> {
-        AUTOSCALER.cells(&to_new(scaler), now)
+    fn cells(&self, hpa: &Map, now: Timestamp) -> Option<Vec<Value>> {
+        AUTOSCALER.cells(&to_v2(hpa), now)
     }
 
     fn stores_other_form(&self) -> bool {
         true
     }
 
-    fn to_stored(&self, scaler: &mut Map) {
-        *scaler = to_new(scaler);
+    fn to_stored(&self, hpa: &mut Map) {
+        *hpa = to_v2(hpa);
     }
 
-    fn to_shown(&self, scaler: &mut Map) {
-        *scaler = to_old(scaler);
+    fn to_shown(&self, hpa: &mut Map) {
+        *hpa = to_v1(hpa);
     }
 }
 
-/// The same autoscaler as v2, complete.
-fn to_new(old: &Map) -> Map {
-    let mut new = old.clone();
-    let mut taken = [METRICS, CURRENT_METRICS, CONDITIONS, BEHAVIOR].map(|name| take_annotation(&mut new, name));
-    let [metrics, current, conditions, behavior] = &mut taken;
-    if let Some(spec) = new.object_mut("spec") {
-        let mut all = metrics.take().map(|metrics| metrics_read(&metrics, source_to_new)).unwrap_or_default();
-        if let Some(share) = spec.remove("targetCPUUtilizationPercentage").filter(|share| !share.is_null()) {
-            let target = json!({"type": "Utilization", "averageUtilization": share});
-            all.push(json!({"type": "Resource", "resource": {"name": "cpu", "target": target}}));
+/// Converts an autoscaler to v2 and applies the defaults.
+fn to_v2(v1: &Map) -> Map {
+    let mut v2 = v1.clone();
+    let mut annotations = [METRICS, CURRENT_METRICS, CONDITIONS, BEHAVIOR].map(|name| take_annotation(&mut v2, name));
+    let [metrics, current, conditions, behavior] = &mut annotations;
+    if let Some(spec) = v2.object_mut("spec") {
+        let mut entries = metrics.take().map(|metrics| decode_metrics(&metrics, source_to_v2)).unwrap_or_default();
+        if let Some(utilization) =
+            spec.remove("targetCPUUtilizationPercentage").filter(|utilization| !utilization.is_null())
+        {
+            let target = json!({"type": "Utilization", "averageUtilization": utilization});
+            entries.push(json!({"type": "Resource", "resource": {"name": "cpu", "target": target}}));
         }
-        put(spec, "metrics", Some(Value::Array(all)).filter(|all| all.as_array() != Some(&[])));
-        put(spec, "behavior", behavior.take().map(|behavior| renamed(&behavior, lower)));
+        set_or_remove(spec, "metrics", Some(Value::Array(entries)).filter(|entries| entries.as_array() != Some(&[])));
+        set_or_remove(spec, "behavior", behavior.take().map(|behavior| rename_keys(&behavior, uncapitalize)));
     }
-    if let Some(status) = new.object_mut("status") {
-        let share = status.remove("currentCPUUtilizationPercentage").filter(|share| !share.is_null());
-        let mut all = current.take().map(|current| metrics_read(&current, current_to_new)).unwrap_or_default();
-        if let Some(share) = share.filter(|_| all.is_empty()) {
-            let current = json!({"averageUtilization": share});
-            all.push(json!({"type": "Resource", "resource": {"name": "cpu", "current": current}}));
+    if let Some(status) = v2.object_mut("status") {
+        let utilization = status.remove("currentCPUUtilizationPercentage").filter(|utilization| !utilization.is_null());
+        let mut entries = current.take().map(|current| decode_metrics(&current, status_to_v2)).unwrap_or_default();
+        if let Some(utilization) = utilization.filter(|_| entries.is_empty()) {
+            let current = json!({"averageUtilization": utilization});
+            entries.push(json!({"type": "Resource", "resource": {"name": "cpu", "current": current}}));
         }
-        put(status, "currentMetrics", Some(Value::Array(all)).filter(|all| all.as_array() != Some(&[])));
-        put(status, "conditions", conditions.take().filter(|conditions| conditions.as_array().is_some()));
+        set_or_remove(
+            status,
+            "currentMetrics",
+            Some(Value::Array(entries)).filter(|entries| entries.as_array() != Some(&[])),
+        );
+        set_or_remove(status, "conditions", conditions.take().filter(|conditions| conditions.as_array().is_some()));
     }
-    if let Some(message) = types::message(NEW) {
-        let kind = (new.remove("apiVersion"), new.remove("kind"));
-        // What lay in annotations may be of any shape; what fits nowhere is dropped.
-        let whole = new.clone();
-        if canonical::decode_whole(message, &mut new).is_err() {
-            new = whole;
-            if let Some(spec) = new.object_mut("spec") {
+    if let Some(message) = types::message(V2_MESSAGE) {
+        let kind = (v2.remove("apiVersion"), v2.remove("kind"));
+        // Annotations can hold any JSON. If decoding fails, drop the fields that came from them.
+        let original = v2.clone();
+        if canonical::decode_whole(message, &mut v2).is_err() {
+            v2 = original;
+            if let Some(spec) = v2.object_mut("spec") {
                 spec.remove("metrics");
                 spec.remove("behavior");
             }
-            if let Some(status) = new.object_mut("status") {
+            if let Some(status) = v2.object_mut("status") {
                 status.remove("currentMetrics");
                 status.remove("conditions");
             }
-            let _ = canonical::decode_whole(message, &mut new);
+            let _ = canonical::decode_whole(message, &mut v2);
         }
-        types::defaults::apply(message, &mut new);
-        put(&mut new, "apiVersion", kind.0);
-        put(&mut new, "kind", kind.1);
+        types::defaults::apply(message, &mut v2);
+        set_or_remove(&mut v2, "apiVersion", kind.0);
+        set_or_remove(&mut v2, "kind", kind.1);
     }
-    new
+    v2
 }
 
-/// The same autoscaler as v1.
-fn to_old(new: &Map) -> Map {
-    let mut old = new.clone();
+/// Converts an autoscaler to v1.
+fn to_v1(v2: &Map) -> Map {
+    let mut v1 = v2.clone();
     for name in [METRICS, CURRENT_METRICS, CONDITIONS, BEHAVIOR] {
-        take_annotation(&mut old, name);
+        take_annotation(&mut v1, name);
     }
-    if let Some(spec) = old.object_mut("spec") {
+    if let Some(spec) = v1.object_mut("spec") {
         spec.remove("behavior");
         spec.remove("metrics");
-        put(spec, "targetCPUUtilizationPercentage", share_of_cpu(new, &["spec", "metrics"], "target"));
+        set_or_remove(spec, "targetCPUUtilizationPercentage", cpu_utilization(v2, &["spec", "metrics"], "target"));
     }
-    if let Some(status) = old.object_mut("status") {
+    if let Some(status) = v1.object_mut("status") {
         status.remove("currentMetrics");
         status.remove("conditions");
         status.get_or_insert_with("currentReplicas", || Value::from(0));
-        let share = share_of_cpu(new, &["status", "currentMetrics"], "current");
-        put(status, "currentCPUUtilizationPercentage", share);
+        let utilization = cpu_utilization(v2, &["status", "currentMetrics"], "current");
+        set_or_remove(status, "currentCPUUtilizationPercentage", utilization);
     }
-    let (empty, path) = (Map::new(), |name: &str| object(new, name));
+    let (empty, path) = (Map::new(), |name: &str| object(v2, name));
     let (spec, status) = (path("spec").unwrap_or(&empty), path("status").unwrap_or(&empty));
     let others: Vec<String> = items(spec, "metrics")
-        .filter(|(_, metric)| !is_share_of_cpu(metric, "target"))
-        .filter_map(|(_, metric)| metric_written(metric, source_written))
+        .filter(|(_, metric)| !is_cpu_utilization(metric, "target"))
+        .filter_map(|(_, metric)| encode_metric(metric, encode_source))
         .collect();
     let current: Vec<String> =
-        items(status, "currentMetrics").filter_map(|(_, metric)| metric_written(metric, current_written)).collect();
+        items(status, "currentMetrics").filter_map(|(_, metric)| encode_metric(metric, encode_status)).collect();
     let conditions: Vec<String> =
-        items(status, "conditions").map(|(_, condition)| condition_written(condition)).collect();
+        items(status, "conditions").map(|(_, condition)| encode_condition(condition)).collect();
     for (name, list) in [(METRICS, others), (CURRENT_METRICS, current), (CONDITIONS, conditions)] {
         if !list.is_empty() {
-            annotate(&mut old, name, format!("[{}]", list.join(",")));
+            annotate(&mut v1, name, format!("[{}]", list.join(",")));
         }
     }
     if let Some(behavior) = object(spec, "behavior") {
-        annotate(&mut old, BEHAVIOR, behavior_written(behavior));
+        annotate(&mut v1, BEHAVIOR, encode_behavior(behavior));
     }
-    old
+    v1
 }
 
-fn put(map: &mut Map, name: &str, value: Option<Value>) {
+fn set_or_remove(map: &mut Map, name: &str, value: Option<Value>) {
     match value {
         Some(value) => drop(map.insert(name, value)),
         None => drop(map.remove(name)),
     }
 }
 
-fn take_annotation(scaler: &mut Map, name: &str) -> Option<Value> {
-    let metadata = metadata_mut(scaler)?;
+fn take_annotation(hpa: &mut Map, name: &str) -> Option<Value> {
+    let metadata = metadata_mut(hpa)?;
     let annotations = metadata.object_mut("annotations")?;
     let text = annotations.remove(name);
     if annotations.is_empty() {
@@ -176,28 +182,28 @@ fn take_annotation(scaler: &mut Map, name: &str) -> Option<Value> {
     json::parse(text?.as_str()?.as_bytes()).ok()
 }
 
-fn annotate(scaler: &mut Map, name: &str, text: String) {
+fn annotate(hpa: &mut Map, name: &str, text: String) {
     let annotations =
-        metadata_mut(scaler).map(|metadata| metadata.get_or_insert_with("annotations", || Value::Object(Map::new())));
+        metadata_mut(hpa).map(|metadata| metadata.get_or_insert_with("annotations", || Value::Object(Map::new())));
     if let Some(Value::Object(annotations)) = annotations {
         annotations.insert(name, text);
     }
 }
 
-fn is_share_of_cpu(metric: &Map, amount: &str) -> bool {
-    let resource = object(metric, "resource").filter(|_| text(metric, "type") == "Resource");
+fn is_cpu_utilization(metric: &Map, value_field: &str) -> bool {
+    let resource = object(metric, "resource").filter(|_| string(metric, "type") == "Resource");
     resource.is_some_and(|resource| {
-        text(resource, "name") == "cpu"
-            && object(resource, amount).and_then(|of| int(of, "averageUtilization")).is_some()
+        string(resource, "name") == "cpu"
+            && object(resource, value_field).and_then(|value| int(value, "averageUtilization")).is_some()
     })
 }
 
-/// The share of the CPU that the first metric of it names.
-fn share_of_cpu(scaler: &Map, list: &[&str], amount: &str) -> Option<Value> {
-    let owner = object_at(scaler, &list[..1])?;
-    let mut all = items(owner, list[1]);
-    let (_, metric) = all.find(|(_, metric)| is_share_of_cpu(metric, amount))?;
-    int(object_at(metric, &["resource", amount])?, "averageUtilization").map(Value::from)
+/// Returns the value of the first CPU utilization metric.
+fn cpu_utilization(hpa: &Map, list: &[&str], value_field: &str) -> Option<Value> {
+    let owner = object_at(hpa, &list[..1])?;
+    let mut entries = items(owner, list[1]);
+    let (_, metric) = entries.find(|(_, metric)| is_cpu_utilization(metric, value_field))?;
+    int(object_at(metric, &["resource", value_field])?, "averageUtilization").map(Value::from)
 }
 
 #[cfg(test)]
@@ -205,13 +211,13 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Map {
-        json::parse(text.as_bytes()).expect("is JSON").as_object().expect("an object").clone()
+        json::parse(text.as_bytes()).expect("valid JSON").as_object().expect("an object").clone()
     }
 
-    /// As kube-apiserver 1.36 shows an autoscaler of v2 in v1.
+    /// The expected annotations are those of kube-apiserver 1.36.
     #[test]
-    fn what_v1_does_not_know_lies_in_annotations_and_comes_back() {
-        let new = parsed(
+    fn v2_fields_round_trip_through_annotations() {
+        let v2 = parsed(
             r#"{"metadata":{"name":"c","annotations":{"x":"y"}},"spec":{"scaleTargetRef":{"kind":"Deployment","name":"d","apiVersion":"apps/v1"},
             "minReplicas":1,"maxReplicas":3,"metrics":[
             {"type":"Resource","resource":{"name":"memory","target":{"type":"AverageValue","averageValue":"1Gi"}}},
@@ -225,55 +231,55 @@ mod tests {
             "currentMetrics":[{"type":"Resource","resource":{"name":"cpu","current":{"averageValue":"4m","averageUtilization":40}}}],
             "conditions":[{"type":"AbleToScale","status":"True","lastTransitionTime":"2026-01-01T00:00:00Z","reason":"r","message":"m"}]}}"#,
         );
-        let old = to_old(&new);
-        assert_eq!(int(object(&old, "spec").expect("a spec"), "targetCPUUtilizationPercentage"), Some(60));
-        assert_eq!(int(object(&old, "status").expect("a status"), "currentCPUUtilizationPercentage"), Some(40));
-        let annotations = object_at(&old, &["metadata", "annotations"]).expect("annotations");
+        let v1 = to_v1(&v2);
+        assert_eq!(int(object(&v1, "spec").expect("a spec"), "targetCPUUtilizationPercentage"), Some(60));
+        assert_eq!(int(object(&v1, "status").expect("a status"), "currentCPUUtilizationPercentage"), Some(40));
+        let annotations = object_at(&v1, &["metadata", "annotations"]).expect("annotations");
         assert_eq!(
-            text(annotations, METRICS),
+            string(annotations, METRICS),
             r#"[{"type":"Resource","resource":{"name":"memory","targetAverageValue":"1Gi"}},{"type":"External","external":{"metricName":"q","metricSelector":{"matchLabels":{"a":"b"}},"targetValue":"3"}},{"type":"Object","object":{"target":{"kind":"Service","name":"s","apiVersion":"v1"},"metricName":"o","targetValue":"0","averageValue":"7"}},{"type":"ContainerResource","containerResource":{"name":"cpu","targetAverageUtilization":10,"container":"k"}},{"type":"Pods","pods":{"metricName":"p","targetAverageValue":"9"}}]"#
         );
         assert_eq!(
-            text(annotations, CURRENT_METRICS),
+            string(annotations, CURRENT_METRICS),
             r#"[{"type":"Resource","resource":{"name":"cpu","currentAverageUtilization":40,"currentAverageValue":"4m"}}]"#
         );
         assert_eq!(
-            text(annotations, CONDITIONS),
+            string(annotations, CONDITIONS),
             r#"[{"type":"AbleToScale","status":"True","lastTransitionTime":"2026-01-01T00:00:00Z","reason":"r","message":"m"}]"#
         );
         assert_eq!(
-            text(annotations, BEHAVIOR),
+            string(annotations, BEHAVIOR),
             r#"{"ScaleUp":null,"ScaleDown":{"StabilizationWindowSeconds":60,"SelectPolicy":"Max","Policies":[{"Type":"Percent","Value":100,"PeriodSeconds":15}],"Tolerance":"100m"}}"#
         );
-        let mut back = to_new(&old);
-        // Defaults of v2 are filled in on the way.
+        let mut back = to_v2(&v1);
+        // The conversion adds the v2 defaults.
         back.object_mut("spec").and_then(|spec| spec.object_mut("behavior")).expect("a behaviour").remove("scaleUp");
-        assert_eq!(back, new);
+        assert_eq!(back, v2);
     }
 
     #[test]
-    fn a_new_autoscaler_without_metrics_goes_by_the_cpu() {
+    fn defaults_to_cpu_utilization() {
         let spec = r#""scaleTargetRef":{"kind":"Deployment","name":"d","apiVersion":"apps/v1"},"maxReplicas":3"#;
-        let mut scaler = parsed(&format!(
+        let mut hpa = parsed(&format!(
             r#"{{"metadata":{{"name":"a","annotations":{{"{BEHAVIOR}":"nonsense"}}}},"spec":{{{spec}}}}}"#
         ));
-        OldAutoscaler.default(&mut scaler);
-        OldAutoscaler.prepare(Operation::Create, &mut scaler);
+        AutoscalerV1.default(&mut hpa);
+        AutoscalerV1.prepare(Operation::Create, &mut hpa);
         let expect = parsed(&format!(
             r#"{{"metadata":{{"name":"a"}},"spec":{{{spec},"minReplicas":1,"targetCPUUtilizationPercentage":80}},
             "status":{{"currentReplicas":0,"desiredReplicas":0}}}}"#
         ));
-        assert_eq!(scaler, expect);
+        assert_eq!(hpa, expect);
     }
 
     #[test]
-    fn what_is_wrong_is_told_of_in_the_fields_of_v2() {
-        let scaler = parsed(
+    fn errors_use_v2_field_paths() {
+        let hpa = parsed(
             r#"{"spec":{"scaleTargetRef":{"kind":"Deployment","name":"d","apiVersion":"apps/v1"},
             "minReplicas":-1,"targetCPUUtilizationPercentage":-5}}"#,
         );
         let errors: Vec<String> =
-            OldAutoscaler.validate(Operation::Create, &scaler).iter().map(ToString::to_string).collect();
+            AutoscalerV1.validate(Operation::Create, &hpa).iter().map(ToString::to_string).collect();
         assert_eq!(
             errors,
             [

@@ -1,34 +1,34 @@
-//! Schedules of CronJobs, read as `github.com/robfig/cron` reads them, with its words for what is wrong.
+//! Validation of CronJob schedules, with the syntax and error messages of `github.com/robfig/cron`.
 
 use allotment_machinery::duration::Duration;
 
-/// What a field may be.
+/// The allowed values of a schedule field.
 struct Bounds {
-    least: u64,
-    most: u64,
+    min: u64,
+    max: u64,
     names: &'static [&'static str],
 }
 
 const MONTHS: &[&str] = &["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const DAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
-/// Minute, hour, day of the month, month, day of the week. The first name stands for the least number.
+/// Minute, hour, day of month, month and day of week. The first name corresponds to `min`.
 const FIELDS: [Bounds; 5] = [
-    Bounds { least: 0, most: 59, names: &[] },
-    Bounds { least: 0, most: 23, names: &[] },
-    Bounds { least: 1, most: 31, names: &[] },
-    Bounds { least: 1, most: 12, names: MONTHS },
-    Bounds { least: 0, most: 6, names: DAYS },
+    Bounds { min: 0, max: 59, names: &[] },
+    Bounds { min: 0, max: 23, names: &[] },
+    Bounds { min: 1, max: 31, names: &[] },
+    Bounds { min: 1, max: 12, names: MONTHS },
+    Bounds { min: 0, max: 6, names: DAYS },
 ];
 
 const DESCRIPTORS: [&str; 7] = ["@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly"];
 
-/// What is wrong with a schedule; `None` for one that can be kept.
-pub(crate) fn fault(schedule: &str) -> Option<String> {
-    read(schedule).err()
+/// Returns the parse error of a schedule, or `None` if it is valid.
+pub(crate) fn schedule_error(schedule: &str) -> Option<String> {
+    parse(schedule).err()
 }
 
-fn read(schedule: &str) -> Result<(), String> {
+fn parse(schedule: &str) -> Result<(), String> {
     let fields = match schedule.strip_prefix("CRON_TZ=").or_else(|| schedule.strip_prefix("TZ=")) {
         Some(rest) => match rest.split_once(' ') {
             Some((_, fields)) => fields.trim(),
@@ -37,7 +37,7 @@ fn read(schedule: &str) -> Result<(), String> {
         None => schedule,
     };
     if fields.starts_with('@') {
-        return descriptor(fields);
+        return parse_descriptor(fields);
     }
     let parts: Vec<&str> = fields.split_whitespace().collect();
     if parts.len() != FIELDS.len() {
@@ -49,7 +49,7 @@ fn read(schedule: &str) -> Result<(), String> {
     })
 }
 
-fn descriptor(text: &str) -> Result<(), String> {
+fn parse_descriptor(text: &str) -> Result<(), String> {
     if DESCRIPTORS.contains(&text) {
         return Ok(());
     }
@@ -63,16 +63,16 @@ fn descriptor(text: &str) -> Result<(), String> {
 }
 
 impl Bounds {
-    /// `*`, `5`, `mon-fri`, `*/10`, `5-10/2`
+    /// Validates a range such as `*`, `5`, `mon-fri`, `*/10` or `5-10/2`.
     fn range(&self, range: &str) -> Result<(), String> {
         let (span, step) = range.split_once('/').map_or((range, None), |(span, step)| (span, Some(step)));
         let mut ends = span.split('-');
         let first = ends.next().unwrap_or_default();
         let (start, mut end) = if matches!(first, "*" | "?") {
-            (self.least, self.most)
+            (self.min, self.max)
         } else {
-            let start = self.number(first)?;
-            let end = ends.next().map(|end| self.number(end)).transpose()?;
+            let start = self.parse_number(first)?;
+            let end = ends.next().map(|end| self.parse_number(end)).transpose()?;
             if ends.next().is_some() {
                 return Err(format!("too many hyphens: {range}"));
             }
@@ -82,42 +82,42 @@ impl Bounds {
             None => 1,
             Some(step) if step.contains('/') => return Err(format!("too many slashes: {range}")),
             Some(step) => {
-                // `5/10` means from five to the most.
+                // `5/10` means `5-max/10`.
                 if !span.contains('-') {
-                    end = self.most;
+                    end = self.max;
                 }
-                number(step)?
+                parse_number(step)?
             }
         };
         match () {
-            () if start < self.least => {
-                Err(format!("beginning of range ({start}) below minimum ({}): {range}", self.least))
+            () if start < self.min => {
+                Err(format!("beginning of range ({start}) below minimum ({}): {range}", self.min))
             }
-            () if end > self.most => Err(format!("end of range ({end}) above maximum ({}): {range}", self.most)),
+            () if end > self.max => Err(format!("end of range ({end}) above maximum ({}): {range}", self.max)),
             () if start > end => Err(format!("beginning of range ({start}) beyond end of range ({end}): {range}")),
             () if step == 0 => Err(format!("step of range should be a positive number: {range}")),
             () => Ok(()),
         }
     }
 
-    fn number(&self, text: &str) -> Result<u64, String> {
+    fn parse_number(&self, text: &str) -> Result<u64, String> {
         let lower = text.to_lowercase();
         match self.names.iter().position(|name| *name == lower) {
-            Some(index) => Ok(self.least + u64::try_from(index).unwrap_or_default()),
-            None => number(text),
+            Some(index) => Ok(self.min + u64::try_from(index).unwrap_or_default()),
+            None => parse_number(text),
         }
     }
 }
 
-fn number(text: &str) -> Result<u64, String> {
+fn parse_number(text: &str) -> Result<u64, String> {
     match text.parse::<i64>() {
         Ok(value) => u64::try_from(value).map_err(|_| format!("negative number ({value}) not allowed: {text}")),
         Err(error) => {
-            let why = match error.kind() {
+            let reason = match error.kind() {
                 std::num::IntErrorKind::PosOverflow | std::num::IntErrorKind::NegOverflow => "value out of range",
                 _ => "invalid syntax",
             };
-            Err(format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: {why}"))
+            Err(format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: {reason}"))
         }
     }
 }
@@ -129,10 +129,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schedules_are_five_fields_or_a_descriptor() {
+    fn parses_fields_and_descriptors() {
         for schedule in ["* * * * *", "*/5 0-3,8 1 jan-Mar MON", "0 0 ? * 0", "5/10 * * * *", "@daily", "@every 1h30m"]
         {
-            assert_eq!(fault(schedule), None, "{schedule}");
+            assert_eq!(schedule_error(schedule), None, "{schedule}");
         }
         for (schedule, expect) in [
             ("bad", "expected exactly 5 fields, found 1: [bad]"),
@@ -146,14 +146,14 @@ mod tests {
             ("*/1/2 * * * *", "too many slashes: */1/2"),
             ("@noon", "unrecognized descriptor: @noon"),
         ] {
-            assert_eq!(fault(schedule).as_deref(), Some(expect), "{schedule}");
+            assert_eq!(schedule_error(schedule).as_deref(), Some(expect), "{schedule}");
         }
     }
 
     proptest! {
         #[test]
-        fn any_text_is_read_without_a_panic(schedule in "[-*/,0-9a-z@= ?]{0,40}") {
-            let _ = fault(&schedule);
+        fn never_panics(schedule in "[-*/,0-9a-z@= ?]{0,40}") {
+            let _ = schedule_error(&schedule);
         }
     }
 }

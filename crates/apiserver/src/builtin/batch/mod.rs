@@ -1,4 +1,4 @@
-//! Jobs and CronJobs (`k8s.io/kubernetes/pkg/apis/batch/validation`). Nothing acts on them here.
+//! Strategies for Jobs and CronJobs (`k8s.io/kubernetes/pkg/apis/batch/validation`). No controller acts on these kinds.
 
 mod cron;
 mod policies;
@@ -12,88 +12,86 @@ use allotment_machinery::selector::LabelSelector;
 use allotment_machinery::time;
 use jiff::Timestamp;
 
-use crate::builtin::core::pod::{drop_closed, name_warning, template_warnings, validate_template};
+use crate::builtin::core::pod::{drop_disabled_fields, template_warnings, validate_template, workload_name_warning};
 use crate::builtin::print::cells;
 use crate::builtin::print::{self, number, ratio};
-use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, object_at, text};
+use crate::builtin::rules::accessors::{flag, int, is_set, items, list, object, object_at, string};
 use crate::builtin::rules::checks::{
-    domain_prefixed, immutable, not_negative, one_of, one_of_required, selector_shown,
+    domain_prefixed, format_selector, validate_enum, validate_immutable, validate_non_negative, validate_required_enum,
 };
-use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
-use crate::builtin::types::conditional_defaults::{labels_of_template, take_labels};
+use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
+use crate::builtin::types::conditional_defaults::{default_labels, template_labels};
 use crate::registry::{Operation, Warnings};
 
-/// The names of time zones, one a line: what is taken does not depend on the machine.
+/// Time zone names, one per line. They are embedded so that validation does not depend on the host.
 const ZONES: &str = include_str!("zones.txt");
 
-/// The labels by which a job's pods are told; the legacy names are those of old controllers.
+/// Labels that identify a Job's pods. Older controllers use the legacy names.
 const UID_LABEL: &str = "batch.kubernetes.io/controller-uid";
 const LEGACY_UID_LABEL: &str = "controller-uid";
 const NAME_LABEL: &str = "batch.kubernetes.io/job-name";
 const LEGACY_NAME_LABEL: &str = "job-name";
 
-/// The longest name of a CronJob, in bytes: its Jobs put eleven characters to it.
-const CRON_NAME_LENGTH: usize = 52;
-/// How many pods of an indexed job may run at once.
-const INDEXED_PARALLELISM: i64 = 100_000;
-/// How many pods may run, and indexes fail, of a job of very many whose indexes fail one by one.
-const MOST_WITH_LIMITS: i64 = 10_000;
-/// The longest name of who manages a job, in bytes.
-const MANAGER_LENGTH: usize = 63;
+/// Maximum length of a CronJob name, in bytes. The names of its Jobs add an 11-character suffix.
+const MAX_CRON_JOB_NAME_LENGTH: usize = 52;
+/// Maximum parallelism of an Indexed Job.
+const MAX_INDEXED_PARALLELISM: i64 = 100_000;
+/// Maximum `parallelism` and `maxFailedIndexes` for a Job with `backoffLimitPerIndex` and very many completions.
+const MAX_FOR_HIGH_COMPLETIONS: i64 = 10_000;
+/// Maximum length of `managedBy`, in bytes.
+const MAX_MANAGED_BY_LENGTH: usize = 63;
 
-/// Jobs.
 pub(crate) const JOB: Rules = Rules {
-    orphans_unasked: Some(
+    orphan_by_default: Some(
         "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or \
          set propagationPolicy=Orphan to suppress this warning",
     ),
-    metadata: WHOLE_TOO,
-    counts: true,
+    metadata: REVALIDATE_METADATA,
+    tracks_generation: true,
     prepare: prepare_job,
     validate: validate_job,
-    validate_new: |job, errors| indexed_names(job, errors),
-    validate_change: |old, new, errors| {
-        indexed_names(new, errors);
-        job_change(old, new, errors);
+    validate_create: |job, errors| validate_indexed_names(job, errors),
+    validate_update: |old, new, errors| {
+        validate_indexed_names(new, errors);
+        validate_job_update(old, new, errors);
     },
     validate_status: status::validate,
     warn: |operation, job| warnings(operation, job, &["spec"]),
     cells: Some(job_cells),
     select: |job, field| (field == "status.successful").then(|| number(job, &["status", "succeeded"]).to_string()),
-    unselectable: |field| format!("field label {field:?} not supported for Job"),
-    ..Rules::of("batch/v1.Job")
+    unsupported_field_message: |field| format!("field label {field:?} not supported for Job"),
+    ..Rules::new("batch/v1.Job")
 };
 
-/// CronJobs.
 pub(crate) const CRON_JOB: Rules = Rules {
-    counts: true,
+    tracks_generation: true,
     prepare: |_, job| {
-        if let Some(Value::Object(template)) = member_mut(job, &["spec", "jobTemplate", "spec", "template"]) {
-            drop_closed(template);
+        if let Some(Value::Object(template)) = field_mut(job, &["spec", "jobTemplate", "spec", "template"]) {
+            drop_disabled_fields(template);
         }
     },
     validate: validate_cron_job,
-    validate_new: |job, errors| {
+    validate_create: |job, errors| {
         let name = metadata_str(job, "name").unwrap_or_default();
-        if name.len() > CRON_NAME_LENGTH {
+        if name.len() > MAX_CRON_JOB_NAME_LENGTH {
             let detail = "must be no more than 52 characters";
             errors.push(FieldError::invalid(&Path::new("metadata").child("name"), name, detail));
         }
         let Some(spec) = object(job, "spec") else { return };
-        zone_in_schedule(spec, false, errors);
-        time_zone(spec, &Path::new("spec").child("timeZone"), errors);
+        validate_zone_in_schedule(spec, false, errors);
+        validate_time_zone(spec, &Path::new("spec").child("timeZone"), errors);
     },
-    validate_change: |old, new, errors| {
-        let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec")) else { return };
-        zone_in_schedule(is, text(was, "schedule").contains("TZ"), errors);
-        if was.get("timeZone") != is.get("timeZone") {
-            time_zone(is, &Path::new("spec").child("timeZone"), errors);
+    validate_update: |old, new, errors| {
+        let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec")) else { return };
+        validate_zone_in_schedule(new_spec, string(old_spec, "schedule").contains("TZ"), errors);
+        if old_spec.get("timeZone") != new_spec.get("timeZone") {
+            validate_time_zone(new_spec, &Path::new("spec").child("timeZone"), errors);
         }
     },
     warn: |operation, job| {
         let mut warnings = warnings(operation, job, &["spec", "jobTemplate", "spec"]);
-        let zoned = object(job, "spec").is_some_and(|spec| text(spec, "schedule").contains("TZ"));
-        if zoned && matches!(operation, Operation::Update { .. }) {
+        let has_zone = object(job, "spec").is_some_and(|spec| string(spec, "schedule").contains("TZ"));
+        if has_zone && matches!(operation, Operation::Update { .. }) {
             warnings.push(
                 "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see \
                  https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
@@ -103,79 +101,81 @@ pub(crate) const CRON_JOB: Rules = Rules {
         warnings
     },
     cells: Some(cron_cells),
-    ..Rules::of("batch/v1.CronJob")
+    ..Rules::new("batch/v1.CronJob")
 };
 
-/// What is said of a job whose spec is at `path`.
+/// Returns warnings for the Job spec at `path`.
 fn warnings(operation: Operation<'_>, job: &Map, path: &[&str]) -> Warnings {
-    const MANY_COMPLETIONS: i64 = 100_000;
-    const MANY_AT_ONCE: i64 = 10_000;
-    let mut warnings: Warnings = name_warning(operation, job).into_iter().collect();
-    let of_template = template_warnings(operation, job, &[path, &["template"]].concat());
+    const COMPLETIONS_SOFT_LIMIT: i64 = 100_000;
+    const PARALLELISM_SOFT_LIMIT: i64 = 10_000;
+    let mut warnings: Warnings = workload_name_warning(operation, job).into_iter().collect();
+    let pod_warnings = template_warnings(operation, job, &[path, &["template"]].concat());
     let empty = Map::new();
     let spec = object_at(job, path).unwrap_or(&empty);
     let count = |name: &str| int(spec, name).unwrap_or_default();
-    let many = count("completions") > MANY_COMPLETIONS && count("parallelism") > MANY_AT_ONCE;
-    if many && text(spec, "completionMode") == "Indexed" {
+    let is_large = count("completions") > COMPLETIONS_SOFT_LIMIT && count("parallelism") > PARALLELISM_SOFT_LIMIT;
+    if is_large && string(spec, "completionMode") == "Indexed" {
         warnings.push(format!(
             "{}: In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher than 10^4, \
              Kubernetes might not be able to track completedIndexes when a big number of indexes fail",
             path.join(".")
         ));
     }
-    warnings.extend(of_template);
+    warnings.extend(pod_warnings);
     warnings
 }
 
-fn member_mut<'a>(object: &'a mut Map, path: &[&str]) -> Option<&'a mut Value> {
-    let (last, above) = path.split_last()?;
-    let above = above.iter().try_fold(object, |map, name| map.get_mut(name).and_then(Value::as_object_mut))?;
-    above.get_mut(last)
+fn field_mut<'a>(object: &'a mut Map, path: &[&str]) -> Option<&'a mut Value> {
+    let (last, parents) = path.split_last()?;
+    let parents = parents.iter().try_fold(object, |map, name| map.get_mut(name).and_then(Value::as_object_mut))?;
+    parents.get_mut(last)
 }
 
-/// A job without labels has those of its template, and of a new one those too that are generated, unless its name is
-/// generated as well: then Kubernetes makes a copy in between. A template without labels has but the generated ones, which
-/// Kubernetes finds when it reads what it has stored.
+/// Generates a new Job's selector, and defaults a Job's labels to those of its template.
+///
+/// A new Job also inherits the generated labels, unless it uses `generateName`: Kubernetes then copies the object
+/// before it adds them. If the template had no labels, the Job always gets the generated ones, because Kubernetes
+/// applies defaults again when it reads the Job from storage.
 fn prepare_job(operation: Operation<'_>, job: &mut Map) {
-    if let Some(Value::Object(template)) = member_mut(job, &["spec", "template"]) {
-        drop_closed(template);
+    if let Some(Value::Object(template)) = field_mut(job, &["spec", "template"]) {
+        drop_disabled_fields(template);
     }
-    let before = labels_of_template(job);
+    let original_labels = template_labels(job);
     if !matches!(operation, Operation::Create) {
         if !matches!(operation, Operation::Update { subresource: "status", .. }) {
-            take_labels(job, before);
+            default_labels(job, original_labels);
         }
         return;
     }
-    let named = metadata_str(job, "generateName").unwrap_or_default().is_empty();
-    let without = object_at(job, &["metadata", "labels"]).is_none_or(Map::is_empty);
+    let explicit_name = metadata_str(job, "generateName").unwrap_or_default().is_empty();
+    let unlabeled = object_at(job, &["metadata", "labels"]).is_none_or(Map::is_empty);
     generate_selector(job);
-    if !without {
+    if !unlabeled {
         return;
     }
-    if let Some(before) = &before {
-        own_labels(job, before);
+    if let Some(original_labels) = &original_labels {
+        record_label_ownership(job, original_labels);
     }
-    let labels = if named { labels_of_template(job) } else { before.or_else(|| labels_of_template(job)) };
-    take_labels(job, labels);
+    let labels = if explicit_name { template_labels(job) } else { original_labels.or_else(|| template_labels(job)) };
+    default_labels(job, labels);
 }
 
-/// Whoever creates a job without labels owns those that it takes from its template.
-fn own_labels(job: &mut Map, labels: &Value) {
-    let Some(Value::Array(entries)) = member_mut(job, &["metadata", "managedFields"]) else { return };
+/// Records the creator as the field manager of the labels that the Job inherits from its template.
+fn record_label_ownership(job: &mut Map, labels: &Value) {
+    let Some(Value::Array(entries)) = field_mut(job, &["metadata", "managedFields"]) else { return };
     let created =
-        entries.iter_mut().filter_map(Value::as_object_mut).find(|entry| text(entry, "operation") == "Update");
+        entries.iter_mut().filter_map(Value::as_object_mut).find(|entry| string(entry, "operation") == "Update");
     let Some(Value::Object(fields)) = created.and_then(|entry| entry.get_mut("fieldsV1")) else { return };
-    let Some(own) = fields.object_mut("f:metadata").and_then(|metadata| metadata.object_mut("f:labels")) else {
+    let Some(owned) = fields.object_mut("f:metadata").and_then(|metadata| metadata.object_mut("f:labels")) else {
         return;
     };
-    own.insert(".", Map::new());
+    owned.insert(".", Map::new());
     for (key, _) in labels.as_object().into_iter().flat_map(Map::iter) {
-        own.insert(format!("f:{key}"), Map::new());
+        owned.insert(format!("f:{key}"), Map::new());
     }
 }
 
-/// A job's pods carry its name and UID, by which it selects them.
+/// Adds name and UID labels to the template, and selects pods by the UID, unless `manualSelector` is set.
 fn generate_selector(job: &mut Map) {
     let name = metadata_str(job, "name").unwrap_or_default().to_owned();
     let uid = metadata_str(job, "uid").unwrap_or_default().to_owned();
@@ -200,24 +200,24 @@ fn generate_selector(job: &mut Map) {
 fn validate_job(job: &Map, errors: &mut Errors) {
     let Some(spec) = object(job, "spec") else { return };
     let path = Path::new("spec");
-    generated_selector(job, spec, &path, errors);
-    job_spec(spec, &path, errors);
-    if !is_given(spec, "selector") {
+    validate_generated_selector(job, spec, &path, errors);
+    validate_job_spec(spec, &path, errors);
+    if !is_set(spec, "selector") {
         errors.push(FieldError::required(&path.child("selector"), ""));
     } else {
-        crate::builtin::rules::checks::label_selector(spec, "selector", &path, errors);
+        crate::builtin::rules::checks::validate_label_selector(spec, "selector", &path, errors);
     }
     let labels = object_at(spec, &["template", "metadata", "labels"]);
     if LabelSelector::from_object(spec.get("selector")).is_ok_and(|selector| !selector.matches(labels)) {
         let path = path.child("template").child("metadata").child("labels");
-        let shown = labels.map_or(Value::Null, |labels| Value::Object(labels.clone()));
-        errors.push(FieldError::invalid(&path, &shown, "`selector` does not match template `labels`"));
+        let bad_value = labels.map_or(Value::Null, |labels| Value::Object(labels.clone()));
+        errors.push(FieldError::invalid(&path, &bad_value, "`selector` does not match template `labels`"));
     }
 }
 
-/// What was generated was not overwritten.
-fn generated_selector(job: &Map, spec: &Map, path: &Path, errors: &mut Errors) {
-    if flag(spec, "manualSelector") || !is_given(spec, "selector") {
+/// Checks that the client did not override the generated labels or selector.
+fn validate_generated_selector(job: &Map, spec: &Map, path: &Path, errors: &mut Errors) {
+    if flag(spec, "manualSelector") || !is_set(spec, "selector") {
         return;
     }
     let (name, uid) = (metadata_str(job, "name").unwrap_or_default(), metadata_str(job, "uid").unwrap_or_default());
@@ -231,7 +231,7 @@ fn generated_selector(job: &Map, spec: &Map, path: &Path, errors: &mut Errors) {
                 let detail = format!("must be '{expected}'");
                 errors.push(FieldError::required(&path.key(label), detail));
             }
-            Some(have) if have != expected => {
+            Some(actual) if actual != expected => {
                 let detail = format!("must be '{expected}'");
                 errors.push(FieldError::invalid(&path, &Value::Object(labels.clone()), detail));
             }
@@ -243,14 +243,14 @@ fn generated_selector(job: &Map, spec: &Map, path: &Path, errors: &mut Errors) {
             .map(|(label, value)| (label.to_owned(), Value::from(value))),
     );
     if LabelSelector::from_object(spec.get("selector")).is_ok_and(|selector| !selector.matches(Some(&expected))) {
-        let shown = object(spec, "selector").map_or_else(|| ShownValue::raw("null"), selector_shown);
-        errors.push(FieldError::invalid(&path.child("selector"), shown, "`selector` not auto-generated"));
+        let bad_value = object(spec, "selector").map_or_else(|| ShownValue::raw("null"), format_selector);
+        errors.push(FieldError::invalid(&path.child("selector"), bad_value, "`selector` not auto-generated"));
     }
 }
 
-/// The names of the pods of an indexed job end in their indexes, and have to be labels.
-fn indexed_names(job: &Map, errors: &mut Errors) {
-    let Some(spec) = object(job, "spec").filter(|spec| text(spec, "completionMode") == "Indexed") else { return };
+/// Checks that an Indexed Job's name is still a DNS label with the highest index appended.
+fn validate_indexed_names(job: &Map, errors: &mut Errors) {
+    let Some(spec) = object(job, "spec").filter(|spec| string(spec, "completionMode") == "Indexed") else { return };
     let Some(completions) = int(spec, "completions").filter(|completions| *completions > 0) else { return };
     let name = metadata_str(job, "name").unwrap_or_default();
     let longest = format!("{name}-{}", completions - 1);
@@ -260,8 +260,8 @@ fn indexed_names(job: &Map, errors: &mut Errors) {
     }
 }
 
-/// What jobs and templates of jobs have to be.
-fn job_spec(spec: &Map, path: &Path, errors: &mut Errors) {
+/// Validates the spec of a Job or job template.
+fn validate_job_spec(spec: &Map, path: &Path, errors: &mut Errors) {
     const NUMBERS: &[&str] = &[
         "parallelism",
         "completions",
@@ -271,22 +271,22 @@ fn job_spec(spec: &Map, path: &Path, errors: &mut Errors) {
         "backoffLimitPerIndex",
         "maxFailedIndexes",
     ];
-    not_negative(spec, NUMBERS, path, errors);
-    if is_given(spec, "maxFailedIndexes") && !is_given(spec, "backoffLimitPerIndex") {
+    validate_non_negative(spec, NUMBERS, path, errors);
+    if is_set(spec, "maxFailedIndexes") && !is_set(spec, "backoffLimitPerIndex") {
         let detail = "when maxFailedIndexes is specified";
         errors.push(FieldError::required(&path.child("backoffLimitPerIndex"), detail));
     }
-    if is_given(spec, "managedBy") {
-        let manager = text(spec, "managedBy");
+    if is_set(spec, "managedBy") {
+        let manager = string(spec, "managedBy");
         domain_prefixed(manager, &path.child("managedBy"), errors);
-        if manager.len() > MANAGER_LENGTH {
-            errors.push(FieldError::too_long(&path.child("managedBy"), MANAGER_LENGTH));
+        if manager.len() > MAX_MANAGED_BY_LENGTH {
+            errors.push(FieldError::too_long(&path.child("managedBy"), MAX_MANAGED_BY_LENGTH));
         }
     }
-    one_of(spec, "completionMode", &["NonIndexed", "Indexed"], path, errors);
-    if text(spec, "completionMode") == "Indexed" {
-        indexed(spec, path, errors);
-    } else if matches!(text(spec, "completionMode"), "" | "NonIndexed") {
+    validate_enum(spec, "completionMode", &["NonIndexed", "Indexed"], path, errors);
+    if string(spec, "completionMode") == "Indexed" {
+        validate_indexed(spec, path, errors);
+    } else if matches!(string(spec, "completionMode"), "" | "NonIndexed") {
         for name in ["backoffLimitPerIndex", "maxFailedIndexes"] {
             if let Some(value) = int(spec, name) {
                 errors.push(FieldError::invalid(&path.child(name), value, "requires indexed completion mode"));
@@ -295,49 +295,49 @@ fn job_spec(spec: &Map, path: &Path, errors: &mut Errors) {
     }
     policies::validate_failure(spec, path, errors);
     policies::validate_success(spec, path, errors);
-    let replaced: &[&str] =
-        if is_given(spec, "podFailurePolicy") { &["Failed"] } else { &["Failed", "TerminatingOrFailed"] };
-    let replacement = text(spec, "podReplacementPolicy");
-    if is_given(spec, "podReplacementPolicy") && !replaced.contains(&replacement) {
-        errors.push(FieldError::not_supported(&path.child("podReplacementPolicy"), replacement, replaced));
+    let supported: &[&str] =
+        if is_set(spec, "podFailurePolicy") { &["Failed"] } else { &["Failed", "TerminatingOrFailed"] };
+    let replacement = string(spec, "podReplacementPolicy");
+    if is_set(spec, "podReplacementPolicy") && !supported.contains(&replacement) {
+        errors.push(FieldError::not_supported(&path.child("podReplacementPolicy"), replacement, supported));
     }
     if let Some(template) = object(spec, "template") {
         validate_template(template, &path.child("template"), errors);
     }
-    restart_policy(spec, path, errors);
+    validate_restart_policy(spec, path, errors);
 }
 
-fn indexed(spec: &Map, path: &Path, errors: &mut Errors) {
+fn validate_indexed(spec: &Map, path: &Path, errors: &mut Errors) {
     let completions = int(spec, "completions");
     if completions.is_none() {
         errors.push(FieldError::required(&path.child("completions"), "when completion mode is Indexed"));
     }
-    if let Some(value) = int(spec, "parallelism").filter(|value| *value > INDEXED_PARALLELISM) {
-        let detail = format!("must be less than or equal to {INDEXED_PARALLELISM} when completion mode is Indexed");
+    if let Some(value) = int(spec, "parallelism").filter(|value| *value > MAX_INDEXED_PARALLELISM) {
+        let detail = format!("must be less than or equal to {MAX_INDEXED_PARALLELISM} when completion mode is Indexed");
         errors.push(FieldError::invalid(&path.child("parallelism"), value, detail));
     }
-    let (failed, at) = (int(spec, "maxFailedIndexes"), path.child("maxFailedIndexes"));
+    let (failed, field_path) = (int(spec, "maxFailedIndexes"), path.child("maxFailedIndexes"));
     if let (Some(completions), Some(failed)) = (completions, failed)
         && failed > completions
     {
-        errors.push(FieldError::invalid(&at, failed, "must be less than or equal to completions"));
+        errors.push(FieldError::invalid(&field_path, failed, "must be less than or equal to completions"));
     }
-    if let Some(failed) = failed.filter(|failed| *failed > INDEXED_PARALLELISM) {
-        let detail = format!("must be less than or equal to {INDEXED_PARALLELISM}");
-        errors.push(FieldError::invalid(&at, failed, detail));
+    if let Some(failed) = failed.filter(|failed| *failed > MAX_INDEXED_PARALLELISM) {
+        let detail = format!("must be less than or equal to {MAX_INDEXED_PARALLELISM}");
+        errors.push(FieldError::invalid(&field_path, failed, detail));
     }
-    let many = completions.is_some_and(|completions| completions > INDEXED_PARALLELISM);
-    if !many || !is_given(spec, "backoffLimitPerIndex") {
+    let is_large = completions.is_some_and(|completions| completions > MAX_INDEXED_PARALLELISM);
+    if !is_large || !is_set(spec, "backoffLimitPerIndex") {
         return;
     }
     if failed.is_none() {
-        let detail = format!("must be specified when completions is above {INDEXED_PARALLELISM}");
-        errors.push(FieldError::required(&at, detail));
+        let detail = format!("must be specified when completions is above {MAX_INDEXED_PARALLELISM}");
+        errors.push(FieldError::required(&field_path, detail));
     }
     for name in ["parallelism", "maxFailedIndexes"] {
-        if let Some(value) = int(spec, name).filter(|value| *value > MOST_WITH_LIMITS) {
+        if let Some(value) = int(spec, name).filter(|value| *value > MAX_FOR_HIGH_COMPLETIONS) {
             let detail = format!(
-                "must be less than or equal to {MOST_WITH_LIMITS} when completions are above {INDEXED_PARALLELISM} and \
+                "must be less than or equal to {MAX_FOR_HIGH_COMPLETIONS} when completions are above {MAX_INDEXED_PARALLELISM} and \
                  used with backoff limit per index"
             );
             errors.push(FieldError::invalid(&path.child(name), value, detail));
@@ -345,12 +345,12 @@ fn indexed(spec: &Map, path: &Path, errors: &mut Errors) {
     }
 }
 
-/// A job's pods end.
-fn restart_policy(spec: &Map, path: &Path, errors: &mut Errors) {
+/// Requires a restart policy that lets the pods finish.
+fn validate_restart_policy(spec: &Map, path: &Path, errors: &mut Errors) {
     let path = path.child("template").child("spec").child("restartPolicy");
-    match object_at(spec, &["template", "spec"]).map_or("", |pod| text(pod, "restartPolicy")) {
+    match object_at(spec, &["template", "spec"]).map_or("", |pod| string(pod, "restartPolicy")) {
         "" | "Always" => errors.push(FieldError::required(&path, "valid values: \"OnFailure\", \"Never\"")),
-        "OnFailure" if is_given(spec, "podFailurePolicy") => {
+        "OnFailure" if is_set(spec, "podFailurePolicy") => {
             let detail = "only \"Never\" is supported when podFailurePolicy is specified";
             errors.push(FieldError::invalid(&path, "OnFailure", detail));
         }
@@ -359,43 +359,47 @@ fn restart_policy(spec: &Map, path: &Path, errors: &mut Errors) {
     }
 }
 
-/// What of a job may change: how many run, and until it starts what its pods need and where they run.
-fn job_change(old: &Map, new: &Map, errors: &mut Errors) {
-    let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec")) else { return };
+/// Rejects changes to immutable fields. A suspended Job without active pods can change parts of its template.
+fn validate_job_update(old: &Map, new: &Map, errors: &mut Errors) {
+    let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec")) else { return };
     let path = Path::new("spec");
     let fields =
         ["selector", "completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"];
-    immutable(was, is, &fields, &path, errors);
-    let (before, now) = (int(was, "completions"), int(is, "completions"));
-    if text(is, "completionMode") != "Indexed" {
-        immutable(was, is, &["completions"], &path, errors);
-    } else if let Some(now) = now.filter(|now| before != Some(*now) && int(is, "parallelism") != Some(*now)) {
+    validate_immutable(old_spec, new_spec, &fields, &path, errors);
+    let (old_count, new_count) = (int(old_spec, "completions"), int(new_spec, "completions"));
+    if string(new_spec, "completionMode") != "Indexed" {
+        validate_immutable(old_spec, new_spec, &["completions"], &path, errors);
+    } else if let Some(new_count) =
+        new_count.filter(|new_count| old_count != Some(*new_count) && int(new_spec, "parallelism") != Some(*new_count))
+    {
         let detail = "can only be modified in tandem with spec.parallelism";
-        errors.push(FieldError::invalid(&path.child("completions"), now, detail));
+        errors.push(FieldError::invalid(&path.child("completions"), new_count, detail));
     }
-    let suspended = flag(was, "suspend");
+    let suspended = flag(old_spec, "suspend");
     let empty = Map::new();
     let status = object(old, "status").unwrap_or(&empty);
-    let waits = items(status, "conditions")
-        .any(|(_, condition)| text(condition, "type") == "Suspended" && text(condition, "status") == "True");
-    let rests = (!is_given(status, "startTime") || waits) && int(status, "active").unwrap_or_default() == 0;
-    let free = suspended && rests;
-    if fixed_template(was, free) != fixed_template(is, free) {
-        let template = object(is, "template");
-        // What may be sized anew is compared by its spec alone.
-        let (at, shown) = match template.filter(|_| free) {
+    let has_suspended_condition = items(status, "conditions")
+        .any(|(_, condition)| string(condition, "type") == "Suspended" && string(condition, "status") == "True");
+    let inactive =
+        (!is_set(status, "startTime") || has_suspended_condition) && int(status, "active").unwrap_or_default() == 0;
+    let mutable = suspended && inactive;
+    if immutable_template(old_spec, mutable) != immutable_template(new_spec, mutable) {
+        let template = object(new_spec, "template");
+        // When resources are mutable, Kubernetes compares and reports only the pod spec.
+        let (field_path, bad_value) = match template.filter(|_| mutable) {
             Some(template) => (path.child("template.spec"), template.get("spec")),
-            None => (path.child("template"), is.get("template")),
+            None => (path.child("template"), new_spec.get("template")),
         };
-        let shown = shown.unwrap_or(&Value::Null);
-        errors.push(FieldError::invalid(&at, shown, crate::builtin::rules::checks::IMMUTABLE));
+        let bad_value = bad_value.unwrap_or(&Value::Null);
+        errors.push(FieldError::invalid(&field_path, bad_value, crate::builtin::rules::checks::IMMUTABLE));
     }
 }
 
-/// The template without what a job that rests may change: where its pods run and what they need.
-fn fixed_template(spec: &Map, free: bool) -> Option<Map> {
+/// Returns the immutable part of the template. If `mutable` is set, this excludes metadata, scheduling directives and
+/// container resources.
+fn immutable_template(spec: &Map, mutable: bool) -> Option<Map> {
     let mut template = object(spec, "template")?.clone();
-    if !free {
+    if !mutable {
         return Some(template);
     }
     template.remove("metadata");
@@ -421,37 +425,37 @@ fn fixed_template(spec: &Map, free: bool) -> Option<Map> {
 fn validate_cron_job(job: &Map, errors: &mut Errors) {
     let Some(spec) = object(job, "spec") else { return };
     let path = Path::new("spec");
-    schedule(spec, &path, errors);
+    validate_schedule(spec, &path, errors);
     let numbers = ["startingDeadlineSeconds", "successfulJobsHistoryLimit", "failedJobsHistoryLimit"];
-    not_negative(spec, &numbers, &path, errors);
-    one_of_required(spec, "concurrencyPolicy", &["Allow", "Forbid", "Replace"], &path, errors);
+    validate_non_negative(spec, &numbers, &path, errors);
+    validate_required_enum(spec, "concurrencyPolicy", &["Allow", "Forbid", "Replace"], &path, errors);
     let Some(template) = object_at(spec, &["jobTemplate", "spec"]) else { return };
     let path = path.child("jobTemplate").child("spec");
-    job_spec(template, &path, errors);
+    validate_job_spec(template, &path, errors);
     if let Some(selector) = template.get("selector").filter(|selector| !selector.is_null()) {
         errors.push(FieldError::invalid(&path.child("selector"), selector, "`selector` will be auto-generated"));
     }
     if flag(template, "manualSelector") {
-        let shown = allotment_machinery::field::ShownValue::raw("true");
-        errors.push(FieldError::not_supported(&path.child("manualSelector"), shown, &["nil", "false"]));
+        let bad_value = allotment_machinery::field::ShownValue::raw("true");
+        errors.push(FieldError::not_supported(&path.child("manualSelector"), bad_value, &["nil", "false"]));
     }
 }
 
-fn schedule(spec: &Map, path: &Path, errors: &mut Errors) {
+fn validate_schedule(spec: &Map, path: &Path, errors: &mut Errors) {
     let path = path.child("schedule");
-    let schedule = text(spec, "schedule");
+    let schedule = string(spec, "schedule");
     if schedule.is_empty() {
         return errors.push(FieldError::required(&path, ""));
     }
-    if let Some(fault) = cron::fault(schedule) {
-        errors.push(FieldError::invalid(&path, schedule, fault));
+    if let Some(message) = cron::schedule_error(schedule) {
+        errors.push(FieldError::invalid(&path, schedule, message));
     }
 }
 
-/// Zones stand beside schedules; where one stood in it before, it may go on.
-fn zone_in_schedule(spec: &Map, stood_there: bool, errors: &mut Errors) {
-    let schedule = text(spec, "schedule");
-    let detail = match (stood_there, is_given(spec, "timeZone")) {
+/// Rejects `TZ` in a schedule, unless the old schedule already had it and `timeZone` is unset.
+fn validate_zone_in_schedule(spec: &Map, previously_set: bool, errors: &mut Errors) {
+    let schedule = string(spec, "schedule");
+    let detail = match (previously_set, is_set(spec, "timeZone")) {
         _ if !schedule.contains("TZ") => return,
         (false, _) => "cannot use TZ or CRON_TZ in schedule, use timeZone field instead",
         (true, true) => "cannot use both timeZone field and TZ or CRON_TZ in schedule",
@@ -460,23 +464,24 @@ fn zone_in_schedule(spec: &Map, stood_there: bool, errors: &mut Errors) {
     errors.push(FieldError::invalid(&Path::new("spec").child("schedule"), schedule, detail));
 }
 
-fn time_zone(spec: &Map, path: &Path, errors: &mut Errors) {
-    if !is_given(spec, "timeZone") {
+fn validate_time_zone(spec: &Map, path: &Path, errors: &mut Errors) {
+    if !is_set(spec, "timeZone") {
         return;
     }
-    let zone = text(spec, "timeZone");
+    let zone = string(spec, "timeZone");
     let unknown = || format!("unknown time zone {zone}");
-    let word = |part: &str| part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte));
-    let odd = |part: &str| matches!(part, "" | "." | "..") || part.starts_with('-') || part.len() > 64 || !word(part);
-    let fault = match zone {
+    let valid_chars = |part: &str| part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte));
+    let is_invalid =
+        |part: &str| matches!(part, "" | "." | "..") || part.starts_with('-') || part.len() > 64 || !valid_chars(part);
+    let message = match zone {
         "" => Some("timeZone must be nil or non-empty string".to_owned()),
-        zone if zone.split('/').any(odd) => Some(unknown()),
+        zone if zone.split('/').any(is_invalid) => Some(unknown()),
         zone if zone.eq_ignore_ascii_case("local") => {
             Some("timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones".to_owned())
         }
         zone => ZONES.lines().all(|name| name != zone).then(unknown),
     };
-    errors.extend(fault.map(|fault| FieldError::invalid(path, zone, fault)));
+    errors.extend(message.map(|message| FieldError::invalid(path, zone, message)));
 }
 
 fn job_cells(job: &Map, now: Timestamp) -> Vec<Value> {
@@ -488,11 +493,12 @@ fn job_cells(job: &Map, now: Timestamp) -> Vec<Value> {
         (None, parallelism) if parallelism > 1 => Value::from(format!("{succeeded}/1 of {parallelism}")),
         (None, _) => ratio(succeeded, 1),
     };
-    let at = |name: &str| time::parse(text(status, name)).ok();
-    let duration = at("startTime").map(|start| cells::human_duration(start, at("completionTime").unwrap_or(now)));
+    let timestamp = |name: &str| time::parse(string(status, name)).ok();
+    let duration =
+        timestamp("startTime").map(|start| cells::human_duration(start, timestamp("completionTime").unwrap_or(now)));
     let has = |kind: &str| {
         items(status, "conditions")
-            .any(|(_, condition)| text(condition, "type") == kind && text(condition, "status") == "True")
+            .any(|(_, condition)| string(condition, "type") == kind && string(condition, "status") == "True")
     };
     let deleting = metadata_str(job, "deletionTimestamp").is_some();
     let state = match () {
@@ -524,8 +530,8 @@ fn cron_cells(job: &Map, now: Timestamp) -> Vec<Value> {
     let [names, images] = print::containers(object_at(template, &["template", "spec"]));
     vec![
         cells::name(job),
-        Value::from(text(spec, "schedule")),
-        print::or_none(text(spec, "timeZone")),
+        Value::from(string(spec, "schedule")),
+        print::or_none(string(spec, "timeZone")),
         Value::from(if flag(spec, "suspend") { "True" } else { "False" }),
         Value::from(i64::try_from(list(status, "active").len()).unwrap_or(i64::MAX)),
         cells::since(status.get("lastScheduleTime"), now).map_or_else(|| print::or_none(""), Value::from),
@@ -543,11 +549,11 @@ mod tests {
     use super::*;
     use crate::builtin::rules::testing;
 
-    /// The labels of a new job, sorted, after those of its template and its own.
-    fn labels(metadata: Value, of_template: Value) -> Vec<String> {
+    /// Returns the label keys of a Job created with this metadata and these template labels.
+    fn labels(metadata: Value, pod_labels: Value) -> Vec<String> {
         let mut job = testing::object(json!({
             "metadata": metadata,
-            "spec": {"template": {"metadata": {"labels": of_template}, "spec": {}}},
+            "spec": {"template": {"metadata": {"labels": pod_labels}, "spec": {}}},
         }));
         prepare_job(Operation::Create, &mut job);
         let labels = object_at(&job, &["metadata", "labels"]);
@@ -555,10 +561,10 @@ mod tests {
     }
 
     #[test]
-    fn a_new_job_without_labels_has_those_of_its_template_and_its_pods() {
+    fn new_job_inherits_template_labels() {
         const GENERATED: [&str; 4] = [UID_LABEL, NAME_LABEL, LEGACY_UID_LABEL, LEGACY_NAME_LABEL];
-        let check = |metadata, of_template, expect: &[&str]| {
-            let mut found = labels(metadata, of_template);
+        let check = |metadata, pod_labels, expect: &[&str]| {
+            let mut found = labels(metadata, pod_labels);
             found.sort();
             let mut expect: Vec<&str> = expect.to_vec();
             expect.sort_unstable();

@@ -1,5 +1,4 @@
-//! The status of a job: what goes together, and what may not be taken back
-//! (`k8s.io/kubernetes/pkg/apis/batch/validation`).
+//! Validation of Job status updates (`k8s.io/kubernetes/pkg/apis/batch/validation`).
 
 use std::collections::BTreeSet;
 
@@ -8,33 +7,33 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::time;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, text};
-use crate::builtin::rules::checks::not_negative;
+use crate::builtin::rules::accessors::{flag, int, is_set, items, list, object, string};
+use crate::builtin::rules::checks::validate_non_negative;
 
-use super::policies::{first_of_both, read_indexes};
+use super::policies::{count_indexes, first_overlap};
 
-/// A job as its status has it.
-struct Seen<'a> {
+/// A Job's spec and status.
+struct JobView<'a> {
     spec: &'a Map,
     status: &'a Map,
 }
 
-impl<'a> Seen<'a> {
-    fn of(job: &'a Map, empty: &'a Map) -> Self {
-        Seen { spec: object(job, "spec").unwrap_or(empty), status: object(job, "status").unwrap_or(empty) }
+impl<'a> JobView<'a> {
+    fn new(job: &'a Map, empty: &'a Map) -> Self {
+        JobView { spec: object(job, "spec").unwrap_or(empty), status: object(job, "status").unwrap_or(empty) }
     }
 
-    fn is(&self, kind: &str, state: &str) -> bool {
+    fn has_condition(&self, kind: &str, state: &str) -> bool {
         items(self.status, "conditions")
-            .any(|(_, condition)| text(condition, "type") == kind && text(condition, "status") == state)
+            .any(|(_, condition)| string(condition, "type") == kind && string(condition, "status") == state)
     }
 
-    fn has(&self, kind: &str) -> bool {
-        self.is(kind, "True")
+    fn is_true(&self, kind: &str) -> bool {
+        self.has_condition(kind, "True")
     }
 
     fn is_finished(&self) -> bool {
-        self.has("Complete") || self.has("Failed")
+        self.is_true("Complete") || self.is_true("Failed")
     }
 
     fn count(&self, name: &str) -> i64 {
@@ -42,32 +41,32 @@ impl<'a> Seen<'a> {
     }
 
     fn is_indexed(&self) -> bool {
-        text(self.spec, "completionMode") == "Indexed"
+        string(self.spec, "completionMode") == "Indexed"
     }
 }
 
-/// The status of `new`, a job that was `old`. Most rules hold only of what has changed, so that a status that broke
-/// them before can still be written.
+/// Validates a status update. Most rules apply only to changed fields, so a status that already violates them can still
+/// be updated.
 pub(super) fn validate(old: &Map, new: &Map, errors: &mut Errors) {
     let empty = Map::new();
-    let (old, new) = (Seen::of(old, &empty), Seen::of(new, &empty));
+    let (old, new) = (JobView::new(old, &empty), JobView::new(new, &empty));
     let path = Path::new("status");
-    not_negative(new.status, &["active", "succeeded", "failed", "ready", "terminating"], &path, errors);
-    uncounted(&new, &path.child("uncountedTerminatedPods"), errors);
-    ends(&old, &new, &path, errors);
-    times(&old, &new, &path, errors);
-    finished(&old, &new, &path, errors);
-    indexes(&old, &new, &path, errors);
+    validate_non_negative(new.status, &["active", "succeeded", "failed", "ready", "terminating"], &path, errors);
+    validate_uncounted(&new, &path.child("uncountedTerminatedPods"), errors);
+    validate_conditions(&old, &new, &path, errors);
+    validate_times(&old, &new, &path, errors);
+    validate_finished(&old, &new, &path, errors);
+    validate_indexes(&old, &new, &path, errors);
     let ready_or_active = ["ready", "active"].iter().any(|name| old.status.get(name) != new.status.get(name));
-    if ready_or_active && is_given(new.status, "ready") && new.count("ready") > new.count("active") {
+    if ready_or_active && is_set(new.status, "ready") && new.count("ready") > new.count("active") {
         let detail = "cannot set more ready pods than active";
         errors.push(FieldError::invalid(&path.child("ready"), new.count("ready"), detail));
     }
-    kept(&old, &new, &path, errors);
+    validate_transitions(&old, &new, &path, errors);
 }
 
-/// Pods that are yet to be counted, each once.
-fn uncounted(new: &Seen<'_>, path: &Path, errors: &mut Errors) {
+/// Checks that the UIDs in `uncountedTerminatedPods` are unique and not empty.
+fn validate_uncounted(new: &JobView<'_>, path: &Path, errors: &mut Errors) {
     let Some(uncounted) = object(new.status, "uncountedTerminatedPods") else { return };
     let mut seen = BTreeSet::new();
     for name in ["succeeded", "failed"] {
@@ -82,68 +81,68 @@ fn uncounted(new: &Seen<'_>, path: &Path, errors: &mut Errors) {
     }
 }
 
-/// Conditions that do not go together, and those that need others.
-fn ends(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
+/// Rejects conflicting terminal conditions, and those that lack a prerequisite.
+fn validate_conditions(old: &JobView<'_>, new: &JobView<'_>, path: &Path, errors: &mut Errors) {
     let path = path.child("conditions");
-    let changed = |kind: &str| old.has(kind) != new.has(kind);
-    let mut refuse = |detail: &str| errors.push(FieldError::invalid_omitted(&path, detail));
+    let changed = |kind: &str| old.is_true(kind) != new.is_true(kind);
+    let mut reject = |detail: &str| errors.push(FieldError::invalid_omitted(&path, detail));
     let failed_indexes = old.status.get("failedIndexes") != new.status.get("failedIndexes");
-    let (complete, failed) = (new.has("Complete"), new.has("Failed"));
-    let (target, met) = (new.has("FailureTarget"), new.has("SuccessCriteriaMet"));
+    let (complete, failed) = (new.is_true("Complete"), new.is_true("Failed"));
+    let (target, met) = (new.is_true("FailureTarget"), new.is_true("SuccessCriteriaMet"));
     if (changed("Complete") || changed("Failed")) && complete && failed {
-        refuse("cannot set Complete=True and Failed=true conditions");
+        reject("cannot set Complete=True and Failed=true conditions");
     }
     if (changed("Complete") || changed("FailureTarget")) && complete && target {
-        refuse("cannot set Complete=True and FailureTarget=true conditions");
+        reject("cannot set Complete=True and FailureTarget=true conditions");
     }
     if (changed("Failed") || failed_indexes) && failed && !target {
-        refuse("cannot set Failed=True condition without the FailureTarget=true condition");
+        reject("cannot set Failed=True condition without the FailureTarget=true condition");
     }
     if (changed("Complete") || changed("SuccessCriteriaMet")) && complete && !met {
-        refuse("cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
+        reject("cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
     }
     if met && failed {
-        refuse("cannot set SuccessCriteriaMet=True and Failed=true conditions");
+        reject("cannot set SuccessCriteriaMet=True and Failed=true conditions");
     }
     if met && target {
-        refuse("cannot set SuccessCriteriaMet=True and FailureTarget=true conditions");
+        reject("cannot set SuccessCriteriaMet=True and FailureTarget=true conditions");
     }
-    if is_given(new.spec, "successPolicy") && !met && complete {
-        refuse("cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True");
+    if is_set(new.spec, "successPolicy") && !met && complete {
+        reject("cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True");
     }
 }
 
-fn times(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
-    let at = path.child("completionTime");
+fn validate_times(old: &JobView<'_>, new: &JobView<'_>, path: &Path, errors: &mut Errors) {
+    let field_path = path.child("completionTime");
     let changed =
         |name: &str| old.status.get(name).filter(|v| !v.is_null()) != new.status.get(name).filter(|v| !v.is_null());
-    let (ended, complete) = (is_given(new.status, "completionTime"), new.has("Complete"));
-    let shown = new.status.get("completionTime").unwrap_or(&Value::Null);
-    if old.has("Complete") != complete || changed("completionTime") {
-        if ended && !complete {
+    let (has_completion_time, complete) = (is_set(new.status, "completionTime"), new.is_true("Complete"));
+    let bad_value = new.status.get("completionTime").unwrap_or(&Value::Null);
+    if old.is_true("Complete") != complete || changed("completionTime") {
+        if has_completion_time && !complete {
             let detail = "cannot set completionTime when there is no Complete=True condition";
-            errors.push(FieldError::invalid(&at, shown, detail));
+            errors.push(FieldError::invalid(&field_path, bad_value, detail));
         }
-        if !ended && complete {
-            errors.push(FieldError::required(&at, "completionTime is required for Complete jobs"));
+        if !has_completion_time && complete {
+            errors.push(FieldError::required(&field_path, "completionTime is required for Complete jobs"));
         }
     }
-    let moment = |name: &str| time::parse(text(new.status, name)).ok();
+    let timestamp = |name: &str| time::parse(string(new.status, name)).ok();
     if (changed("startTime") || changed("completionTime"))
-        && let (Some(start), Some(end)) = (moment("startTime"), moment("completionTime"))
+        && let (Some(start), Some(end)) = (timestamp("startTime"), timestamp("completionTime"))
         && end < start
     {
-        errors.push(FieldError::invalid(&at, shown, "must be equal to or after `startTime`"));
+        errors.push(FieldError::invalid(&field_path, bad_value, "must be equal to or after `startTime`"));
     }
 }
 
-/// What a job that has ended has not, and has.
-fn finished(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
+/// Checks that a finished Job has a start time and no active, terminating or uncounted pods.
+fn validate_finished(old: &JobView<'_>, new: &JobView<'_>, path: &Path, errors: &mut Errors) {
     if !new.is_finished() {
         return;
     }
-    let ends = !old.is_finished();
-    let changed = |name: &str| ends || old.status.get(name) != new.status.get(name);
+    let just_finished = !old.is_finished();
+    let changed = |name: &str| just_finished || old.status.get(name) != new.status.get(name);
     if changed("active") && new.count("active") > 0 {
         errors.push(FieldError::invalid(
             &path.child("active"),
@@ -151,68 +150,68 @@ fn finished(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
             "active>0 is invalid for finished job",
         ));
     }
-    let never_began = flag(new.spec, "suspend") && int(new.spec, "completions") == Some(0);
-    if changed("startTime") && !never_began && !is_given(new.status, "startTime") {
+    let never_started = flag(new.spec, "suspend") && int(new.spec, "completions") == Some(0);
+    if changed("startTime") && !never_started && !is_set(new.status, "startTime") {
         errors.push(FieldError::required(&path.child("startTime"), "startTime is required for finished job"));
     }
     if changed("uncountedTerminatedPods")
         && let Some(uncounted) = object(new.status, "uncountedTerminatedPods")
         && !(list(uncounted, "failed").is_empty() && list(uncounted, "succeeded").is_empty())
     {
-        let member = |name: &str| uncounted.get(name).unwrap_or(&Value::Null).to_string();
-        let shown = format!("{{\"Succeeded\":{},\"Failed\":{}}}", member("succeeded"), member("failed"));
-        let shown = allotment_machinery::field::ShownValue::raw(shown);
-        let at = path.child("uncountedTerminatedPods");
-        errors.push(FieldError::invalid(&at, shown, "must be empty for finished job"));
+        let field = |name: &str| uncounted.get(name).unwrap_or(&Value::Null).to_string();
+        let bad_value = format!("{{\"Succeeded\":{},\"Failed\":{}}}", field("succeeded"), field("failed"));
+        let bad_value = allotment_machinery::field::ShownValue::raw(bad_value);
+        let field_path = path.child("uncountedTerminatedPods");
+        errors.push(FieldError::invalid(&field_path, bad_value, "must be empty for finished job"));
     }
     if changed("terminating") && new.count("terminating") > 0 {
-        let (at, count) = (path.child("terminating"), new.count("terminating"));
-        errors.push(FieldError::invalid(&at, count, "terminating>0 is invalid for finished job"));
+        let (field_path, count) = (path.child("terminating"), new.count("terminating"));
+        errors.push(FieldError::invalid(&field_path, count, "terminating>0 is invalid for finished job"));
     }
 }
 
-fn indexes(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
+fn validate_indexes(old: &JobView<'_>, new: &JobView<'_>, path: &Path, errors: &mut Errors) {
     let changed = |name: &str| {
-        text(old.status, name) != text(new.status, name) || is_given(old.status, name) != is_given(new.status, name)
+        string(old.status, name) != string(new.status, name) || is_set(old.status, name) != is_set(new.status, name)
     };
-    let (completed, failed) = (text(new.status, "completedIndexes"), text(new.status, "failedIndexes"));
-    let (has_failed, per_index) = (is_given(new.status, "failedIndexes"), is_given(new.spec, "backoffLimitPerIndex"));
+    let (completed, failed) = (string(new.status, "completedIndexes"), string(new.status, "failedIndexes"));
+    let (has_failed, per_index) = (is_set(new.status, "failedIndexes"), is_set(new.spec, "backoffLimitPerIndex"));
     let completions = int(new.spec, "completions");
-    let (completed_at, failed_at) = (path.child("completedIndexes"), path.child("failedIndexes"));
+    let (completed_path, failed_path) = (path.child("completedIndexes"), path.child("failedIndexes"));
     if changed("completedIndexes") {
-        if let Some(Err(fault)) = completions.map(|completions| read_indexes(completed, completions)) {
-            let detail = format!("error parsing completedIndexes: {fault}");
-            errors.push(FieldError::invalid(&completed_at, completed, detail));
+        if let Some(Err(message)) = completions.map(|completions| count_indexes(completed, completions)) {
+            let detail = format!("error parsing completedIndexes: {message}");
+            errors.push(FieldError::invalid(&completed_path, completed, detail));
         }
         if !completed.is_empty() && !new.is_indexed() {
             let detail = "cannot set non-empty completedIndexes when non-indexed completion mode";
-            errors.push(FieldError::invalid(&completed_at, completed, detail));
+            errors.push(FieldError::invalid(&completed_path, completed, detail));
         }
     }
     if changed("failedIndexes") && has_failed {
-        if per_index && let Some(Err(fault)) = completions.map(|completions| read_indexes(failed, completions)) {
-            let detail = format!("error parsing failedIndexes: {fault}");
-            errors.push(FieldError::invalid(&failed_at, failed, detail));
+        if per_index && let Some(Err(message)) = completions.map(|completions| count_indexes(failed, completions)) {
+            let detail = format!("error parsing failedIndexes: {message}");
+            errors.push(FieldError::invalid(&failed_path, failed, detail));
         }
         if !per_index {
             let detail = "cannot set non-null failedIndexes when backoffLimitPerIndex is null";
-            errors.push(FieldError::invalid(&failed_at, failed, detail));
+            errors.push(FieldError::invalid(&failed_path, failed, detail));
         }
     }
     if (changed("failedIndexes") || changed("completedIndexes"))
         && has_failed
-        && let Some(index) = completions.and_then(|completions| first_of_both(completed, failed, completions))
+        && let Some(index) = completions.and_then(|completions| first_overlap(completed, failed, completions))
     {
         let detail = format!("failedIndexes and completedIndexes overlap at index: {index}");
-        errors.push(FieldError::invalid(&failed_at, failed, detail));
+        errors.push(FieldError::invalid(&failed_path, failed, detail));
     }
 }
 
-/// What is not taken back.
-fn kept(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
+/// Rejects updates that remove terminal conditions, decrease counters or change recorded times.
+fn validate_transitions(old: &JobView<'_>, new: &JobView<'_>, path: &Path, errors: &mut Errors) {
     let conditions = path.child("conditions");
     for kind in ["Failed", "Complete", "FailureTarget"] {
-        if old.has(kind) && !new.has(kind) {
+        if old.is_true(kind) && !new.is_true(kind) {
             let detail = format!("cannot disable the terminal {kind}=True condition");
             errors.push(FieldError::invalid_omitted(&conditions, detail));
         }
@@ -224,23 +223,23 @@ fn kept(old: &Seen<'_>, new: &Seen<'_>, path: &Path, errors: &mut Errors) {
             errors.push(FieldError::invalid(&path.child(name), new.count(name), detail));
         }
     }
-    let [was, is] = [old.status, new.status];
-    let moved = |name: &str| is_given(was, name) && was.get(name) != is.get(name);
-    if moved("completionTime") && is_given(is, "completionTime") {
-        let shown = is.get("completionTime").unwrap_or(&Value::Null);
-        errors.push(FieldError::invalid(&path.child("completionTime"), shown, "field is immutable"));
+    let [old_status, new_status] = [old.status, new.status];
+    let changed = |name: &str| is_set(old_status, name) && old_status.get(name) != new_status.get(name);
+    if changed("completionTime") && is_set(new_status, "completionTime") {
+        let bad_value = new_status.get("completionTime").unwrap_or(&Value::Null);
+        errors.push(FieldError::invalid(&path.child("completionTime"), bad_value, "field is immutable"));
     }
-    let resumes = old.has("Suspended") && new.is("Suspended", "False");
-    if moved("startTime") && !flag(new.spec, "suspend") && !resumes {
-        let shown = is.get("startTime").unwrap_or(&Value::Null);
+    let resumes = old.is_true("Suspended") && new.has_condition("Suspended", "False");
+    if changed("startTime") && !flag(new.spec, "suspend") && !resumes {
+        let bad_value = new_status.get("startTime").unwrap_or(&Value::Null);
         let detail = "field is immutable for unsuspended job once set";
-        errors.push(FieldError::invalid(&path.child("startTime"), shown, detail));
+        errors.push(FieldError::invalid(&path.child("startTime"), bad_value, detail));
     }
     let met = "SuccessCriteriaMet";
-    if old.has(met) && !new.has(met) {
+    if old.is_true(met) && !new.is_true(met) {
         errors.push(FieldError::invalid_omitted(&conditions, "cannot disable the SuccessCriteriaMet=True condition"));
     }
-    if old.has("Complete") && !old.has(met) && new.has(met) {
+    if old.is_true("Complete") && !old.is_true(met) && new.is_true(met) {
         let detail = "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions";
         errors.push(FieldError::invalid_omitted(&conditions, detail));
     }

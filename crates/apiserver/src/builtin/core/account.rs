@@ -1,4 +1,4 @@
-//! ServiceAccounts and Leases.
+//! Strategies for ServiceAccounts and Leases.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -9,11 +9,9 @@ use crate::builtin::print::cells;
 use crate::builtin::rules::Errors;
 use crate::registry::{MetadataChecks, Operation, Strategy};
 
-/// ServiceAccounts.
 #[derive(Debug)]
 pub(crate) struct ServiceAccount;
 
-/// Leases.
 #[derive(Debug)]
 pub(crate) struct Lease;
 
@@ -23,7 +21,7 @@ impl Strategy for ServiceAccount {
     }
 
     fn prepare(&self, _operation: Operation<'_>, object: &mut Map) {
-        // Of what a reference could say only the name means something here.
+        // Secret references use only the name.
         for secret in object.get_mut("secrets").and_then(Value::as_array_mut).into_iter().flatten() {
             if let Some(secret) = secret.as_object_mut() {
                 secret.retain(|key, _| key == "name");
@@ -50,7 +48,7 @@ impl Strategy for Lease {
     }
 
     fn prepare(&self, operation: Operation<'_>, object: &mut Map) {
-        // Coordinated leader election is a gate that Kubernetes leaves closed; so it is here.
+        // The CoordinatedLeaderElection feature gate is disabled, as it is by default in Kubernetes.
         let old = match operation {
             Operation::Create => None,
             Operation::Update { old, .. } => old.get("spec"),
@@ -75,7 +73,7 @@ impl Strategy for Lease {
             let detail = "must be greater than or equal to 0";
             errors.push(FieldError::invalid(&path.child("leaseTransitions"), count, detail));
         }
-        let strategy = cells::text(object, &["spec", "strategy"]);
+        let strategy = cells::string_at(object, &["spec", "strategy"]);
         if !strategy.is_empty() {
             let path = path.child("strategy").child("strategy");
             if !strategy.contains('/') {
@@ -83,10 +81,10 @@ impl Strategy for Lease {
                     errors.push(FieldError::not_supported(&path, strategy, &["OldestEmulationVersion"]));
                 }
             } else {
-                let faults = names::qualified_name(strategy);
-                errors.extend(faults.into_iter().map(|fault| FieldError::invalid(&path, strategy, fault)));
+                let messages = names::qualified_name(strategy);
+                errors.extend(messages.into_iter().map(|message| FieldError::invalid(&path, strategy, message)));
             }
-        } else if !cells::text(object, &["spec", "preferredHolder"]).is_empty() {
+        } else if !cells::string_at(object, &["spec", "preferredHolder"]).is_empty() {
             let detail = "may only be specified if `strategy` is defined";
             errors.push(FieldError::forbidden(&path.child("preferredHolder"), detail));
         }
@@ -94,7 +92,7 @@ impl Strategy for Lease {
     }
 
     fn cells(&self, object: &Map, now: Timestamp) -> Option<Vec<Value>> {
-        let holder = Value::from(cells::text(object, &["spec", "holderIdentity"]));
+        let holder = Value::from(cells::string_at(object, &["spec", "holderIdentity"]));
         Some(vec![cells::name(object), holder, cells::age(object, now)])
     }
 }
@@ -106,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leases_last_for_some_time_and_count_up() {
+    fn validates_lease_spec() {
         let lease = json!({"spec": {"leaseDurationSeconds": 0, "leaseTransitions": (-1), "preferredHolder": "a"}});
         let lease = lease.as_object().expect("an object");
         let errors: Vec<String> = Lease.validate(Operation::Create, lease).iter().map(ToString::to_string).collect();
@@ -120,6 +118,9 @@ mod tests {
         );
         let mut lease = lease.clone();
         Lease.prepare(Operation::Create, &mut lease);
-        assert!(lease.get("spec").is_none_or(|spec| spec.get("preferredHolder").is_none()), "the gate is closed");
+        assert!(
+            lease.get("spec").is_none_or(|spec| spec.get("preferredHolder").is_none()),
+            "the feature gate is disabled"
+        );
     }
 }

@@ -8,60 +8,59 @@ use allotment_machinery::names::{self, Faults};
 use jiff::Timestamp;
 
 use crate::builtin::print::cells;
-use crate::builtin::print::{first_of, or_none};
-use crate::builtin::rules::accessors::{int, is_given, items, list, object, object_at, text, texts};
-use crate::builtin::rules::addresses::{address, address_warning, canonical_address, reachable};
+use crate::builtin::print::{list_with_more, or_none};
+use crate::builtin::rules::accessors::{int, is_set, items, list, object, object_at, string, strings};
+use crate::builtin::rules::addresses::{ip_warning, validate_canonical_ip, validate_endpoint_ip, validate_ip};
 use crate::builtin::rules::checks::{
-    faults, given_name, immutable, one_of_required, optional_name, port_number, required,
+    report_invalid, validate_immutable, validate_name_if_set, validate_optional_name, validate_port_number,
+    validate_required, validate_required_enum,
 };
-use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
+use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
 use crate::registry::{MetadataChecks, Operation, Warnings};
 
 const PROTOCOLS: &[&str] = &["SCTP", "TCP", "UDP"];
-/// What clients of Endpoints are told.
+/// The deprecation warning for Endpoints requests.
 pub(crate) const DEPRECATED: &str = "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice";
-/// Bounds of a slice, as in Kubernetes.
-const MOST_ENDPOINTS: usize = 1000;
-const MOST_PORTS: usize = 20_000;
-const MOST_ADDRESSES: usize = 100;
-const MOST_HINTS: usize = 8;
-/// Who keeps slices in Kubernetes.
+/// EndpointSlice size limits, as in Kubernetes.
+const MAX_ENDPOINTS: usize = 1000;
+const MAX_PORTS: usize = 20_000;
+const MAX_ADDRESSES: usize = 100;
+const MAX_HINTS: usize = 8;
+/// The `managed-by` label values of the Kubernetes EndpointSlice controllers.
 const CONTROLLERS: [&str; 2] = ["endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"];
 
-/// Endpoints.
 pub(crate) const ENDPOINTS: Rules = Rules {
-    metadata: WHOLE_TOO,
-    creates_on_update: true,
+    metadata: REVALIDATE_METADATA,
+    allow_create_on_update: true,
     validate: |object, errors| {
         for (index, subset) in items(object, "subsets") {
             validate_subset(subset, &Path::new("subsets").index(index), errors);
         }
     },
     warn: |_, object| subset_warnings(object),
-    cells: Some(|object, now| vec![cells::name(object), addresses_of(object), cells::age(object, now)]),
-    ..Rules::of("core/v1.Endpoints")
+    cells: Some(|object, now| vec![cells::name(object), format_endpoints(object), cells::age(object, now)]),
+    ..Rules::new("core/v1.Endpoints")
 };
 
-/// EndpointSlices.
 pub(crate) const ENDPOINT_SLICE: Rules = Rules {
     metadata: MetadataChecks { change: 0, whole: 1, core: true },
-    counts: true,
-    counts_metadata: Some("labels"),
+    tracks_generation: true,
+    generation_metadata_field: Some("labels"),
     prepare: |_, slice| {
-        // Only older versions of the group had it.
+        // This field is writable only in older API versions.
         for endpoint in crate::builtin::rules::accessors::items_mut(slice, "endpoints") {
             endpoint.remove("deprecatedTopology");
         }
     },
     validate: validate_slice,
     warn: |operation, slice| {
-        let fqdn = text(slice, "addressType") == "FQDN" && matches!(operation, Operation::Create);
+        let fqdn = string(slice, "addressType") == "FQDN" && matches!(operation, Operation::Create);
         let deprecated = fqdn.then(|| "spec.addressType: FQDN endpoints are deprecated".to_owned());
         deprecated.into_iter().chain(slice_warnings(slice)).collect()
     },
-    validate_change: |old, new, errors| immutable(old, new, &["addressType"], &Path::root(), errors),
+    validate_update: |old, new, errors| validate_immutable(old, new, &["addressType"], &Path::root(), errors),
     cells: Some(slice_cells),
-    ..Rules::of("discovery/v1.EndpointSlice")
+    ..Rules::new("discovery/v1.EndpointSlice")
 };
 
 fn subset_warnings(object: &Map) -> Warnings {
@@ -69,24 +68,27 @@ fn subset_warnings(object: &Map) -> Warnings {
     for (index, subset) in items(object, "subsets") {
         for name in ["addresses", "notReadyAddresses"] {
             let path = Path::new("subsets").index(index).child(name);
-            let told = items(subset, name)
-                .filter_map(|(at, endpoint)| address_warning(text(endpoint, "ip"), &path.index(at).child("ip")));
-            warnings.extend(told);
+            let ip_warnings = items(subset, name).filter_map(|(address_index, endpoint)| {
+                ip_warning(string(endpoint, "ip"), &path.index(address_index).child("ip"))
+            });
+            warnings.extend(ip_warnings);
         }
     }
     warnings
 }
 
-/// Kubernetes' own controllers are not told.
+/// Warns about non-canonical addresses, unless a Kubernetes controller manages the slice.
 fn slice_warnings(slice: &Map) -> Warnings {
     const MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
     let labels = object_at(slice, &["metadata", "labels"]);
-    if labels.is_some_and(|labels| CONTROLLERS.contains(&text(labels, MANAGED_BY))) {
+    if labels.is_some_and(|labels| CONTROLLERS.contains(&string(labels, MANAGED_BY))) {
         return Warnings::default();
     }
     let addresses = items(slice, "endpoints").flat_map(|(index, endpoint)| {
         let path = Path::new("endpoints").index(index).child("addresses");
-        texts(endpoint, "addresses").enumerate().filter_map(move |(at, text)| address_warning(text, &path.index(at)))
+        strings(endpoint, "addresses")
+            .enumerate()
+            .filter_map(move |(address_index, text)| ip_warning(text, &path.index(address_index)))
     });
     addresses.collect()
 }
@@ -98,163 +100,167 @@ fn validate_subset(subset: &Map, path: &Path, errors: &mut Errors) {
     for name in ["addresses", "notReadyAddresses"] {
         for (index, endpoint) in items(subset, name) {
             let path = path.child(name).index(index);
-            address(text(endpoint, "ip"), &path.child("ip"), errors);
-            optional_name(endpoint, "hostname", names::dns1123_label, &path, errors);
-            given_name(endpoint, "nodeName", names::dns1123_subdomain, &path, errors);
-            reachable(text(endpoint, "ip"), &path.child("ip"), errors);
+            validate_ip(string(endpoint, "ip"), &path.child("ip"), errors);
+            validate_optional_name(endpoint, "hostname", names::dns1123_label, &path, errors);
+            validate_name_if_set(endpoint, "nodeName", names::dns1123_subdomain, &path, errors);
+            validate_endpoint_ip(string(endpoint, "ip"), &path.child("ip"), errors);
         }
     }
-    let several = list(subset, "ports").len() > 1;
+    let require_name = list(subset, "ports").len() > 1;
     for (index, port) in items(subset, "ports") {
         let path = path.child("ports").index(index);
-        if several {
-            required(port, "name", &path, errors);
+        if require_name {
+            validate_required(port, "name", &path, errors);
         }
-        optional_name(port, "name", names::dns1123_label, &path, errors);
-        port_number(int(port, "port").unwrap_or_default(), &path.child("port"), errors);
-        one_of_required(port, "protocol", PROTOCOLS, &path, errors);
-        given_name(port, "appProtocol", names::qualified_name, &path, errors);
+        validate_optional_name(port, "name", names::dns1123_label, &path, errors);
+        validate_port_number(int(port, "port").unwrap_or_default(), &path.child("port"), errors);
+        validate_required_enum(port, "protocol", PROTOCOLS, &path, errors);
+        validate_name_if_set(port, "appProtocol", names::qualified_name, &path, errors);
     }
 }
 
 fn validate_slice(slice: &Map, errors: &mut Errors) {
-    one_of_required(slice, "addressType", &["FQDN", "IPv4", "IPv6"], &Path::root(), errors);
-    slice_ports(slice, errors);
+    validate_required_enum(slice, "addressType", &["FQDN", "IPv4", "IPv6"], &Path::root(), errors);
+    validate_slice_ports(slice, errors);
     let path = Path::new("endpoints");
     let count = list(slice, "endpoints").len();
-    if count > MOST_ENDPOINTS {
-        return errors.push(FieldError::too_many(&path, count, MOST_ENDPOINTS));
+    if count > MAX_ENDPOINTS {
+        return errors.push(FieldError::too_many(&path, count, MAX_ENDPOINTS));
     }
     for (index, endpoint) in items(slice, "endpoints") {
         let path = path.index(index);
-        slice_addresses(text(slice, "addressType"), endpoint, &path.child("addresses"), errors);
-        given_name(endpoint, "nodeName", names::dns1123_subdomain, &path, errors);
-        given_name(endpoint, "hostname", names::dns1123_label, &path, errors);
+        validate_slice_addresses(string(slice, "addressType"), endpoint, &path.child("addresses"), errors);
+        validate_name_if_set(endpoint, "nodeName", names::dns1123_subdomain, &path, errors);
+        validate_name_if_set(endpoint, "hostname", names::dns1123_label, &path, errors);
         if let Some(hints) = object(endpoint, "hints") {
             validate_hints(hints, &path.child("hints"), errors);
         }
     }
 }
 
-/// For whom an endpoint is best.
+/// Validates topology hints.
 fn validate_hints(hints: &Map, path: &Path, errors: &mut Errors) {
     for (kind, rule) in [("forZones", names::label_value as fn(&str) -> Faults), ("forNodes", names::dns1123_subdomain)]
     {
         let path = path.child(kind);
         let count = list(hints, kind).len();
-        if count > MOST_HINTS {
-            return errors.push(FieldError::too_many(&path, count, MOST_HINTS));
+        if count > MAX_HINTS {
+            return errors.push(FieldError::too_many(&path, count, MAX_HINTS));
         }
         let mut seen = BTreeSet::new();
         for (index, hint) in items(hints, kind) {
-            let (path, name) = (path.index(index).child("name"), text(hint, "name"));
+            let (path, name) = (path.index(index).child("name"), string(hint, "name"));
             if !seen.insert(name) {
                 errors.push(FieldError::duplicate(&path, name));
             }
-            faults(&path, name, rule(name), errors);
+            report_invalid(&path, name, rule(name), errors);
         }
     }
 }
 
-fn slice_ports(slice: &Map, errors: &mut Errors) {
+fn validate_slice_ports(slice: &Map, errors: &mut Errors) {
     let path = Path::new("ports");
     let count = list(slice, "ports").len();
-    if count > MOST_PORTS {
-        return errors.push(FieldError::too_many(&path, count, MOST_PORTS));
+    if count > MAX_PORTS {
+        return errors.push(FieldError::too_many(&path, count, MAX_PORTS));
     }
     let mut seen = BTreeSet::new();
     for (index, port) in items(slice, "ports") {
         let path = path.index(index);
-        optional_name(port, "name", names::dns1123_label, &path, errors);
-        if !seen.insert(text(port, "name")) {
-            errors.push(FieldError::duplicate(&path.child("name"), text(port, "name")));
+        validate_optional_name(port, "name", names::dns1123_label, &path, errors);
+        if !seen.insert(string(port, "name")) {
+            errors.push(FieldError::duplicate(&path.child("name"), string(port, "name")));
         }
-        one_of_required(port, "protocol", PROTOCOLS, &path, errors);
-        given_name(port, "appProtocol", names::qualified_name, &path, errors);
+        validate_required_enum(port, "protocol", PROTOCOLS, &path, errors);
+        validate_name_if_set(port, "appProtocol", names::qualified_name, &path, errors);
     }
 }
 
-fn slice_addresses(kind: &str, endpoint: &Map, path: &Path, errors: &mut Errors) {
+fn validate_slice_addresses(kind: &str, endpoint: &Map, path: &Path, errors: &mut Errors) {
     match list(endpoint, "addresses").len() {
         0 => errors.push(FieldError::required(path, "must contain at least 1 address")),
-        count if count > MOST_ADDRESSES => errors.push(FieldError::too_many(path, count, MOST_ADDRESSES)),
+        count if count > MAX_ADDRESSES => errors.push(FieldError::too_many(path, count, MAX_ADDRESSES)),
         _ => {}
     }
-    for (index, text) in texts(endpoint, "addresses").enumerate() {
-        let at = path.index(index);
+    for (index, text) in strings(endpoint, "addresses").enumerate() {
+        let field_path = path.index(index);
         match kind {
             "IPv4" | "IPv6" => {
-                let before = errors.len();
-                let read = if kind == "IPv4" { address } else { canonical_address };
-                let Some(ip) = read(text, &at, errors).filter(|_| errors.len() == before) else { continue };
+                let error_count = errors.len();
+                let parse = if kind == "IPv4" { validate_ip } else { validate_canonical_ip };
+                let Some(ip) = parse(text, &field_path, errors).filter(|_| errors.len() == error_count) else {
+                    continue;
+                };
                 if ip.is_ipv4() != (kind == "IPv4") {
                     errors.push(FieldError::invalid(path, text, format!("must be an {kind} address")));
                 }
-                reachable(text, &at, errors);
+                validate_endpoint_ip(text, &field_path, errors);
             }
             "FQDN" => {
-                full_domain(text, &at, errors);
+                validate_fqdn(text, &field_path, errors);
             }
             _ => {}
         }
     }
 }
 
-/// A domain below another one (`IsFullyQualifiedDomainName`).
-fn full_domain(text: &str, path: &Path, errors: &mut Errors) {
+/// Validates a domain name with at least two labels (`IsFullyQualifiedDomainName`).
+fn validate_fqdn(text: &str, path: &Path, errors: &mut Errors) {
     if text.is_empty() {
         return errors.push(FieldError::required(path, ""));
     }
     let name = text.strip_suffix('.').unwrap_or(text);
-    let wrong = names::dns1123_subdomain(name);
-    if !wrong.is_empty() {
-        return errors.push(FieldError::invalid(path, name, wrong.join(",")));
+    let messages = names::dns1123_subdomain(name);
+    if !messages.is_empty() {
+        return errors.push(FieldError::invalid(path, name, messages.join(",")));
     }
     if !name.contains('.') {
         let detail = "should be a domain with at least two segments separated by dots";
         return errors.push(FieldError::invalid(path, name, detail));
     }
-    let wrong = name.split('.').map(|label| (label, names::dns1123_label(label))).find(|(_, wrong)| !wrong.is_empty());
-    if let Some((label, wrong)) = wrong {
-        errors.push(FieldError::invalid(path, label, wrong.join(",")));
+    let messages =
+        name.split('.').map(|label| (label, names::dns1123_label(label))).find(|(_, messages)| !messages.is_empty());
+    if let Some((label, messages)) = messages {
+        errors.push(FieldError::invalid(path, label, messages.join(",")));
     }
 }
 
-/// Every address with every port.
-fn addresses_of(object: &Map) -> Value {
-    let mut all = Vec::new();
+/// Formats the Endpoints cell from all combinations of address and port.
+fn format_endpoints(object: &Map) -> Value {
+    let mut endpoints = Vec::new();
     for (_, subset) in items(object, "subsets") {
-        let addresses = || items(subset, "addresses").map(|(_, endpoint)| text(endpoint, "ip"));
+        let addresses = || items(subset, "addresses").map(|(_, endpoint)| string(endpoint, "ip"));
         if list(subset, "ports").is_empty() {
-            all.extend(addresses().map(str::to_owned));
+            endpoints.extend(addresses().map(str::to_owned));
         }
         for (_, port) in items(subset, "ports") {
             let number = int(port, "port").unwrap_or_default();
-            all.extend(
+            endpoints.extend(
                 addresses()
                     .map(|ip| if ip.contains(':') { format!("[{ip}]:{number}") } else { format!("{ip}:{number}") }),
             );
         }
     }
-    if list(object, "subsets").is_empty() { or_none("") } else { Value::from(first_of(&all)) }
+    if list(object, "subsets").is_empty() { or_none("") } else { Value::from(list_with_more(&endpoints)) }
 }
 
 fn slice_cells(slice: &Map, now: Timestamp) -> Vec<Value> {
     let ports: Vec<String> = items(slice, "ports")
         .map(|(_, port)| match int(port, "port") {
             Some(number) => number.to_string(),
-            None if is_given(port, "name") => text(port, "name").to_owned(),
+            None if is_set(port, "name") => string(port, "name").to_owned(),
             None => "*".to_owned(),
         })
         .collect();
     let addresses: Vec<String> =
-        items(slice, "endpoints").flat_map(|(_, endpoint)| texts(endpoint, "addresses")).map(str::to_owned).collect();
-    let shown = |list: &[String]| Some(first_of(list)).filter(|text| !text.is_empty()).unwrap_or("<unset>".to_owned());
+        items(slice, "endpoints").flat_map(|(_, endpoint)| strings(endpoint, "addresses")).map(str::to_owned).collect();
+    let format_list =
+        |list: &[String]| Some(list_with_more(list)).filter(|text| !text.is_empty()).unwrap_or("<unset>".to_owned());
     vec![
         cells::name(slice),
-        Value::from(text(slice, "addressType")),
-        Value::from(shown(&ports)),
-        Value::from(shown(&addresses)),
+        Value::from(string(slice, "addressType")),
+        Value::from(format_list(&ports)),
+        Value::from(format_list(&addresses)),
         cells::age(slice, now),
     ]
 }
@@ -266,16 +272,16 @@ mod tests {
     use super::*;
     use crate::builtin::rules::testing;
 
-    /// A slice of one endpoint.
-    fn slice(kind: &str, address: &str, more: &str) -> Value {
+    /// Builds an EndpointSlice with one endpoint.
+    fn slice(kind: &str, address: &str, extra_fields: &str) -> Value {
         let text = format!(
-            r#"{{"metadata":{{"name":"s"}},"addressType":"{kind}","endpoints":[{{"addresses":["{address}"]{more}}}]}}"#
+            r#"{{"metadata":{{"name":"s"}},"addressType":"{kind}","endpoints":[{{"addresses":["{address}"]{extra_fields}}}]}}"#
         );
-        parse(text.as_bytes()).expect("is JSON")
+        parse(text.as_bytes()).expect("valid JSON")
     }
 
     #[test]
-    fn a_domain_of_a_slice_has_two_labels_at_least() {
+    fn fqdn_requires_two_labels() {
         let check = |domain: &str, expect: &[&str]| {
             testing::check(&ENDPOINT_SLICE, None, slice("FQDN", domain, ""), expect);
         };
@@ -286,22 +292,22 @@ mod tests {
                      separated by dots";
         check("a", &[short]);
         check("a.", &[short]);
-        let warned = |slice: Value| (ENDPOINT_SLICE.warn)(Operation::Create, &testing::object(slice));
-        assert_eq!(*warned(slice("FQDN", "a.b", "")), ["spec.addressType: FQDN endpoints are deprecated"]);
-        assert!(warned(slice("IPv4", "192.0.2.1", "")).is_empty());
+        let warnings = |slice: Value| (ENDPOINT_SLICE.warn)(Operation::Create, &testing::object(slice));
+        assert_eq!(*warnings(slice("FQDN", "a.b", "")), ["spec.addressType: FQDN endpoints are deprecated"]);
+        assert!(warnings(slice("IPv4", "192.0.2.1", "")).is_empty());
     }
 
     #[test]
-    fn hints_are_names_had_once_and_eight_at_most() {
+    fn rejects_duplicate_and_excess_hints() {
         let check = |hints: &str, expect: &[&str]| {
-            let more = format!(r#","hints":{{{hints}}}"#);
-            testing::check(&ENDPOINT_SLICE, None, slice("IPv4", "192.0.2.1", &more), expect);
+            let extra_fields = format!(r#","hints":{{{hints}}}"#);
+            testing::check(&ENDPOINT_SLICE, None, slice("IPv4", "192.0.2.1", &extra_fields), expect);
         };
         let zones = |count: usize| {
             let zones: Vec<String> = (0..count).map(|zone| format!(r#"{{"name":"z{zone}"}}"#)).collect();
             format!(r#""forZones":[{}]"#, zones.join(","))
         };
-        check(&zones(MOST_HINTS), &[]);
+        check(&zones(MAX_HINTS), &[]);
         check(&zones(9), &["endpoints[0].hints.forZones: Too many: 9: must have at most 8 items"]);
         check(
             r#""forZones":[{"name":"a"},{"name":"a"}],"forNodes":[{"name":"n.example"},{"name":"n.example"}]"#,
@@ -313,9 +319,9 @@ mod tests {
     }
 
     #[test]
-    fn tables_show_what_a_slice_leaves_open() {
+    fn prints_unset_slice_fields() {
         let check = |slice: &str, expect: [&str; 3]| {
-            let object = testing::object(parse(slice.as_bytes()).expect("is JSON"));
+            let object = testing::object(parse(slice.as_bytes()).expect("valid JSON"));
             assert_eq!(slice_cells(&object, Timestamp::UNIX_EPOCH)[1..4], expect.map(Value::from), "{slice}");
         };
         check(r#"{"addressType":"IPv4"}"#, ["IPv4", "<unset>", "<unset>"]);

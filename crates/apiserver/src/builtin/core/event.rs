@@ -1,6 +1,6 @@
-//! Events of the core group and of `events.k8s.io`: one store, two forms (KEP-383).
+//! Events in the core group and in `events.k8s.io`, which share their storage (KEP-383).
 //!
-//! Objects are kept in the core group's form. Hooks see the form of their own group.
+//! Events are stored in the core representation. Each strategy's hooks receive the representation of its own group.
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::{Map, Value};
@@ -12,13 +12,12 @@ use crate::builtin::print::cells;
 use crate::builtin::rules::Errors;
 use crate::registry::{MetadataChecks, NameRule, Operation, Strategy};
 
-/// Longest reporting instance, action and reason, in bytes.
-const SHORT_LIMIT: usize = 128;
-/// Longest note, in bytes.
-const NOTE_LIMIT: usize = 1024;
+/// Maximum length of `reportingInstance`, `action` and `reason`.
+const MAX_FIELD_BYTES: usize = 128;
+const MAX_NOTE_BYTES: usize = 1024;
 
-/// What a field is called in `events.k8s.io/v1` and in the core group.
-const NAMES: [(&str, &str); 8] = [
+/// Corresponding field names in `events.k8s.io/v1` and the core group.
+const FIELD_NAMES: [(&str, &str); 8] = [
     ("deprecatedCount", "count"),
     ("deprecatedFirstTimestamp", "firstTimestamp"),
     ("deprecatedLastTimestamp", "lastTimestamp"),
@@ -29,16 +28,16 @@ const NAMES: [(&str, &str); 8] = [
     ("reportingInstance", "reportingInstance"),
 ];
 
-/// Fields that only one of the groups always shows.
-const SHOWN_IN_CORE: [&str; 2] = ["reportingComponent", "reportingInstance"];
+/// Fields that the core group serializes even when empty, unlike `events.k8s.io`.
+const ALWAYS_SET_IN_CORE: [&str; 2] = ["reportingComponent", "reportingInstance"];
 
-/// Events of the core group.
+/// The strategy for core Events.
 #[derive(Debug)]
 pub(crate) struct CoreEvent;
 
-/// Events of `events.k8s.io`.
+/// The strategy for `events.k8s.io` Events.
 #[derive(Debug)]
-pub(crate) struct NewEvent;
+pub(crate) struct EventsV1Event;
 
 impl Strategy for CoreEvent {
     fn metadata_checks(&self) -> MetadataChecks {
@@ -58,7 +57,7 @@ impl Strategy for CoreEvent {
     }
 
     fn validate(&self, _operation: Operation<'_>, object: &Map) -> Vec<FieldError> {
-        common(object, "reportingComponent").into_vec()
+        validate_common(object, "reportingComponent").into_vec()
     }
 
     fn cells(&self, object: &Map, now: Timestamp) -> Option<Vec<Value>> {
@@ -66,8 +65,8 @@ impl Strategy for CoreEvent {
     }
 
     fn selected_field(&self, object: &Map, field: &str) -> Option<String> {
-        let component = || cells::text(object, &["reportingComponent"]);
-        match (field, cells::text(object, &["source", "component"])) {
+        let component = || cells::string_at(object, &["reportingComponent"]);
+        match (field, cells::string_at(object, &["source", "component"])) {
             ("source", "") => Some(component().to_owned()),
             ("source", source) => Some(source.to_owned()),
             _ => None,
@@ -75,7 +74,7 @@ impl Strategy for CoreEvent {
     }
 }
 
-impl Strategy for NewEvent {
+impl Strategy for EventsV1Event {
     fn metadata_checks(&self) -> MetadataChecks {
         MetadataChecks { change: 1, whole: 0, core: true }
     }
@@ -86,13 +85,13 @@ impl Strategy for NewEvent {
 
     fn validate(&self, operation: Operation<'_>, object: &Map) -> Vec<FieldError> {
         let core = to_core(object);
-        let mut errors = common(&core, "reportingController");
+        let mut errors = validate_common(&core, "reportingController");
         match operation {
             Operation::Create => {
-                strict(&core, &mut errors);
+                validate_create(&core, &mut errors);
             }
             Operation::Update { old, .. } => {
-                unchanged(&to_core(old), &core, &mut errors);
+                validate_update(&to_core(old), &core, &mut errors);
             }
         }
         errors.into_vec()
@@ -116,111 +115,112 @@ impl Strategy for NewEvent {
 }
 
 fn to_core(event: &Map) -> Map {
-    let mut core = renamed(event, |name| NAMES.iter().find(|(new, _)| *new == name).map(|(_, core)| *core));
-    for field in SHOWN_IN_CORE {
+    let mut core = rename_fields(event, |name| FIELD_NAMES.iter().find(|(new, _)| *new == name).map(|(_, core)| *core));
+    for field in ALWAYS_SET_IN_CORE {
         core.get_or_insert_with(field, || Value::from(""));
     }
     core
 }
 
 fn from_core(core: &Map) -> Map {
-    let mut event = renamed(core, |name| NAMES.iter().find(|(_, core)| *core == name).map(|(new, _)| *new));
+    let mut event = rename_fields(core, |name| FIELD_NAMES.iter().find(|(_, core)| *core == name).map(|(new, _)| *new));
     for field in ["reportingController", "reportingInstance"] {
         if event.get(field).and_then(Value::as_str) == Some("") {
             event.remove(field);
         }
     }
-    // The core group leaves out what this one always shows.
+    // The core group omits a zero count, but `events.k8s.io` does not.
     if let Some(Value::Object(series)) = event.get_mut("series") {
         series.get_or_insert_with("count", || Value::from(0_i64));
     }
     event
 }
 
-fn renamed<'a>(object: &'a Map, name: impl Fn(&'a str) -> Option<&'static str>) -> Map {
+fn rename_fields<'a>(object: &'a Map, name: impl Fn(&'a str) -> Option<&'static str>) -> Map {
     object.iter().map(|(key, value)| (name(key).unwrap_or(key).to_owned(), value.clone())).collect()
 }
 
-/// Whether a field holds a time.
 fn has_time(object: &Map, path: &[&str]) -> bool {
-    !cells::text(object, path).is_empty()
+    !cells::string_at(object, path).is_empty()
 }
 
-/// What holds for events of both groups; `event` in core form, `controller` as the group calls it.
-fn common(event: &Map, controller: &str) -> Errors {
+/// Runs the validation that both groups share on a core `event`. `controller` is the name of the reporting controller
+/// field in the request's group.
+fn validate_common(event: &Map, controller: &str) -> Errors {
     let mut errors = Errors::default();
     let namespace = metadata_str(event, "namespace").unwrap_or_default();
-    let involved = cells::text(event, &["involvedObject", "namespace"]);
+    let involved = cells::string_at(event, &["involvedObject", "namespace"]);
     let new_style = has_time(event, &["eventTime"]);
-    let agrees = match (new_style, involved) {
+    let namespace_matches = match (new_style, involved) {
         (false, "") => matches!(namespace, "" | "default"),
         (false, involved) => involved == namespace,
         (true, "") => matches!(namespace, "default" | "kube-system"),
         (true, _) => true,
     };
-    if !agrees {
+    if !namespace_matches {
         let path = Path::new("involvedObject").child("namespace");
         errors.push(FieldError::invalid(&path, involved, "does not match event.namespace"));
     }
     if new_style {
-        new_style_fields(event, controller, &mut errors);
+        validate_new_style_fields(event, controller, &mut errors);
     }
     let path = Path::new("namespace");
     errors.extend(
-        names::dns1123_subdomain(namespace).into_iter().map(|fault| FieldError::invalid(&path, namespace, fault)),
+        names::dns1123_subdomain(namespace).into_iter().map(|message| FieldError::invalid(&path, namespace, message)),
     );
     errors
 }
 
-fn new_style_fields(event: &Map, controller: &str, errors: &mut Errors) {
-    let text = |field: &str| cells::text(event, &[field]);
-    let reporting = text("reportingComponent");
+fn validate_new_style_fields(event: &Map, controller: &str, errors: &mut Errors) {
+    let string = |field: &str| cells::string_at(event, &[field]);
+    let reporting = string("reportingComponent");
     let path = Path::new(controller);
     if reporting.is_empty() {
         errors.push(FieldError::required(&path, ""));
     }
-    errors
-        .extend(names::qualified_name(reporting).into_iter().map(|fault| FieldError::invalid(&path, reporting, fault)));
+    errors.extend(
+        names::qualified_name(reporting).into_iter().map(|message| FieldError::invalid(&path, reporting, message)),
+    );
     for field in ["reportingInstance", "action", "reason"] {
         let path = Path::new(field);
-        match text(field).len() {
+        match string(field).len() {
             0 => errors.push(FieldError::required(&path, "")),
-            length if length > SHORT_LIMIT => errors.push(too_long(&path, SHORT_LIMIT)),
+            length if length > MAX_FIELD_BYTES => errors.push(too_long(&path, MAX_FIELD_BYTES)),
             _ => {}
         }
     }
-    if text("message").len() > NOTE_LIMIT {
-        errors.push(too_long(&Path::new("message"), NOTE_LIMIT));
+    if string("message").len() > MAX_NOTE_BYTES {
+        errors.push(too_long(&Path::new("message"), MAX_NOTE_BYTES));
     }
 }
 
-fn too_long(path: &Path, most: usize) -> FieldError {
-    FieldError::invalid(path, "", format!("can have at most {most} characters"))
+fn too_long(path: &Path, max: usize) -> FieldError {
+    FieldError::invalid(path, "", format!("can have at most {max} characters"))
 }
 
-/// What creation through `events.k8s.io` asks for besides.
-fn strict(event: &Map, errors: &mut Errors) {
-    check_series(event, errors);
+/// Runs the additional validation for a create through `events.k8s.io`.
+fn validate_create(event: &Map, errors: &mut Errors) {
+    validate_series(event, errors);
     if !has_time(event, &["eventTime"]) {
         errors.push(FieldError::required(&Path::new("eventTime"), ""));
     }
-    let kind = cells::text(event, &["type"]);
+    let kind = cells::string_at(event, &["type"]);
     if !matches!(kind, "Normal" | "Warning") {
         errors.push(FieldError::invalid(&Path::new("type"), "", format!("has invalid value: {kind}")));
     }
-    let mut unset = |field: &str, is_set: bool| {
+    let mut require_unset = |field: &str, is_set: bool| {
         if is_set {
             errors.push(FieldError::invalid(&Path::new(field), "", "needs to be unset"));
         }
     };
-    unset("firstTimestamp", has_time(event, &["firstTimestamp"]));
-    unset("lastTimestamp", has_time(event, &["lastTimestamp"]));
-    unset("count", event.get("count").and_then(Value::as_i64).unwrap_or(0) != 0);
+    require_unset("firstTimestamp", has_time(event, &["firstTimestamp"]));
+    require_unset("lastTimestamp", has_time(event, &["lastTimestamp"]));
+    require_unset("count", event.get("count").and_then(Value::as_i64).unwrap_or(0) != 0);
     let source = event.get("source").and_then(Value::as_object);
-    unset("source", source.is_some_and(|source| !source.is_empty()));
+    require_unset("source", source.is_some_and(|source| !source.is_empty()));
 }
 
-fn check_series(event: &Map, errors: &mut Errors) {
+fn validate_series(event: &Map, errors: &mut Errors) {
     let Some(Value::Object(series)) = event.get("series") else { return };
     if series.get("count").and_then(Value::as_i64).unwrap_or(0) < 2 {
         errors.push(FieldError::invalid(&Path::new("series.count"), "", "should be at least 2"));
@@ -230,10 +230,10 @@ fn check_series(event: &Map, errors: &mut Errors) {
     }
 }
 
-/// What may not change through `events.k8s.io`: all but metadata and the series.
-fn unchanged(old: &Map, new: &Map, errors: &mut Errors) {
+/// Validates an update through `events.k8s.io`, which can change only the metadata and the series.
+fn validate_update(old: &Map, new: &Map, errors: &mut Errors) {
     if old.get("series") != new.get("series") {
-        check_series(new, errors);
+        validate_series(new, errors);
     }
     let fields = [
         ("involvedObject", "involvedObject"),
@@ -243,7 +243,7 @@ fn unchanged(old: &Map, new: &Map, errors: &mut Errors) {
         ("firstTimestamp", "firstTimestamp"),
         ("lastTimestamp", "lastTimestamp"),
         ("count", "count"),
-        // Kubernetes looks at it twice, and so names it twice.
+        // Kubernetes checks this field twice and reports two errors.
         ("reason", "reason"),
         ("type", "type"),
         ("eventTime", "eventTime"),
@@ -252,20 +252,20 @@ fn unchanged(old: &Map, new: &Map, errors: &mut Errors) {
         ("reportingComponent", "reportingController"),
         ("reportingInstance", "reportingInstance"),
     ];
-    for (field, shown) in fields {
+    for (field, reported_name) in fields {
         if old.get(field) != new.get(field) {
-            errors.push(FieldError::invalid(&Path::new(shown), shown_value(field, new), "field is immutable"));
+            errors.push(FieldError::invalid(&Path::new(reported_name), format_field(field, new), "field is immutable"));
         }
     }
 }
 
-/// A value as Go prints the internal type's field.
-fn shown_value(field: &str, event: &Map) -> ShownValue {
-    let text = |of: &str| cells::text(event, &[field, of]).to_owned();
-    // Go prints members in the order of the struct, which is not that of their names.
-    let object = |members: &[(&str, &str)]| {
-        let shown = members.iter().map(|(label, of)| format!("{}:{}", Value::from(*label), Value::from(text(of))));
-        ShownValue::raw(format!("{{{}}}", shown.collect::<Vec<_>>().join(",")))
+/// Formats a field's value as Kubernetes error messages do, with the field names of the internal Go type.
+fn format_field(field: &str, event: &Map) -> ShownValue {
+    let string = |key: &str| cells::string_at(event, &[field, key]).to_owned();
+    // Go prints fields in declaration order, not alphabetically.
+    let object = |fields: &[(&str, &str)]| {
+        let entries = fields.iter().map(|(label, key)| format!("{}:{}", Value::from(*label), Value::from(string(key))));
+        ShownValue::raw(format!("{{{}}}", entries.collect::<Vec<_>>().join(",")))
     };
     match (field, event.get(field)) {
         ("related", None) => ShownValue::raw("null"),
@@ -304,30 +304,30 @@ fn event_cells(event: &Map, now: Timestamp) -> Vec<Value> {
             count => count,
         },
     };
-    let text = |path: &[&str]| Value::from(cells::text(event, path));
-    let kind = cells::text(event, &["involvedObject", "kind"]).to_lowercase();
-    let target = match cells::text(event, &["involvedObject", "name"]) {
+    let string = |path: &[&str]| Value::from(cells::string_at(event, path));
+    let kind = cells::string_at(event, &["involvedObject", "kind"]).to_lowercase();
+    let target = match cells::string_at(event, &["involvedObject", "name"]) {
         "" => kind,
         name => format!("{kind}/{name}"),
     };
     vec![
         Value::from(last),
-        text(&["type"]),
-        text(&["reason"]),
+        string(&["type"]),
+        string(&["reason"]),
         Value::from(target),
-        text(&["involvedObject", "fieldPath"]),
+        string(&["involvedObject", "fieldPath"]),
         Value::from(source(event)),
-        Value::from(cells::text(event, &["message"]).trim()),
+        Value::from(cells::string_at(event, &["message"]).trim()),
         Value::from(first),
         Value::from(count),
         cells::name(event),
     ]
 }
 
-/// `component, host`, or `controller, instance` for new-style events.
+/// Formats `component, host`, or `controller, instance` for new-style events.
 fn source(event: &Map) -> String {
-    let pick = |source: &str, reporting: &str| match cells::text(event, &["source", source]) {
-        "" => cells::text(event, &[reporting]).to_owned(),
+    let pick = |source: &str, reporting: &str| match cells::string_at(event, &["source", source]) {
+        "" => cells::string_at(event, &[reporting]).to_owned(),
         text => text.to_owned(),
     };
     let parts = [pick("component", "reportingComponent"), pick("host", "reportingInstance")];
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_turn_into_each_other_without_loss() {
+    fn conversion_round_trips() {
         let event = new_event();
         let core = to_core(&event);
         assert_eq!(core.get("message"), Some(&Value::from("text")));
@@ -368,12 +368,12 @@ mod tests {
         let mut event = new_event();
         change(&mut event);
         let errors: Vec<String> =
-            NewEvent.validate(Operation::Create, &event).iter().map(ToString::to_string).collect();
+            EventsV1Event.validate(Operation::Create, &event).iter().map(ToString::to_string).collect();
         assert_eq!(errors, expect);
     }
 
     #[test]
-    fn new_events_are_strict() {
+    fn events_v1_create_is_strict() {
         check(|_| (), &[]);
         check(|event| drop(event.insert("eventTime", Value::Null)), &["eventTime: Required value"]);
         check(|event| drop(event.insert("type", "Foo")), &["type: Invalid value: \"\": has invalid value: Foo"]);
@@ -389,11 +389,11 @@ mod tests {
     }
 
     #[test]
-    fn new_events_keep_what_they_say() {
+    fn events_v1_fields_are_immutable() {
         let (old, mut new) = (new_event(), new_event());
         new.insert("note", "other");
         new.insert("regarding", json!({"kind": "ConfigMap", "namespace": "n", "name": "b"}));
-        let errors = NewEvent.validate(Operation::Update { old: &old, subresource: "" }, &new);
+        let errors = EventsV1Event.validate(Operation::Update { old: &old, subresource: "" }, &new);
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(
             errors,
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn old_events_lie_in_the_namespace_of_their_object() {
+    fn core_event_namespace_must_match_object() {
         let event = object(json!({"metadata": {"namespace": "n"}, "involvedObject": {"namespace": "m"}}));
         let errors = CoreEvent.validate(Operation::Create, &event);
         assert_eq!(

@@ -1,5 +1,4 @@
-//! The kinds of the core group, with Leases, Endpoints' second form and Events' second form, which share
-//! their rules with kinds that stand here.
+//! Kinds of the core API group, and the related Lease, EndpointSlice and `events.k8s.io` Event kinds.
 
 pub(super) mod account;
 pub(super) mod config;

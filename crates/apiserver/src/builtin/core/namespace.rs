@@ -1,5 +1,5 @@
-//! Namespaces: their finalizers, phase and label. Emptying a namespace that is being deleted is left to
-//! [`crate::loops`].
+//! The Namespace strategy: finalizers, phase and name label. The namespace controller deletes the contents of a
+//! terminating namespace.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -14,13 +14,12 @@ use crate::registry::{MetadataChecks, NameRule, Operation, Strategy};
 /// The label that carries a namespace's name.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// The finalizer that every namespace begins with; it goes when the namespace is empty.
+/// The finalizer added to every new namespace. It is removed once a terminating namespace is empty.
 pub(crate) const FINALIZER: &str = "kubernetes";
 
-/// Namespaces that a cluster cannot be without.
+/// Namespaces that cannot be deleted.
 const PROTECTED: [&str; 3] = ["default", "kube-public", "kube-system"];
 
-/// Namespaces.
 #[derive(Debug)]
 pub(crate) struct Namespace;
 
@@ -28,7 +27,7 @@ fn finalizers(object: &Map) -> &[Value] {
     object.get("spec").and_then(|spec| spec.get("finalizers")).and_then(Value::as_array).unwrap_or_default()
 }
 
-fn keep(object: &mut Map, old: &Map, field: &str) {
+fn restore_field(object: &mut Map, old: &Map, field: &str) {
     match old.get(field) {
         Some(value) => object.insert(field, value.clone()),
         None => object.remove(field),
@@ -64,11 +63,11 @@ impl Strategy for Namespace {
                     }
                 }
             }
-            Operation::Update { old, subresource: "finalize" } => keep(object, old, "status"),
-            Operation::Update { old, subresource: "status" } => keep(object, old, "spec"),
+            Operation::Update { old, subresource: "finalize" } => restore_field(object, old, "status"),
+            Operation::Update { old, subresource: "status" } => restore_field(object, old, "spec"),
             Operation::Update { old, .. } => {
-                keep(object, old, "spec");
-                keep(object, old, "status");
+                restore_field(object, old, "spec");
+                restore_field(object, old, "status");
             }
         }
         self.canonicalise(object);
@@ -84,12 +83,12 @@ impl Strategy for Namespace {
             Operation::Create | Operation::Update { subresource: "finalize", .. } => {
                 let path = Path::new("spec").child("finalizers");
                 for (index, name) in finalizers(object).iter().enumerate() {
-                    // A namespace that is created is checked without saying which of the list it is.
+                    // Kubernetes omits the index from the path on create.
                     let path = if matches!(operation, Operation::Create) { path.clone() } else { path.index(index) };
-                    check_finalizer(name.as_str().unwrap_or_default(), &path, &mut errors);
+                    validate_finalizer(name.as_str().unwrap_or_default(), &path, &mut errors);
                 }
             }
-            Operation::Update { subresource: "status", .. } => check_phase(object, &mut errors),
+            Operation::Update { subresource: "status", .. } => validate_phase(object, &mut errors),
             Operation::Update { .. } => {}
         }
         errors.into_vec()
@@ -105,7 +104,7 @@ impl Strategy for Namespace {
     }
 
     fn cells(&self, object: &Map, now: Timestamp) -> Option<Vec<Value>> {
-        let phase = Value::from(cells::text(object, &["status", "phase"]));
+        let phase = Value::from(cells::string_at(object, &["status", "phase"]));
         Some(vec![cells::name(object), phase, cells::age(object, now)])
     }
 
@@ -113,7 +112,7 @@ impl Strategy for Namespace {
         true
     }
 
-    /// The first deletion marks a namespace, even one that is empty.
+    /// The first delete only marks the namespace as terminating, even if it is empty.
     fn ends_gracefully(&self) -> bool {
         true
     }
@@ -124,9 +123,9 @@ impl Strategy for Namespace {
         }
         if let Some(metadata) = metadata_mut(object) {
             metadata.remove("deletionGracePeriodSeconds");
-            // What is deleted in two steps has its deletion not counted, as by kube-apiserver.
-            let counted = metadata.get("generation").and_then(Value::as_i64).filter(|count| *count > 1);
-            if let Some(generation) = counted {
+            // Undo the increment: kube-apiserver keeps the generation when it marks a namespace for deletion.
+            let incremented = metadata.get("generation").and_then(Value::as_i64).filter(|count| *count > 1);
+            if let Some(generation) = incremented {
                 metadata.insert("generation", generation - 1);
             }
         }
@@ -142,22 +141,22 @@ impl Strategy for Namespace {
     }
 }
 
-fn check_finalizer(name: &str, path: &Path, errors: &mut Errors) {
-    let faults = names::qualified_name(name);
-    errors.extend(faults.iter().map(|fault| FieldError::invalid(path, name, *fault)));
+fn validate_finalizer(name: &str, path: &Path, errors: &mut Errors) {
+    let messages = names::qualified_name(name);
+    errors.extend(messages.iter().map(|message| FieldError::invalid(path, name, *message)));
     if !name.contains('/') && ![FINALIZER, "orphan", "foregroundDeletion"].contains(&name) {
         let detail = "name is neither a standard finalizer name nor is it fully qualified";
         errors.push(FieldError::invalid(path, name, detail));
     }
 }
 
-fn check_phase(object: &Map, errors: &mut Errors) {
-    let phase = cells::text(object, &["status", "phase"]);
-    let (only, detail) = match metadata_str(object, "deletionTimestamp") {
+fn validate_phase(object: &Map, errors: &mut Errors) {
+    let phase = cells::string_at(object, &["status", "phase"]);
+    let (expected, detail) = match metadata_str(object, "deletionTimestamp") {
         None => ("Active", "may only be 'Active' if `deletionTimestamp` is empty"),
         Some(_) => ("Terminating", "may only be 'Terminating' if `deletionTimestamp` is not empty"),
     };
-    if phase != only {
+    if phase != expected {
         errors.push(FieldError::invalid(&Path::new("status").child("Phase"), phase, detail));
     }
 }
@@ -171,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_namespace_is_active_and_held_by_its_finalizer() {
+    fn create_sets_phase_and_finalizer() {
         let mut namespace = object(&json!({
             "metadata": {"name": "n", "labels": {"kubernetes.io/metadata.name": "wrong"}},
             "spec": {"finalizers": ["example.com/f"]}, "status": {"phase": "Terminating"}
@@ -189,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn each_subresource_changes_its_own_part() {
+    fn subresources_update_only_their_fields() {
         let old = object(
             &json!({"metadata": {"name": "n"}, "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}),
         );
@@ -205,12 +204,12 @@ mod tests {
     }
 
     #[test]
-    fn finalizers_are_standard_or_have_a_domain() {
+    fn finalizers_must_be_standard_or_qualified() {
         let old = object(&json!({}));
         let new = object(&json!({"spec": {"finalizers": ["kubernetes", "a", "b c", "example.com/x"]}}));
         let errors = Namespace.validate(Operation::Update { old: &old, subresource: "finalize" }, &new);
         let paths: Vec<String> = errors.iter().map(|error| error.path.to_string()).collect();
-        // What is no name at all is no standard one either.
+        // A malformed name is also reported as non-standard.
         assert_eq!(paths, ["spec.finalizers[1]", "spec.finalizers[2]", "spec.finalizers[2]"]);
     }
 }

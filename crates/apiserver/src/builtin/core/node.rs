@@ -1,5 +1,5 @@
-//! Nodes (`k8s.io/kubernetes/pkg/apis/core/validation`, `pkg/registry/core/node`). They are stored as whoever
-//! registers them says; nothing runs on them, nothing schedules to them and nothing watches whether they live.
+//! The Node strategy (`k8s.io/kubernetes/pkg/apis/core/validation`, `pkg/registry/core/node`). Nodes are only stored:
+//! there is no kubelet, scheduler or node lifecycle controller.
 
 use std::collections::BTreeSet;
 
@@ -10,26 +10,25 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use jiff::Timestamp;
 
-use crate::builtin::core::resources::{amount, entries};
+use crate::builtin::core::resources::{entries, validate_quantity};
 use crate::builtin::print::{cells, or_none};
-use crate::builtin::rules::accessors::{flag, is_given, items, items_mut, object, text, texts};
-use crate::builtin::rules::addresses::block;
-use crate::builtin::rules::checks::{faults, one_of, required};
+use crate::builtin::rules::accessors::{flag, is_set, items, items_mut, object, string, strings};
+use crate::builtin::rules::addresses::validate_cidr;
+use crate::builtin::rules::checks::{report_invalid, validate_enum, validate_required};
 use crate::builtin::rules::{Errors, Rules};
 use crate::registry::Operation;
 
-/// What selectors may ask of nodes.
+/// Fields that field selectors support.
 pub(crate) const FIELDS: &[&str] = &["spec.unschedulable"];
 
-/// What every new node is tainted with, until somebody says that it is ready (admission plugin
-/// TaintNodesByCondition).
+/// The taint that the TaintNodesByCondition admission plugin adds to every new Node.
 const NOT_READY: &str = "node.kubernetes.io/not-ready";
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 const ROLE_PREFIX: &str = "node-role.kubernetes.io/";
-const OLD_ROLE: &str = "kubernetes.io/role";
+const LEGACY_ROLE_LABEL: &str = "kubernetes.io/role";
 
-/// Labels of nodes that have other names now.
-const OLD_LABELS: [(&str, &str); 8] = [
+/// Deprecated node labels and their warnings.
+const DEPRECATED_LABELS: [(&str, &str); 8] = [
     ("beta.kubernetes.io/arch", "deprecated since v1.14; use \"kubernetes.io/arch\" instead"),
     ("beta.kubernetes.io/os", "deprecated since v1.14; use \"kubernetes.io/os\" instead"),
     (
@@ -43,40 +42,40 @@ const OLD_LABELS: [(&str, &str); 8] = [
     ("node-role.kubernetes.io/master", "use \"node-role.kubernetes.io/control-plane\" instead"),
 ];
 
-/// What to say of a label of nodes that has another name now.
-pub(crate) fn old_label(key: &str) -> Option<&'static str> {
-    OLD_LABELS.iter().find(|(label, _)| *label == key).map(|(_, message)| *message)
+/// Returns the warning for a deprecated node label.
+pub(crate) fn deprecated_label_warning(key: &str) -> Option<&'static str> {
+    DEPRECATED_LABELS.iter().find(|(label, _)| *label == key).map(|(_, message)| *message)
 }
 
-/// Nodes.
 pub(crate) const NODE: Rules = Rules {
-    born_with_status: true,
+    keep_status_on_create: true,
     default,
     prepare,
     validate,
-    validate_change,
-    validate_status: validate_change,
+    validate_update,
+    validate_status: validate_update,
     cells: Some(node_cells),
     select: |node, field| {
         (field == FIELDS[0]).then(|| object(node, "spec").is_some_and(|spec| flag(spec, "unschedulable")).to_string())
     },
-    ..Rules::of("core/v1.Node")
+    ..Rules::new("core/v1.Node")
 };
 
-/// One block and several are told in two members; what can be used is what there is, unless that is said.
+/// Syncs `podCIDR` with `podCIDRs`, and defaults `allocatable` to `capacity`.
 fn default(node: &mut Map) {
     if let Some(spec) = node.object_mut("spec") {
-        let (one, first) = (text(spec, "podCIDR").to_owned(), texts(spec, "podCIDRs").next().map(str::to_owned));
+        let (pod_cidr, first) =
+            (string(spec, "podCIDR").to_owned(), strings(spec, "podCIDRs").next().map(str::to_owned));
         match first {
-            Some(first) if one.is_empty() => drop(spec.insert("podCIDR", first)),
-            first if !one.is_empty() && first.as_deref() != Some(one.as_str()) => {
-                spec.insert("podCIDRs", json!([one]));
+            Some(first) if pod_cidr.is_empty() => drop(spec.insert("podCIDR", first)),
+            first if !pod_cidr.is_empty() && first.as_deref() != Some(pod_cidr.as_str()) => {
+                spec.insert("podCIDRs", json!([pod_cidr]));
             }
             _ => {}
         }
     }
     if let Some(status) = node.object_mut("status")
-        && !is_given(status, "allocatable")
+        && !is_set(status, "allocatable")
         && let Some(capacity) = status.get("capacity").cloned()
     {
         status.insert("allocatable", capacity);
@@ -87,7 +86,7 @@ fn prepare(operation: Operation<'_>, node: &mut Map) {
     match operation {
         Operation::Create => {
             let Value::Object(spec) = node.get_or_insert_with("spec", || Value::Object(Map::new())) else { return };
-            if items(spec, "taints").any(|(_, taint)| text(taint, "key") == NOT_READY) {
+            if items(spec, "taints").any(|(_, taint)| string(taint, "key") == NOT_READY) {
                 return;
             }
             let taint = json!({"key": NOT_READY, "effect": "NoSchedule"});
@@ -104,7 +103,7 @@ fn prepare(operation: Operation<'_>, node: &mut Map) {
     }
     if let Some(spec) = node.object_mut("spec") {
         items_mut(spec, "taints").for_each(|taint| {
-            if text(taint, "value").is_empty() {
+            if string(taint, "value").is_empty() {
                 taint.remove("value");
             }
         });
@@ -116,33 +115,33 @@ fn validate(node: &Map, errors: &mut Errors) {
     validate_taints(spec, errors);
     validate_resources(node, errors);
     let path = Path::new("spec").child("podCIDRs");
-    let blocks: Vec<bool> = texts(spec, "podCIDRs")
+    let is_ipv6: Vec<bool> = strings(spec, "podCIDRs")
         .enumerate()
-        .filter_map(|(index, text)| block(text, &path.index(index), errors).map(|_| text.contains(':')))
+        .filter_map(|(index, text)| validate_cidr(text, &path.index(index), errors).map(|_| text.contains(':')))
         .collect();
-    let families: BTreeSet<bool> = blocks.iter().copied().collect();
-    if blocks.len() > families.len() {
-        let shown: Vec<String> = texts(spec, "podCIDRs").map(go_quote).collect();
+    let families: BTreeSet<bool> = is_ipv6.iter().copied().collect();
+    if is_ipv6.len() > families.len() {
+        let bad_value: Vec<String> = strings(spec, "podCIDRs").map(go_quote).collect();
         let detail = "may specify no more than one CIDR for each IP family";
-        errors.push(FieldError::invalid(&path, ShownValue::raw(format!("[{}]", shown.join(","))), detail));
+        errors.push(FieldError::invalid(&path, ShownValue::raw(format!("[{}]", bad_value.join(","))), detail));
     }
 }
 
-/// Taints stand below `metadata` in messages, for whatever reason.
+/// Validates taints. Kubernetes reports these errors under `metadata`, not `spec`.
 fn validate_taints(spec: &Map, errors: &mut Errors) {
     let mut seen = BTreeSet::new();
     for (index, taint) in items(spec, "taints") {
         let path = Path::new("metadata").child("taints").index(index);
-        let (key, value, effect) = (text(taint, "key"), text(taint, "value"), text(taint, "effect"));
-        faults(&path.child("key"), key, names::qualified_name(key), errors);
-        faults(&path.child("value"), value, names::label_value(value), errors);
-        required(taint, "effect", &path, errors);
-        one_of(taint, "effect", &EFFECTS, &path, errors);
+        let (key, value, effect) = (string(taint, "key"), string(taint, "value"), string(taint, "effect"));
+        report_invalid(&path.child("key"), key, names::qualified_name(key), errors);
+        report_invalid(&path.child("value"), value, names::label_value(value), errors);
+        validate_required(taint, "effect", &path, errors);
+        validate_enum(taint, "effect", &EFFECTS, &path, errors);
         if !seen.insert((key, effect)) {
             let added = taint.get("timeAdded").map_or_else(|| "null".to_owned(), ToString::to_string);
             let [key, value, effect] = [key, value, effect].map(go_quote);
-            let shown = format!("{{\"Key\":{key},\"Value\":{value},\"Effect\":{effect},\"TimeAdded\":{added}}}");
-            let mut error = FieldError::duplicate(&path, ShownValue::raw(shown));
+            let bad_value = format!("{{\"Key\":{key},\"Value\":{value},\"Effect\":{effect},\"TimeAdded\":{added}}}");
+            let mut error = FieldError::duplicate(&path, ShownValue::raw(bad_value));
             error.detail = "taints must be unique by key and effect pair".to_owned();
             errors.push(error);
         }
@@ -154,43 +153,48 @@ fn validate_resources(node: &Map, errors: &mut Errors) {
     let path = Path::new("status");
     for list in ["capacity", "allocatable"] {
         for (name, value) in entries(status, list) {
-            amount(name, value, &path.child(list).child(name), errors);
+            validate_quantity(name, value, &path.child(list).child(name), errors);
         }
     }
 }
 
-/// No address is told twice, once a node is there.
+/// Rejects duplicate addresses. Runs only on update.
 fn validate_addresses(node: &Map, errors: &mut Errors) {
     let Some(status) = object(node, "status") else { return };
     let (path, mut seen) = (Path::new("status"), BTreeSet::new());
     for (index, address) in items(status, "addresses") {
-        let (kind, place) = (text(address, "type"), text(address, "address"));
-        if !seen.insert((kind, place)) {
-            let shown = format!("{{\"Type\":{},\"Address\":{}}}", go_quote(kind), go_quote(place));
-            errors.push(FieldError::duplicate(&path.child("addresses").index(index), ShownValue::raw(shown)));
+        let (kind, value) = (string(address, "type"), string(address, "address"));
+        if !seen.insert((kind, value)) {
+            let bad_value = format!("{{\"Type\":{},\"Address\":{}}}", go_quote(kind), go_quote(value));
+            errors.push(FieldError::duplicate(&path.child("addresses").index(index), ShownValue::raw(bad_value)));
         }
     }
 }
 
-/// What holds of a change, of the status alone too. Kubernetes judges the rest of a changed node a second time here.
-fn validate_change(old: &Map, new: &Map, errors: &mut Errors) {
+/// Validates an update or a status update. Like Kubernetes, it checks resources and taints a second time.
+fn validate_update(old: &Map, new: &Map, errors: &mut Errors) {
     validate_resources(new, errors);
     validate_addresses(new, errors);
     let (empty, path) = (Map::new(), Path::new("spec"));
     let (old, new) = (object(old, "spec").unwrap_or(&empty), object(new, "spec").unwrap_or(&empty));
-    let (was, is): (Vec<&str>, Vec<&str>) = (texts(old, "podCIDRs").collect(), texts(new, "podCIDRs").collect());
-    let changes = if was.len() == is.len() { was.iter().zip(&is).filter(|(was, is)| was != is).count() } else { 1 };
-    for _ in (0..changes).filter(|_| !was.is_empty()) {
+    let (old_cidrs, new_cidrs): (Vec<&str>, Vec<&str>) =
+        (strings(old, "podCIDRs").collect(), strings(new, "podCIDRs").collect());
+    let changes = if old_cidrs.len() == new_cidrs.len() {
+        old_cidrs.iter().zip(&new_cidrs).filter(|(old_cidrs, new_cidrs)| old_cidrs != new_cidrs).count()
+    } else {
+        1
+    };
+    for _ in (0..changes).filter(|_| !old_cidrs.is_empty()) {
         let detail = "node updates may not change podCIDR except from \"\" to valid";
         errors.push(FieldError::forbidden(&path.child("podCIDRs"), detail));
     }
-    let changed = |name: &str| !text(old, name).is_empty() && text(old, name) != text(new, name);
+    let changed = |name: &str| !string(old, name).is_empty() && string(old, name) != string(new, name);
     if changed("providerID") {
         let detail = "node updates may not change providerID except from \"\" to valid";
         errors.push(FieldError::forbidden(&path.child("providerID"), detail));
     }
     validate_taints(new, errors);
-    if text(old, "externalID") != text(new, "externalID") {
+    if string(old, "externalID") != string(new, "externalID") {
         errors.push(FieldError::forbidden(&path.child("externalID"), "may not be updated"));
     }
 }
@@ -200,17 +204,17 @@ fn node_cells(node: &Map, now: Timestamp) -> Vec<Value> {
     let status = object(node, "status").unwrap_or(&empty);
     let info = object(status, "nodeInfo").unwrap_or(&empty);
     let or_unknown =
-        |name: &str| Value::from(Some(text(info, name)).filter(|text| !text.is_empty()).unwrap_or("<unknown>"));
+        |name: &str| Value::from(Some(string(info, name)).filter(|text| !text.is_empty()).unwrap_or("<unknown>"));
     let address = |kind: &str| {
-        let found = items(status, "addresses").find(|(_, address)| text(address, "type") == kind);
-        or_none(found.map_or("", |(_, address)| text(address, "address")))
+        let found = items(status, "addresses").find(|(_, address)| string(address, "type") == kind);
+        or_none(found.map_or("", |(_, address)| string(address, "address")))
     };
     vec![
         cells::name(node),
-        Value::from(condition(node, status)),
+        Value::from(format_status(node, status)),
         or_none(&roles(node).into_iter().collect::<Vec<_>>().join(",")),
         cells::age(node, now),
-        Value::from(text(info, "kubeletVersion")),
+        Value::from(string(info, "kubeletVersion")),
         address("InternalIP"),
         address("ExternalIP"),
         or_unknown("osImage"),
@@ -219,22 +223,22 @@ fn node_cells(node: &Map, now: Timestamp) -> Vec<Value> {
     ]
 }
 
-fn condition(node: &Map, status: &Map) -> String {
-    let ready = items(status, "conditions").find(|(_, condition)| text(condition, "type") == "Ready");
-    let told = match ready {
-        Some((_, ready)) if text(ready, "status") == "True" => "Ready",
+fn format_status(node: &Map, status: &Map) -> String {
+    let ready = items(status, "conditions").find(|(_, condition)| string(condition, "type") == "Ready");
+    let readiness = match ready {
+        Some((_, ready)) if string(ready, "status") == "True" => "Ready",
         Some(_) => "NotReady",
         None => "Unknown",
     };
-    let held = object(node, "spec").is_some_and(|spec| flag(spec, "unschedulable"));
-    if held { format!("{told},SchedulingDisabled") } else { told.to_owned() }
+    let unschedulable = object(node, "spec").is_some_and(|spec| flag(spec, "unschedulable"));
+    if unschedulable { format!("{readiness},SchedulingDisabled") } else { readiness.to_owned() }
 }
 
 fn roles(node: &Map) -> BTreeSet<&str> {
     let labels = object(node, "metadata").and_then(|metadata| object(metadata, "labels"));
     let mut roles = BTreeSet::new();
     for (key, value) in labels.into_iter().flat_map(Map::iter) {
-        let old = if key == OLD_ROLE { value.as_str() } else { None };
+        let old = if key == LEGACY_ROLE_LABEL { value.as_str() } else { None };
         roles.extend(key.strip_prefix(ROLE_PREFIX).or(old).filter(|role| !role.is_empty()));
     }
     roles
@@ -247,7 +251,7 @@ mod tests {
     use crate::registry::Strategy as _;
 
     fn value(text: &str) -> Value {
-        json::parse(text.as_bytes()).expect("is JSON")
+        json::parse(text.as_bytes()).expect("valid JSON")
     }
 
     fn parsed(text: &str) -> Map {
@@ -260,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_is_not_ready_and_keeps_the_status_that_it_registers_with() {
+    fn create_adds_taint_and_keeps_status() {
         let mut node = parsed(r#"{"metadata":{"name":"n"},"status":{"capacity":{"cpu":"1"}}}"#);
         NODE.default(&mut node);
         NODE.prepare(Operation::Create, &mut node);
@@ -272,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_says_has_to_be_right() {
+    fn validates_spec_and_status() {
         check(
             None,
             r#"{"spec":{"taints":[{"key":"a","effect":"No"},{"key":"a","effect":"No"},{"key":"b"}],"podCIDRs":["x"]}}"#,
@@ -307,14 +311,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_s_row_tells_its_roles_and_whether_it_takes_pods() {
+    fn prints_status_and_roles() {
         let row = |node: &str| NODE.cells(&parsed(node), Timestamp::UNIX_EPOCH).expect("cells");
-        let texts =
+        let strings =
             |cells: &[Value]| cells.iter().map(|cell| cell.as_str().unwrap_or("?").to_owned()).collect::<Vec<_>>();
-        let bare = texts(&row(r#"{"metadata":{"name":"n"}}"#));
+        let bare = strings(&row(r#"{"metadata":{"name":"n"}}"#));
         assert_eq!(bare[..3], ["n", "Unknown", "<none>"]);
         assert_eq!(bare[4..], ["", "<none>", "<none>", "<unknown>", "<unknown>", "<unknown>"]);
-        let full = texts(&row(
+        let full = strings(&row(
             r#"{"metadata":{"name":"n","labels":{"node-role.kubernetes.io/worker":"","kubernetes.io/role":"a"}},
                 "spec":{"unschedulable":true},
                 "status":{"conditions":[{"type":"Ready","status":"True"}],"nodeInfo":{"kubeletVersion":"v1"},

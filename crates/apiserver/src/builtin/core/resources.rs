@@ -1,5 +1,4 @@
-//! Lists of resources: their names, amounts, and how requests and limits go together
-//! (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of resource names, quantities, requests and limits (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -8,18 +7,18 @@ use allotment_machinery::quantity::Quantity;
 
 use crate::builtin::rules::Errors;
 use crate::builtin::rules::accessors::{items, object};
-use crate::builtin::rules::checks::faults;
+use crate::builtin::rules::checks::report_invalid;
 
 const HUGE_PAGES: &str = "hugepages-";
-/// What belongs to Kubernetes itself though it has a domain.
+/// The domain of native resources.
 const NATIVE_DOMAIN: &str = "kubernetes.io/";
 const REQUESTS: &str = "requests.";
 
-/// The resources that containers have, besides huge pages.
-const OF_CONTAINERS: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
+/// Standard container resources, in addition to huge pages.
+const CONTAINER_RESOURCES: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
-/// Resources without a domain that quotas and ranges may name.
-const STANDARD: [&str; 20] = [
+/// Unqualified resource names that ResourceQuotas and LimitRanges accept.
+const STANDARD_RESOURCES: [&str; 20] = [
     "cpu",
     "memory",
     "ephemeral-storage",
@@ -42,8 +41,8 @@ const STANDARD: [&str; 20] = [
     "services.loadbalancers",
 ];
 
-/// Resources that are counted.
-const WHOLE: [&str; 9] = [
+/// Resources whose quantities must be integers.
+const INTEGER_RESOURCES: [&str; 9] = [
     "pods",
     "resourcequotas",
     "services",
@@ -64,68 +63,67 @@ fn is_native(name: &str) -> bool {
 }
 
 fn is_extended(name: &str) -> bool {
-    let in_quotas = || names::qualified_name(&format!("{REQUESTS}{name}")).is_empty();
-    !is_native(name) && !name.starts_with(REQUESTS) && in_quotas()
+    let valid_in_quota = || names::qualified_name(&format!("{REQUESTS}{name}")).is_empty();
+    !is_native(name) && !name.starts_with(REQUESTS) && valid_in_quota()
 }
 
 fn may_be_overcommitted(name: &str) -> bool {
     is_native(name) && !is_huge_page(name)
 }
 
-fn is_whole(name: &str) -> bool {
-    WHOLE.contains(&name) || is_extended(name)
+fn is_integer_resource(name: &str) -> bool {
+    INTEGER_RESOURCES.contains(&name) || is_extended(name)
 }
 
-/// Names that are told of are plain; others are qualified, and without a domain known.
-fn resource_name(name: &str, path: &Path, errors: &mut Errors) -> bool {
-    let found = names::qualified_name(name);
-    let fits = found.is_empty();
-    faults(path, name, found, errors);
-    if fits && !name.contains('/') && !STANDARD.contains(&name) && !is_huge_page(name) {
+/// Checks that `name` is a qualified name, and a standard resource if it has no domain. Returns whether it is valid.
+fn validate_resource_name(name: &str, path: &Path, errors: &mut Errors) -> bool {
+    let messages = names::qualified_name(name);
+    let valid = messages.is_empty();
+    report_invalid(path, name, messages, errors);
+    if valid && !name.contains('/') && !STANDARD_RESOURCES.contains(&name) && !is_huge_page(name) {
         let prefixed = ["count/", "requests.hugepages-", "limits.hugepages-"];
         if !prefixed.iter().any(|prefix| name.starts_with(prefix)) {
             errors.push(FieldError::invalid(path, name, "must be a standard resource type or fully qualified"));
             return false;
         }
     }
-    fits
+    valid
 }
 
-/// A list of resources of a range: what pods and containers ask for, or anything.
-pub(crate) fn validate_range_list(of_containers: bool, owner: &Map, name: &str, path: &Path, errors: &mut Errors) {
+/// Validates the resource names in a LimitRange item. `for_containers` restricts them to container resources.
+pub(crate) fn validate_range_list(for_containers: bool, owner: &Map, name: &str, path: &Path, errors: &mut Errors) {
     for (resource, _) in entries(owner, name) {
         let path = path.child(name).key(resource);
-        if of_containers {
-            container_resource(resource, &path, errors);
+        if for_containers {
+            validate_container_resource_name(resource, &path, errors);
         } else {
-            resource_name(resource, &path, errors);
+            validate_resource_name(resource, &path, errors);
         }
     }
 }
 
-/// A list of resources of a quota.
+/// Validates the resource names and quantities in a ResourceQuota.
 pub(crate) fn validate_quota_list(owner: &Map, name: &str, path: &Path, errors: &mut Errors) {
     for (resource, value) in entries(owner, name) {
         let path = path.child(name).key(resource);
-        resource_name(resource, &path, errors);
-        if !resource.contains('/') && !is_of_quotas(resource) {
+        validate_resource_name(resource, &path, errors);
+        if !resource.contains('/') && !is_quota_resource(resource) {
             errors.push(FieldError::invalid(&path, resource, "must be a standard resource for quota"));
         }
-        amount(resource, value, &path, errors);
+        validate_quantity(resource, value, &path, errors);
     }
 }
 
-/// Whether a quota may name a resource without a domain.
-pub(crate) fn is_of_quotas(name: &str) -> bool {
+/// Returns whether a ResourceQuota accepts this unqualified resource name.
+pub(crate) fn is_quota_resource(name: &str) -> bool {
     let huge = [HUGE_PAGES, "requests.hugepages-"].iter().any(|prefix| name.starts_with(prefix));
-    huge || STANDARD.contains(&name) && name != "storage"
+    huge || STANDARD_RESOURCES.contains(&name) && name != "storage"
 }
 
-/// The name of a resource that containers have.
-pub(crate) fn container_resource(name: &str, path: &Path, errors: &mut Errors) {
-    resource_name(name, path, errors);
+pub(crate) fn validate_container_resource_name(name: &str, path: &Path, errors: &mut Errors) {
+    validate_resource_name(name, path, errors);
     if !name.contains('/') {
-        if !OF_CONTAINERS.contains(&name) && !is_huge_page(name) {
+        if !CONTAINER_RESOURCES.contains(&name) && !is_huge_page(name) {
             errors.push(FieldError::invalid(path, name, "must be a standard resource for containers"));
         }
     } else if !is_native(name) && !is_extended(name) {
@@ -133,115 +131,123 @@ pub(crate) fn container_resource(name: &str, path: &Path, errors: &mut Errors) {
     }
 }
 
-/// An amount that is not below zero, and whole where things are counted.
-pub(crate) fn amount(name: &str, value: &Value, path: &Path, errors: &mut Errors) {
+/// Checks that a quantity is not negative, and is an integer if the resource requires one.
+pub(crate) fn validate_quantity(name: &str, value: &Value, path: &Path, errors: &mut Errors) {
     const UNIT: i128 = 1_000_000_000;
-    let Some(quantity) = read(value) else { return };
+    let Some(quantity) = parse_quantity(value) else { return };
     if quantity.is_negative() {
         errors.push(FieldError::invalid(path, value, "must be greater than or equal to 0"));
     }
-    if is_whole(name) && quantity.nanos() % UNIT != 0 {
+    if is_integer_resource(name) && quantity.nanos() % UNIT != 0 {
         errors.push(FieldError::invalid(path, value, "must be an integer"));
     }
 }
 
-/// Of huge pages whole ones.
-fn pages(name: &str, value: &Value, path: &Path, errors: &mut Errors) {
+/// Checks that a huge page quantity is a positive multiple of the page size.
+fn validate_huge_pages(name: &str, value: &Value, path: &Path, errors: &mut Errors) {
     let Some(size) = name.strip_prefix(HUGE_PAGES) else { return };
-    let (Some(amount), Ok(size)) = (read(value), size.parse::<Quantity>()) else { return };
-    if size.nanos() <= 0 || amount.nanos() <= 0 || amount.nanos() % size.nanos() != 0 {
-        let shown = value.as_str().unwrap_or_default();
-        errors.push(FieldError::invalid(path, shown, format!("{shown} is not positive integer multiple of {name}")));
+    let (Some(quantity), Ok(size)) = (parse_quantity(value), size.parse::<Quantity>()) else { return };
+    if size.nanos() <= 0 || quantity.nanos() <= 0 || quantity.nanos() % size.nanos() != 0 {
+        let bad_value = value.as_str().unwrap_or_default();
+        errors.push(FieldError::invalid(
+            path,
+            bad_value,
+            format!("{bad_value} is not positive integer multiple of {name}"),
+        ));
     }
 }
 
-/// The amount that a value is.
-pub(crate) fn read(value: &Value) -> Option<Quantity> {
+pub(crate) fn parse_quantity(value: &Value) -> Option<Quantity> {
     value.as_str()?.parse().ok()
 }
 
-/// The members of a list of resources.
+/// Iterates over the entries of the resource list `name`.
 pub(crate) fn entries<'a>(owner: &'a Map, name: &str) -> impl Iterator<Item = (&'a str, &'a Value)> + use<'a> {
     object(owner, name).into_iter().flat_map(Map::iter)
 }
 
-/// What a container asks for and may have at most.
-pub(crate) fn validate_requirements(wanted: &Map, path: &Path, errors: &mut Errors) {
-    requirements(wanted, container_resource, path, errors);
+/// Validates a container's requests and limits.
+pub(crate) fn validate_requirements(requirements: &Map, path: &Path, errors: &mut Errors) {
+    validate_requests_and_limits(requirements, validate_container_resource_name, path, errors);
 }
 
-/// What a pod as a whole asks for and may have at most.
-pub(crate) fn validate_of_pod(wanted: &Map, path: &Path, errors: &mut Errors) {
-    const OF_PODS: [&str; 3] = ["cpu", "hugepages-", "memory"];
-    let resource = |name: &str, path: &Path, errors: &mut Errors| {
-        if resource_name(name, path, errors) && !is_huge_page(name) && !matches!(name, "cpu" | "memory") {
-            errors.push(FieldError::not_supported(path, name, &OF_PODS));
+/// Validates pod-level requests and limits.
+pub(crate) fn validate_pod_requirements(requirements: &Map, path: &Path, errors: &mut Errors) {
+    const POD_RESOURCES: [&str; 3] = ["cpu", "hugepages-", "memory"];
+    let validate_name = |name: &str, path: &Path, errors: &mut Errors| {
+        if validate_resource_name(name, path, errors) && !is_huge_page(name) && !matches!(name, "cpu" | "memory") {
+            errors.push(FieldError::not_supported(path, name, &POD_RESOURCES));
         }
     };
-    requirements(wanted, resource, path, errors);
+    validate_requests_and_limits(requirements, validate_name, path, errors);
 }
 
-fn requirements(wanted: &Map, resource: fn(&str, &Path, &mut Errors), path: &Path, errors: &mut Errors) {
+fn validate_requests_and_limits(
+    requirements: &Map,
+    validate_name: fn(&str, &Path, &mut Errors),
+    path: &Path,
+    errors: &mut Errors,
+) {
     let (limits_path, requests_path) = (path.child("limits"), path.child("requests"));
-    for (name, value) in entries(wanted, "limits") {
-        resource(name, &limits_path.key(name), errors);
-        amount(name, value, &limits_path.key(name), errors);
-        pages(name, value, &limits_path.key(name), errors);
+    for (name, value) in entries(requirements, "limits") {
+        validate_name(name, &limits_path.key(name), errors);
+        validate_quantity(name, value, &limits_path.key(name), errors);
+        validate_huge_pages(name, value, &limits_path.key(name), errors);
     }
-    for (name, value) in entries(wanted, "requests") {
-        resource(name, &requests_path.key(name), errors);
-        amount(name, value, &requests_path.key(name), errors);
-        let limit = object(wanted, "limits").and_then(|limits| limits.get(name));
-        match limit.map(|limit| (limit, read(value).cmp(&read(limit)))) {
+    for (name, value) in entries(requirements, "requests") {
+        validate_name(name, &requests_path.key(name), errors);
+        validate_quantity(name, value, &requests_path.key(name), errors);
+        let limit = object(requirements, "limits").and_then(|limits| limits.get(name));
+        match limit.map(|limit| (limit, parse_quantity(value).cmp(&parse_quantity(limit)))) {
             None if may_be_overcommitted(name) => {}
             None => {
                 let detail = "Limit must be set for non overcommitable resources";
                 errors.push(FieldError::required(&limits_path, detail));
             }
             Some((limit, order)) => {
-                let shown = limit.as_str().unwrap_or_default();
+                let limit_text = limit.as_str().unwrap_or_default();
                 if order.is_ne() && !may_be_overcommitted(name) {
-                    let detail = format!("must be equal to {name} limit of {shown}");
+                    let detail = format!("must be equal to {name} limit of {limit_text}");
                     errors.push(FieldError::invalid(&requests_path, value, detail));
                 } else if order.is_gt() {
-                    let detail = format!("must be less than or equal to {name} limit of {shown}");
+                    let detail = format!("must be less than or equal to {name} limit of {limit_text}");
                     errors.push(FieldError::invalid(&requests_path, value, detail));
                 }
             }
         }
-        pages(name, value, &requests_path.key(name), errors);
+        validate_huge_pages(name, value, &requests_path.key(name), errors);
     }
-    let names = || entries(wanted, "limits").chain(entries(wanted, "requests")).map(|(name, _)| name);
+    let names = || entries(requirements, "limits").chain(entries(requirements, "requests")).map(|(name, _)| name);
     if names().any(is_huge_page) && !names().any(|name| matches!(name, "cpu" | "memory")) {
         errors.push(FieldError::forbidden(path, "HugePages require cpu or memory"));
     }
 }
 
-/// Whether an amount is no whole number.
+/// Returns whether a quantity has a fractional part.
 pub(crate) fn is_fraction(value: &Value) -> bool {
     const UNIT: i128 = 1_000_000_000;
-    read(value).is_some_and(|quantity| quantity.nanos() % UNIT != 0)
+    parse_quantity(value).is_some_and(|quantity| quantity.nanos() % UNIT != 0)
 }
 
-/// What the containers of a pod ask for of one resource at once: those that run, beside those that run on from the
-/// beginning, or the greediest of those that run first.
-pub(crate) fn sum_of_containers(spec: &Map, kind: &str, name: &str) -> Option<Quantity> {
-    let of = |container: &Map| read(object(object(container, "resources")?, kind)?.get(name)?);
-    let add = |sum: Option<Quantity>, more: Option<Quantity>| match (sum, more) {
-        (Some(sum), Some(more)) => Some(sum.plus(&more)),
-        (sum, more) => sum.or(more),
+/// Returns the peak of a resource over a pod's containers. This is the larger of the sum of regular and sidecar
+/// containers, and the highest demand during initialization.
+pub(crate) fn aggregate_containers(spec: &Map, kind: &str, name: &str) -> Option<Quantity> {
+    let quantity_of = |container: &Map| parse_quantity(object(object(container, "resources")?, kind)?.get(name)?);
+    let add = |sum: Option<Quantity>, next: Option<Quantity>| match (sum, next) {
+        (Some(sum), Some(next)) => Some(sum.plus(&next)),
+        (sum, next) => sum.or(next),
     };
-    let running = items(spec, "containers").fold(None, |sum, (_, container)| add(sum, of(container)));
-    let (mut sidecars, mut most) = (None, None);
+    let running = items(spec, "containers").fold(None, |sum, (_, container)| add(sum, quantity_of(container)));
+    let (mut sidecars, mut init_peak) = (None, None);
     for (_, container) in items(spec, "initContainers") {
         if container.get("restartPolicy").and_then(Value::as_str) == Some("Always") {
-            sidecars = add(sidecars, of(container));
-            most = most.max(sidecars);
+            sidecars = add(sidecars, quantity_of(container));
+            init_peak = init_peak.max(sidecars);
         } else {
-            most = most.max(add(sidecars, of(container)));
+            init_peak = init_peak.max(add(sidecars, quantity_of(container)));
         }
     }
-    add(running, sidecars).max(most)
+    add(running, sidecars).max(init_peak)
 }
 
 #[cfg(test)]
@@ -251,14 +257,14 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(wanted: Value, expect: &[&str]) {
+    fn check(requirements: Value, expect: &[&str]) {
         let mut errors = Errors::default();
-        validate_requirements(wanted.as_object().expect("an object"), &Path::new("r"), &mut errors);
-        assert_eq!(errors.iter().map(ToString::to_string).collect::<Vec<_>>(), expect, "{wanted}");
+        validate_requirements(requirements.as_object().expect("an object"), &Path::new("r"), &mut errors);
+        assert_eq!(errors.iter().map(ToString::to_string).collect::<Vec<_>>(), expect, "{requirements}");
     }
 
     #[test]
-    fn requests_stay_within_limits() {
+    fn requests_must_not_exceed_limits() {
         check(json!({"requests": {"cpu": "1"}, "limits": {"cpu": "1000m", "example.com/gpu": "1"}}), &[]);
         check(
             json!({"requests": {"cpu": "2"}, "limits": {"cpu": "1"}}),
@@ -275,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_and_names_follow_their_rules() {
+    fn validates_names_and_quantities() {
         check(
             json!({"limits": {"memory": "-1", "example.com/gpu": "500m", "pods": "1"}}),
             &[

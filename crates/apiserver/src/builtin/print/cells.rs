@@ -1,11 +1,11 @@
-//! What tables show of built-in objects: lengths of time as people read them, counts.
+//! Basic table cells for built-in objects: names, ages and counts.
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
 use allotment_machinery::time;
 use jiff::Timestamp;
 
-/// The time since `from` in two units at most, as `k8s.io/apimachinery/pkg/util/duration` prints it.
+/// Formats the time since `from` with at most two units, like `k8s.io/apimachinery/pkg/util/duration`.
 pub(crate) fn human_duration(from: Timestamp, now: Timestamp) -> String {
     let seconds = now.as_second() - from.as_second();
     let (minutes, hours) = (seconds / 60, seconds / 3600);
@@ -28,30 +28,30 @@ pub(crate) fn human_duration(from: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// The time since the one that `value` holds; `None` where it holds none.
+/// Formats the time since the timestamp in `value`. Returns `None` if `value` is not a timestamp.
 pub(crate) fn since(value: Option<&Value>, now: Timestamp) -> Option<String> {
     let text = value?.as_str()?;
     Some(human_duration(time::parse(text).ok()?, now))
 }
 
-/// The cell of an object's age.
+/// Returns the Age cell.
 pub(crate) fn age(object: &Map, now: Timestamp) -> Value {
     let created = object.get("metadata").and_then(|metadata| metadata.get("creationTimestamp"));
     Value::String(since(created, now).unwrap_or_else(|| "<unknown>".to_owned()))
 }
 
-/// The cell of an object's name.
+/// Returns the Name cell.
 pub(crate) fn name(object: &Map) -> Value {
     Value::from(metadata_str(object, "name").unwrap_or_default())
 }
 
-/// The text under a path; empty where there is none.
-pub(crate) fn text<'a>(object: &'a Map, path: &[&str]) -> &'a str {
+/// Returns the string at `path`, or `""` if it is unset.
+pub(crate) fn string_at<'a>(object: &'a Map, path: &[&str]) -> &'a str {
     let Some((first, rest)) = path.split_first() else { return "" };
     object.get(first).and_then(|value| value.at(rest)).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// How many members the objects under these names have together.
+/// Returns the total number of entries in the named map fields.
 pub(crate) fn count(object: &Map, names: &[&str]) -> Value {
     let lengths = names.iter().filter_map(|name| object.get(name)?.as_object()).map(Map::len);
     Value::from(i64::try_from(lengths.sum::<usize>()).unwrap_or(i64::MAX))
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ages_read_as_kubectl_shows_them() {
+    fn formats_ages_like_kubectl() {
         let start = Timestamp::UNIX_EPOCH;
         let after = |seconds: i64| human_duration(start, Timestamp::from_second(seconds).expect("in range"));
         let day = 86_400;

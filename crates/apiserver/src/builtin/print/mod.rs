@@ -1,5 +1,4 @@
-//! Cells that tables of several kinds share: numbers, containers, selectors, lists cut short
-//! (`k8s.io/kubernetes/pkg/printers/internalversion`).
+//! Table cell formatters shared by several kinds (`k8s.io/kubernetes/pkg/printers/internalversion`).
 
 pub(super) mod cells;
 pub(super) mod columns;
@@ -7,38 +6,38 @@ pub(super) mod columns;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::selector::LabelSelector;
 
-use crate::builtin::rules::accessors::{items, object, object_at, text};
+use crate::builtin::rules::accessors::{items, object, object_at, string};
 
-/// How many of a list are shown.
-const SHOWN: usize = 3;
+/// Maximum number of list items in a cell.
+const MAX_LIST_ITEMS: usize = 3;
 
 const NONE: &str = "<none>";
 
-/// The number under a path; 0 where there is none.
+/// Returns the integer at `path`, or 0 if it is unset.
 pub(crate) fn number(map: &Map, path: &[&str]) -> i64 {
     let Some((last, parents)) = path.split_last() else { return 0 };
     object_at(map, parents).and_then(|map| map.get(last)).and_then(Value::as_i64).unwrap_or_default()
 }
 
-/// A text, or what stands for none.
+/// Returns `value`, or `<none>` if it is empty.
 pub(crate) fn or_none(value: &str) -> Value {
     Value::from(if value.is_empty() { NONE } else { value })
 }
 
-/// `ready/desired`
+/// Formats `ready/desired`.
 pub(crate) fn ratio(ready: i64, desired: i64) -> Value {
     Value::from(format!("{ready}/{desired}"))
 }
 
-/// The names and the images of the containers of a pod's spec.
+/// Returns the Containers and Images cells for a pod spec.
 pub(crate) fn containers(spec: Option<&Map>) -> [Value; 2] {
     ["name", "image"].map(|field| {
         let containers = spec.into_iter().flat_map(|spec| items(spec, "containers"));
-        Value::from(containers.map(|(_, container)| text(container, field)).collect::<Vec<_>>().join(","))
+        Value::from(containers.map(|(_, container)| string(container, field)).collect::<Vec<_>>().join(","))
     })
 }
 
-/// A selector as text.
+/// Formats a label selector field.
 pub(crate) fn selector(map: &Map, name: &str) -> Value {
     match LabelSelector::from_object(map.get(name)) {
         Ok(selector) => or_none(&selector.to_string()),
@@ -46,7 +45,7 @@ pub(crate) fn selector(map: &Map, name: &str) -> Value {
     }
 }
 
-/// Labels as text.
+/// Formats labels as comma-separated `key=value` pairs.
 pub(crate) fn labels(labels: Option<&Map>) -> Value {
     let pairs = labels
         .into_iter()
@@ -55,31 +54,31 @@ pub(crate) fn labels(labels: Option<&Map>) -> Value {
     or_none(&pairs.collect::<Vec<_>>().join(","))
 }
 
-/// The first of a list, and how many more there are.
-pub(crate) fn first_of(all: &[String]) -> String {
-    let shown = all.iter().take(SHOWN).map(String::as_str).collect::<Vec<_>>().join(",");
-    match all.len().checked_sub(SHOWN) {
-        Some(more) if more > 0 => format!("{shown} + {more} more..."),
-        _ => shown,
+/// Formats the first items of a list, followed by the number of omitted items.
+pub(crate) fn list_with_more(values: &[String]) -> String {
+    let listed = values.iter().take(MAX_LIST_ITEMS).map(String::as_str).collect::<Vec<_>>().join(",");
+    match values.len().checked_sub(MAX_LIST_ITEMS) {
+        Some(more) if more > 0 => format!("{listed} + {more} more..."),
+        _ => listed,
     }
 }
 
-/// The addresses of a load balancer, sorted.
-pub(crate) fn balancer(object_with_status: &Map) -> String {
+/// Formats the sorted addresses in a load balancer status.
+pub(crate) fn load_balancer_addresses(object_with_status: &Map) -> String {
     let status = object_at(object_with_status, &["status", "loadBalancer"]);
     let addresses = status.into_iter().flat_map(|status| items(status, "ingress")).map(|(_, ingress)| {
-        if text(ingress, "ip").is_empty() { text(ingress, "hostname") } else { text(ingress, "ip") }
+        if string(ingress, "ip").is_empty() { string(ingress, "hostname") } else { string(ingress, "ip") }
     });
     let sorted: std::collections::BTreeSet<&str> = addresses.filter(|address| !address.is_empty()).collect();
     sorted.into_iter().collect::<Vec<_>>().join(",")
 }
 
-/// An object's name, marked where an annotation makes it the default of its kind.
+/// Returns the object's name, followed by `(default)` if `annotation` is `"true"`.
 pub(crate) fn name_or_default(map: &Map, annotation: &str) -> Value {
     let metadata = object(map, "metadata");
-    let name = metadata.map(|metadata| text(metadata, "name")).unwrap_or_default();
+    let name = metadata.map(|metadata| string(metadata, "name")).unwrap_or_default();
     let annotations = metadata.and_then(|metadata| object(metadata, "annotations"));
-    let is_default = annotations.is_some_and(|annotations| text(annotations, annotation) == "true");
+    let is_default = annotations.is_some_and(|annotations| string(annotations, annotation) == "true");
     Value::from(if is_default { format!("{name} (default)") } else { name.to_owned() })
 }
 
@@ -90,13 +89,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_lists_are_cut_short() {
-        let texts = |count: usize| (0..count).map(|number| number.to_string()).collect::<Vec<_>>();
-        assert_eq!([0, 3, 5].map(|count| first_of(&texts(count))), ["", "0,1,2", "0,1,2 + 2 more..."]);
+    fn truncates_long_lists() {
+        let strings = |count: usize| (0..count).map(|number| number.to_string()).collect::<Vec<_>>();
+        assert_eq!([0, 3, 5].map(|count| list_with_more(&strings(count))), ["", "0,1,2", "0,1,2 + 2 more..."]);
     }
 
     #[test]
-    fn containers_labels_and_selectors_are_joined() {
+    fn formats_containers_labels_and_selectors() {
         let spec = json!({
             "containers": [{"name": "a", "image": "x"}, {"name": "b", "image": "y"}], "labels": {"k": "v", "l": "w"},
             "selector": {"matchLabels": {"k": "v"}}, "empty": {}

@@ -1,16 +1,16 @@
-//! The rows of leases, access rules, definitions, admission and the second form of events.
+//! Resources of the coordination, RBAC, apiextensions, admissionregistration and events API groups.
 
 use allotment_store::Resource;
 
-use super::{Row, row, ruled, status};
+use super::{ResourceSpec, resource, status, with_rules};
 use crate::builtin::admissionregistration::{self as admission, GROUP};
 use crate::builtin::core::account::Lease;
-use crate::builtin::core::event::NewEvent;
+use crate::builtin::core::event::EventsV1Event;
 use crate::builtin::rbac::{Binding, Role};
 use crate::crd::DefinitionStrategy;
 use crate::registry::Subresources;
 
-const NEW_EVENT_FIELDS: &[&str] = &[
+const EVENTS_V1_FIELDS: &[&str] = &[
     "reason",
     "regarding.kind",
     "regarding.namespace",
@@ -23,51 +23,54 @@ const NEW_EVENT_FIELDS: &[&str] = &[
     "type",
 ];
 
-pub(super) fn rows() -> Vec<Row> {
-    own().into_iter().chain(admission()).collect()
+pub(super) fn resources() -> Vec<ResourceSpec> {
+    control_plane().into_iter().chain(admission()).collect()
 }
 
-fn admission() -> Vec<Row> {
-    let row = |plural: &'static str, rules, subresources| Row {
+fn admission() -> Vec<ResourceSpec> {
+    let resource = |plural: &'static str, rules, subresources| ResourceSpec {
         namespaced: false,
         categories: &["api-extensions"],
         subresources,
-        ..ruled(GROUP, plural, rules)
+        ..with_rules(GROUP, plural, rules)
     };
     let none = Subresources::default;
     vec![
-        row("mutatingadmissionpolicies", admission::MUTATING_POLICY, none()),
-        row("mutatingadmissionpolicybindings", admission::MUTATING_BINDING, none()),
-        row("mutatingwebhookconfigurations", admission::MUTATING_WEBHOOKS, none()),
-        row("validatingadmissionpolicies", admission::VALIDATING_POLICY, status()),
-        row("validatingadmissionpolicybindings", admission::VALIDATING_BINDING, none()),
-        row("validatingwebhookconfigurations", admission::VALIDATING_WEBHOOKS, none()),
+        resource("mutatingadmissionpolicies", admission::MUTATING_POLICY, none()),
+        resource("mutatingadmissionpolicybindings", admission::MUTATING_BINDING, none()),
+        resource("mutatingwebhookconfigurations", admission::MUTATING_WEBHOOKS, none()),
+        resource("validatingadmissionpolicies", admission::VALIDATING_POLICY, status()),
+        resource("validatingadmissionpolicybindings", admission::VALIDATING_BINDING, none()),
+        resource("validatingwebhookconfigurations", admission::VALIDATING_WEBHOOKS, none()),
     ]
 }
 
-fn own() -> Vec<Row> {
+fn control_plane() -> Vec<ResourceSpec> {
     let rbac = "rbac.authorization.k8s.io";
     vec![
-        Row {
+        ResourceSpec {
             short_names: &["ev"],
-            selectable: NEW_EVENT_FIELDS,
+            selectable: EVENTS_V1_FIELDS,
             stored_as: Some(Resource::new("events", "")),
-            ..row("events.k8s.io", "events/v1.Event", "events", NewEvent)
+            ..resource("events.k8s.io", "events/v1.Event", "events", EventsV1Event)
         },
-        Row { ..row("coordination.k8s.io", "coordination/v1.Lease", "leases", Lease) },
-        row(rbac, "rbac/v1.Role", "roles", Role { namespaced: true }),
-        Row { ..row(rbac, "rbac/v1.RoleBinding", "rolebindings", Binding { namespaced: true }) },
-        Row { namespaced: false, ..row(rbac, "rbac/v1.ClusterRole", "clusterroles", Role { namespaced: false }) },
-        Row {
+        ResourceSpec { ..resource("coordination.k8s.io", "coordination/v1.Lease", "leases", Lease) },
+        resource(rbac, "rbac/v1.Role", "roles", Role { namespaced: true }),
+        ResourceSpec { ..resource(rbac, "rbac/v1.RoleBinding", "rolebindings", Binding { namespaced: true }) },
+        ResourceSpec {
             namespaced: false,
-            ..row(rbac, "rbac/v1.ClusterRoleBinding", "clusterrolebindings", Binding { namespaced: false })
+            ..resource(rbac, "rbac/v1.ClusterRole", "clusterroles", Role { namespaced: false })
         },
-        Row {
+        ResourceSpec {
+            namespaced: false,
+            ..resource(rbac, "rbac/v1.ClusterRoleBinding", "clusterrolebindings", Binding { namespaced: false })
+        },
+        ResourceSpec {
             namespaced: false,
             short_names: &["crd", "crds"],
             categories: &["api-extensions"],
             subresources: status(),
-            ..row(
+            ..resource(
                 "apiextensions.k8s.io",
                 "apiextensions/v1.CustomResourceDefinition",
                 "customresourcedefinitions",

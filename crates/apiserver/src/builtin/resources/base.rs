@@ -1,8 +1,8 @@
-//! The rows of the core group that every controller leans on.
+//! Core resources that every controller depends on.
 
 use std::sync::Arc;
 
-use super::{Row, row};
+use super::{ResourceSpec, resource};
 use crate::auth::TokenRequest;
 use crate::builtin::core::account::ServiceAccount;
 use crate::builtin::core::config::{ConfigMap, Secret};
@@ -10,10 +10,10 @@ use crate::builtin::core::event::CoreEvent;
 use crate::builtin::core::namespace::Namespace;
 use crate::registry::{Subresource, Subresources};
 
-/// Namespaces are not deleted by the collection.
+/// Namespaces do not support `deletecollection`.
 const NAMESPACE_VERBS: &[&str] = &["create", "delete", "get", "list", "patch", "update", "watch"];
 
-pub(super) fn rows() -> Vec<Row> {
+pub(super) fn resources() -> Vec<ResourceSpec> {
     let finalize =
         Subresource { name: "finalize", group_version: None, kind: "Namespace", verbs: &["update"], connect: None };
     let token = Subresource {
@@ -24,22 +24,26 @@ pub(super) fn rows() -> Vec<Row> {
         connect: Some(Arc::new(TokenRequest)),
     };
     vec![
-        Row {
+        ResourceSpec {
             namespaced: false,
             short_names: &["ns"],
             verbs: NAMESPACE_VERBS,
             subresources: Subresources { status: true, scale: None, others: vec![finalize] },
             selectable: &["status.phase"],
-            ..row("", "core/v1.Namespace", "namespaces", Namespace)
+            ..resource("", "core/v1.Namespace", "namespaces", Namespace)
         },
-        Row { short_names: &["cm"], ..row("", "core/v1.ConfigMap", "configmaps", ConfigMap) },
-        Row { selectable: &["type"], ..row("", "core/v1.Secret", "secrets", Secret) },
-        Row {
+        ResourceSpec { short_names: &["cm"], ..resource("", "core/v1.ConfigMap", "configmaps", ConfigMap) },
+        ResourceSpec { selectable: &["type"], ..resource("", "core/v1.Secret", "secrets", Secret) },
+        ResourceSpec {
             short_names: &["sa"],
             subresources: Subresources { others: vec![token], ..Subresources::default() },
-            ..row("", "core/v1.ServiceAccount", "serviceaccounts", ServiceAccount)
+            ..resource("", "core/v1.ServiceAccount", "serviceaccounts", ServiceAccount)
         },
-        Row { short_names: &["ev"], selectable: CORE_EVENT_FIELDS, ..row("", "core/v1.Event", "events", CoreEvent) },
+        ResourceSpec {
+            short_names: &["ev"],
+            selectable: CORE_EVENT_FIELDS,
+            ..resource("", "core/v1.Event", "events", CoreEvent)
+        },
     ]
 }
 

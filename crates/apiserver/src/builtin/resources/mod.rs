@@ -1,4 +1,4 @@
-//! The rows of the built-in kinds: what a row is made of. Which there are stands in the files below.
+//! Registration of the built-in resources. The submodules list them.
 
 mod access;
 mod base;
@@ -16,14 +16,18 @@ use crate::registry::{Connect, Kind, Scale, Strategy, Subresources, Version};
 
 const ALL_VERBS: &[&str] = &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
 
-/// The built-in kinds, to make a registry of.
+/// Returns the built-in kinds, from which a registry is built.
 pub fn kinds() -> Vec<Arc<Kind>> {
-    let rows = base::rows().into_iter().chain(access::rows()).chain(workloads::rows()).chain(reviews::rows());
-    rows.map(|row| Arc::new(row.kind())).collect()
+    let resources = base::resources()
+        .into_iter()
+        .chain(access::resources())
+        .chain(workloads::resources())
+        .chain(reviews::resources());
+    resources.map(|resource| Arc::new(resource.into_kind())).collect()
 }
 
-/// The parts of a row that differ.
-struct Row {
+/// The settings that vary between built-in resources.
+struct ResourceSpec {
     group: &'static str,
     version: &'static str,
     deprecated: Option<&'static str>,
@@ -40,9 +44,9 @@ struct Row {
     connect: Option<Arc<dyn Connect>>,
 }
 
-/// A row with all verbs, in a namespace.
-fn row(group: &'static str, message: &'static str, plural: &'static str, strategy: impl Strategy) -> Row {
-    Row {
+/// Returns a namespaced `v1` resource that supports all verbs.
+fn resource(group: &'static str, message: &'static str, plural: &'static str, strategy: impl Strategy) -> ResourceSpec {
+    ResourceSpec {
         group,
         version: "v1",
         deprecated: None,
@@ -60,18 +64,18 @@ fn row(group: &'static str, message: &'static str, plural: &'static str, strateg
     }
 }
 
-/// A row whose particulars are data.
-fn ruled(group: &'static str, plural: &'static str, rules: Rules) -> Row {
-    row(group, rules.message, plural, rules)
+/// Returns a resource whose strategy is declared as [`Rules`].
+fn with_rules(group: &'static str, plural: &'static str, rules: Rules) -> ResourceSpec {
+    resource(group, rules.message, plural, rules)
 }
 
-/// A `/status` and nothing else.
+/// Enables only the `/status` subresource.
 fn status() -> Subresources {
     Subresources { status: true, ..Subresources::default() }
 }
 
-/// A `/status`, and a `/scale` over `spec.replicas`.
-fn scaled() -> Subresources {
+/// Enables `/status`, and `/scale` backed by `spec.replicas`.
+fn status_and_scale() -> Subresources {
     let scale = Scale {
         spec_replicas: ".spec.replicas".to_owned(),
         status_replicas: ".status.replicas".to_owned(),
@@ -80,16 +84,16 @@ fn scaled() -> Subresources {
     Subresources { status: true, scale: Some(scale), ..Subresources::default() }
 }
 
-impl Row {
-    fn kind(self) -> Kind {
-        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+impl ResourceSpec {
+    fn into_kind(self) -> Kind {
+        let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let kind = self.message.rsplit('.').next().unwrap_or_default();
         let version = Version {
             name: self.version.to_owned(),
             served: true,
             storage: true,
             deprecation_warning: self.deprecated.map(str::to_owned),
-            columns: columns::of(self.plural, self.group),
+            columns: columns::for_resource(self.plural, self.group),
             subresources: self.subresources,
             verbs: self.verbs,
             schema: Arc::new(TypeSchema::new(self.message)),
@@ -119,13 +123,13 @@ mod tests {
     use crate::builtin::types;
 
     #[test]
-    fn every_row_has_a_type_of_its_name_and_as_many_cells_as_columns() {
+    fn resources_have_types_and_matching_columns() {
         for kind in kinds() {
             let version = &kind.versions[0];
             let message = types::message_of_kind(&version.api_version(&kind.group), &kind.kind);
             assert!(message.is_some(), "{} of {}", kind.kind, kind.group);
             let mut object = allotment_machinery::json::Map::new();
-            version.schema.decode(&mut object).expect("an empty object is one of every kind");
+            version.schema.decode(&mut object).expect("an empty object decodes as any kind");
             if let Some(cells) = kind.strategy.cells(&object, jiff::Timestamp::UNIX_EPOCH) {
                 assert_eq!(cells.len(), version.columns.len(), "{}", kind.kind);
             }

@@ -1,8 +1,8 @@
-//! The rows of reviews, which are answered and never stored.
+//! Authentication and authorization reviews, which are evaluated but never stored.
 
 use std::sync::Arc;
 
-use super::{Row, row};
+use super::{ResourceSpec, resource};
 use crate::auth::{
     LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubjectReview, SelfSubjectRulesReview, SubjectAccessReview,
     TokenReview,
@@ -11,13 +11,13 @@ use crate::registry::{Connect, Strategy};
 
 const CREATE: &[&str] = &["create"];
 
-pub(super) fn rows() -> Vec<Row> {
+pub(super) fn resources() -> Vec<ResourceSpec> {
     let (authentication, authorization) = ("authentication.k8s.io", "authorization.k8s.io");
-    let review = |group, message, plural, connect: Arc<dyn Connect>| Row {
+    let review = |group, message, plural, connect: Arc<dyn Connect>| ResourceSpec {
         namespaced: false,
         verbs: CREATE,
         connect: Some(connect),
-        ..row(group, message, plural, Review)
+        ..resource(group, message, plural, Review)
     };
     vec![
         review(authentication, "authentication/v1.TokenReview", "tokenreviews", Arc::new(TokenReview)),
@@ -39,7 +39,7 @@ pub(super) fn rows() -> Vec<Row> {
             "selfsubjectaccessreviews",
             Arc::new(SelfSubjectAccessReview),
         ),
-        Row {
+        ResourceSpec {
             namespaced: true,
             ..review(
                 authorization,
@@ -57,7 +57,7 @@ pub(super) fn rows() -> Vec<Row> {
     ]
 }
 
-/// Reviews are not stored; there is nothing to prepare or to keep.
+/// A no-op strategy, because reviews are not stored.
 #[derive(Debug)]
 struct Review;
 

@@ -1,14 +1,14 @@
-//! The rows of what charts and manifests carry: workloads, networks, quotas, storage. Nothing runs here, so
-//! they are inert: defaulted, validated, stored.
+//! Workload, networking, quota and storage resources that charts and manifests commonly contain. They are defaulted,
+//! validated and stored, but no controller acts on them.
 
 use std::sync::Arc;
 
 use allotment_store::Resource;
 
-use super::{Row, row, ruled, scaled, status};
+use super::{ResourceSpec, resource, status, status_and_scale, with_rules};
 use crate::builtin::apps;
 use crate::builtin::autoscaling;
-use crate::builtin::autoscaling::v1::OldAutoscaler;
+use crate::builtin::autoscaling::v1::AutoscalerV1;
 use crate::builtin::batch;
 use crate::builtin::core::endpoints;
 use crate::builtin::core::node;
@@ -24,163 +24,175 @@ use crate::registry::{Connect, Subresource, Subresources};
 const ALL: &[&str] = &["all"];
 const AUTOSCALERS: &str = "horizontalpodautoscalers";
 
-pub(super) fn rows() -> Vec<Row> {
+pub(super) fn resources() -> Vec<ResourceSpec> {
     [core(), apps(), batch(), networking(), others()].into_iter().flatten().collect()
 }
 
-/// What pods have beside their status.
-fn of_pods() -> Subresources {
-    const OF_OBJECT: &[&str] = &["get", "patch", "update"];
-    const THROUGH: &[&str] = &["create", "get"];
-    let part = |name, kind, verbs, connect| Subresource { name, group_version: None, kind, verbs, connect };
+fn pod_subresources() -> Subresources {
+    const OBJECT_VERBS: &[&str] = &["get", "patch", "update"];
+    const CONNECT_VERBS: &[&str] = &["create", "get"];
+    let subresource = |name, kind, verbs, connect| Subresource { name, group_version: None, kind, verbs, connect };
     let stream = |stream: Stream| -> Option<Arc<dyn Connect>> { Some(Arc::new(stream)) };
     let eviction = Subresource {
         group_version: Some(("policy", "v1")),
-        ..part("eviction", "Eviction", &["create"], Some(Arc::new(Eviction)))
+        ..subresource("eviction", "Eviction", &["create"], Some(Arc::new(Eviction)))
     };
     Subresources {
         others: vec![
-            part("attach", "PodAttachOptions", THROUGH, stream(Stream::Container)),
-            part("binding", "Binding", &["create"], Some(Arc::new(Binding))),
-            part("ephemeralcontainers", "Pod", OF_OBJECT, None),
+            subresource("attach", "PodAttachOptions", CONNECT_VERBS, stream(Stream::Container)),
+            subresource("binding", "Binding", &["create"], Some(Arc::new(Binding))),
+            subresource("ephemeralcontainers", "Pod", OBJECT_VERBS, None),
             eviction,
-            part("exec", "PodExecOptions", THROUGH, stream(Stream::Container)),
-            part("log", "Pod", &["get"], stream(Stream::Log)),
-            part("portforward", "PodPortForwardOptions", THROUGH, stream(Stream::PortForward)),
-            part("proxy", "PodProxyOptions", &["create", "delete", "get", "patch", "update"], stream(Stream::Proxy)),
-            part("resize", "Pod", OF_OBJECT, None),
+            subresource("exec", "PodExecOptions", CONNECT_VERBS, stream(Stream::Container)),
+            subresource("log", "Pod", &["get"], stream(Stream::Log)),
+            subresource("portforward", "PodPortForwardOptions", CONNECT_VERBS, stream(Stream::PortForward)),
+            subresource(
+                "proxy",
+                "PodProxyOptions",
+                &["create", "delete", "get", "patch", "update"],
+                stream(Stream::Proxy),
+            ),
+            subresource("resize", "Pod", OBJECT_VERBS, None),
         ],
         ..status()
     }
 }
 
-fn core() -> Vec<Row> {
+fn core() -> Vec<ResourceSpec> {
     vec![
-        Row {
+        ResourceSpec {
             short_names: &["svc"],
             categories: ALL,
             subresources: status(),
             selectable: &["spec.clusterIP", "spec.type"],
-            ..ruled("", "services", service::SERVICE)
+            ..with_rules("", "services", service::SERVICE)
         },
-        Row {
+        ResourceSpec {
             short_names: &["ep"],
             deprecated: Some(endpoints::DEPRECATED),
-            ..ruled("", "endpoints", endpoints::ENDPOINTS)
+            ..with_rules("", "endpoints", endpoints::ENDPOINTS)
         },
-        Row {
+        ResourceSpec {
             short_names: &["po"],
             categories: ALL,
-            subresources: of_pods(),
+            subresources: pod_subresources(),
             selectable: pod::FIELDS,
-            ..ruled("", "pods", pod::POD)
+            ..with_rules("", "pods", pod::POD)
         },
-        ruled("", "podtemplates", pod::POD_TEMPLATE),
-        Row {
+        with_rules("", "podtemplates", pod::POD_TEMPLATE),
+        ResourceSpec {
             namespaced: false,
             short_names: &["no"],
             subresources: status(),
             selectable: node::FIELDS,
-            ..ruled("", "nodes", node::NODE)
+            ..with_rules("", "nodes", node::NODE)
         },
-        Row {
+        ResourceSpec {
             short_names: &["rc"],
             categories: ALL,
-            subresources: scaled(),
+            subresources: status_and_scale(),
             selectable: &["status.replicas"],
-            ..ruled("", "replicationcontrollers", apps::REPLICATION_CONTROLLER)
+            ..with_rules("", "replicationcontrollers", apps::REPLICATION_CONTROLLER)
         },
-        Row { short_names: &["limits"], ..ruled("", "limitranges", quota::LIMIT_RANGE) },
-        Row { short_names: &["quota"], subresources: status(), ..ruled("", "resourcequotas", quota::RESOURCE_QUOTA) },
-        Row {
+        ResourceSpec { short_names: &["limits"], ..with_rules("", "limitranges", quota::LIMIT_RANGE) },
+        ResourceSpec {
+            short_names: &["quota"],
+            subresources: status(),
+            ..with_rules("", "resourcequotas", quota::RESOURCE_QUOTA)
+        },
+        ResourceSpec {
             namespaced: false,
             short_names: &["pv"],
             subresources: status(),
-            ..ruled("", "persistentvolumes", storage::PERSISTENT_VOLUME)
+            ..with_rules("", "persistentvolumes", storage::PERSISTENT_VOLUME)
         },
-        Row {
+        ResourceSpec {
             short_names: &["pvc"],
             subresources: status(),
-            ..ruled("", "persistentvolumeclaims", storage::PERSISTENT_VOLUME_CLAIM)
+            ..with_rules("", "persistentvolumeclaims", storage::PERSISTENT_VOLUME_CLAIM)
         },
     ]
 }
 
-fn apps() -> Vec<Row> {
-    let workload = |short: &'static [&'static str], subresources: Subresources, row: Row| Row {
+fn apps() -> Vec<ResourceSpec> {
+    let workload = |short: &'static [&'static str], subresources: Subresources, resource: ResourceSpec| ResourceSpec {
         short_names: short,
         categories: ALL,
         subresources,
-        ..row
+        ..resource
     };
     vec![
-        workload(&["deploy"], scaled(), ruled("apps", "deployments", apps::DEPLOYMENT)),
-        workload(&["sts"], scaled(), ruled("apps", "statefulsets", apps::STATEFUL_SET)),
-        workload(&["ds"], status(), ruled("apps", "daemonsets", apps::DAEMON_SET)),
-        workload(&["rs"], scaled(), ruled("apps", "replicasets", apps::REPLICA_SET)),
-        ruled("apps", "controllerrevisions", apps::CONTROLLER_REVISION),
+        workload(&["deploy"], status_and_scale(), with_rules("apps", "deployments", apps::DEPLOYMENT)),
+        workload(&["sts"], status_and_scale(), with_rules("apps", "statefulsets", apps::STATEFUL_SET)),
+        workload(&["ds"], status(), with_rules("apps", "daemonsets", apps::DAEMON_SET)),
+        workload(&["rs"], status_and_scale(), with_rules("apps", "replicasets", apps::REPLICA_SET)),
+        with_rules("apps", "controllerrevisions", apps::CONTROLLER_REVISION),
     ]
 }
 
-fn batch() -> Vec<Row> {
+fn batch() -> Vec<ResourceSpec> {
     vec![
-        Row {
+        ResourceSpec {
             categories: ALL,
             subresources: status(),
             selectable: &["status.successful"],
-            ..ruled("batch", "jobs", batch::JOB)
+            ..with_rules("batch", "jobs", batch::JOB)
         },
-        Row {
+        ResourceSpec {
             short_names: &["cj"],
             categories: ALL,
             subresources: status(),
-            ..ruled("batch", "cronjobs", batch::CRON_JOB)
+            ..with_rules("batch", "cronjobs", batch::CRON_JOB)
         },
     ]
 }
 
-fn networking() -> Vec<Row> {
+fn networking() -> Vec<ResourceSpec> {
     let group = "networking.k8s.io";
     vec![
-        Row { short_names: &["ing"], subresources: status(), ..ruled(group, "ingresses", networking::INGRESS) },
-        Row { namespaced: false, ..ruled(group, "ingressclasses", networking::INGRESS_CLASS) },
-        Row { short_names: &["netpol"], ..ruled(group, "networkpolicies", networking::NETWORK_POLICY) },
-        ruled("discovery.k8s.io", "endpointslices", endpoints::ENDPOINT_SLICE),
+        ResourceSpec {
+            short_names: &["ing"],
+            subresources: status(),
+            ..with_rules(group, "ingresses", networking::INGRESS)
+        },
+        ResourceSpec { namespaced: false, ..with_rules(group, "ingressclasses", networking::INGRESS_CLASS) },
+        ResourceSpec { short_names: &["netpol"], ..with_rules(group, "networkpolicies", networking::NETWORK_POLICY) },
+        with_rules("discovery.k8s.io", "endpointslices", endpoints::ENDPOINT_SLICE),
     ]
 }
 
-fn others() -> Vec<Row> {
+fn others() -> Vec<ResourceSpec> {
     vec![
-        Row {
+        ResourceSpec {
             short_names: &["pdb"],
             subresources: status(),
-            ..ruled("policy", "poddisruptionbudgets", policy::POD_DISRUPTION_BUDGET)
+            ..with_rules("policy", "poddisruptionbudgets", policy::POD_DISRUPTION_BUDGET)
         },
-        Row {
+        ResourceSpec {
             short_names: &["hpa"],
             categories: ALL,
             subresources: status(),
             version: "v2",
-            ..ruled("autoscaling", AUTOSCALERS, autoscaling::AUTOSCALER)
+            ..with_rules("autoscaling", AUTOSCALERS, autoscaling::AUTOSCALER)
         },
-        Row {
+        ResourceSpec {
             short_names: &["hpa"],
             categories: ALL,
             subresources: status(),
             stored_as: Some(Resource::new(AUTOSCALERS, "autoscaling")),
-            ..row("autoscaling", "autoscaling/v1.HorizontalPodAutoscaler", AUTOSCALERS, OldAutoscaler)
+            ..resource("autoscaling", "autoscaling/v1.HorizontalPodAutoscaler", AUTOSCALERS, AutoscalerV1)
         },
-        Row {
+        ResourceSpec {
             namespaced: false,
             short_names: &["pc"],
-            ..ruled("scheduling.k8s.io", "priorityclasses", policy::PRIORITY_CLASS)
+            ..with_rules("scheduling.k8s.io", "priorityclasses", policy::PRIORITY_CLASS)
         },
-        Row {
+        ResourceSpec {
             namespaced: false,
             short_names: &["sc"],
-            ..ruled("storage.k8s.io", "storageclasses", storage::STORAGE_CLASS)
+            ..with_rules("storage.k8s.io", "storageclasses", storage::STORAGE_CLASS)
         },
-        Row { namespaced: false, ..ruled("storage.k8s.io", "csidrivers", storage::CSI_DRIVER) },
-        Row { namespaced: false, ..ruled("node.k8s.io", "runtimeclasses", policy::RUNTIME_CLASS) },
+        ResourceSpec { namespaced: false, ..with_rules("storage.k8s.io", "csidrivers", storage::CSI_DRIVER) },
+        ResourceSpec { namespaced: false, ..with_rules("node.k8s.io", "runtimeclasses", policy::RUNTIME_CLASS) },
     ]
 }

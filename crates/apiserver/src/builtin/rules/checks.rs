@@ -1,4 +1,4 @@
-//! Rules that many fields share, with the texts of `k8s.io/kubernetes/pkg/apis/core/validation` and
+//! Field validators shared by many kinds, with the messages of `k8s.io/kubernetes/pkg/apis/core/validation` and
 //! `k8s.io/apimachinery/pkg/util/validation`.
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};
@@ -7,18 +7,18 @@ use allotment_machinery::names::{self, Faults};
 use allotment_machinery::selector;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{int, is_given, object, text};
+use crate::builtin::rules::accessors::{int, is_set, object, string};
 
-/// A text that may not be changed.
+/// The error detail for a change to an immutable field.
 pub(crate) const IMMUTABLE: &str = "field is immutable";
 
-/// Says of `value` what is wrong with it.
-pub(crate) fn faults(path: &Path, value: &str, faults: Faults, errors: &mut Errors) {
-    errors.extend(faults.into_iter().map(|fault| FieldError::invalid(path, value, fault)));
+/// Adds an `Invalid` error for each message.
+pub(crate) fn report_invalid(path: &Path, value: &str, messages: Faults, errors: &mut Errors) {
+    errors.extend(messages.into_iter().map(|message| FieldError::invalid(path, value, message)));
 }
 
-/// Numbers below zero are none of these fields.
-pub(crate) fn not_negative(map: &Map, names: &[&str], path: &Path, errors: &mut Errors) {
+/// Rejects negative values in the named fields.
+pub(crate) fn validate_non_negative(map: &Map, names: &[&str], path: &Path, errors: &mut Errors) {
     for name in names {
         if let Some(value) = int(map, name).filter(|value| *value < 0) {
             errors.push(FieldError::invalid(&path.child(name), value, "must be greater than or equal to 0"));
@@ -26,105 +26,115 @@ pub(crate) fn not_negative(map: &Map, names: &[&str], path: &Path, errors: &mut 
     }
 }
 
-/// The text under `name` is one of `supported`, where it is given.
-pub(crate) fn one_of(map: &Map, name: &str, supported: &[&str], path: &Path, errors: &mut Errors) {
-    let value = text(map, name);
-    if is_given(map, name) && !supported.contains(&value) {
+/// Checks that the field, if set, is one of `supported`.
+pub(crate) fn validate_enum(map: &Map, name: &str, supported: &[&str], path: &Path, errors: &mut Errors) {
+    let value = string(map, name);
+    if is_set(map, name) && !supported.contains(&value) {
         errors.push(FieldError::not_supported(&path.child(name), value, supported));
     }
 }
 
-/// The text under `name` is there and one of `supported`.
-pub(crate) fn one_of_required(map: &Map, name: &str, supported: &[&str], path: &Path, errors: &mut Errors) {
-    if text(map, name).is_empty() {
+/// Checks that the field is set and is one of `supported`.
+pub(crate) fn validate_required_enum(map: &Map, name: &str, supported: &[&str], path: &Path, errors: &mut Errors) {
+    if string(map, name).is_empty() {
         errors.push(FieldError::required(&path.child(name), ""));
     } else {
-        one_of(map, name, supported, path, errors);
+        validate_enum(map, name, supported, path, errors);
     }
 }
 
-/// A text that has to be there.
-pub(crate) fn required(map: &Map, name: &str, path: &Path, errors: &mut Errors) {
-    if text(map, name).is_empty() {
+/// Checks that a string field is not empty.
+pub(crate) fn validate_required(map: &Map, name: &str, path: &Path, errors: &mut Errors) {
+    if string(map, name).is_empty() {
         errors.push(FieldError::required(&path.child(name), ""));
     }
 }
 
-/// A name that has to be there and to follow `rule`.
-pub(crate) fn required_name(map: &Map, name: &str, rule: fn(&str) -> Faults, path: &Path, errors: &mut Errors) {
-    match text(map, name) {
+/// Checks that the field is not empty and satisfies `rule`.
+pub(crate) fn validate_required_name(
+    map: &Map,
+    name: &str,
+    rule: fn(&str) -> Faults,
+    path: &Path,
+    errors: &mut Errors,
+) {
+    match string(map, name) {
         "" => errors.push(FieldError::required(&path.child(name), "")),
-        value => faults(&path.child(name), value, rule(value), errors),
+        value => report_invalid(&path.child(name), value, rule(value), errors),
     }
 }
 
-/// A name that follows `rule`, where it is given.
-pub(crate) fn optional_name(map: &Map, name: &str, rule: fn(&str) -> Faults, path: &Path, errors: &mut Errors) {
-    let value = text(map, name);
+/// Checks that the field is empty or satisfies `rule`.
+pub(crate) fn validate_optional_name(
+    map: &Map,
+    name: &str,
+    rule: fn(&str) -> Faults,
+    path: &Path,
+    errors: &mut Errors,
+) {
+    let value = string(map, name);
     if !value.is_empty() {
-        faults(&path.child(name), value, rule(value), errors);
+        report_invalid(&path.child(name), value, rule(value), errors);
     }
 }
 
-/// A name that follows `rule`, where it is given, be it empty.
-pub(crate) fn given_name(map: &Map, name: &str, rule: fn(&str) -> Faults, path: &Path, errors: &mut Errors) {
+/// Checks that the field, if set, satisfies `rule`. An empty string counts as set.
+pub(crate) fn validate_name_if_set(map: &Map, name: &str, rule: fn(&str) -> Faults, path: &Path, errors: &mut Errors) {
     if let Some(value) = map.get(name).and_then(Value::as_str) {
-        faults(&path.child(name), value, rule(value), errors);
+        report_invalid(&path.child(name), value, rule(value), errors);
     }
 }
 
-/// A port's number.
-pub(crate) fn port_number(value: i64, path: &Path, errors: &mut Errors) {
-    in_range(value, 1, 65_535, path, errors);
+pub(crate) fn validate_port_number(value: i64, path: &Path, errors: &mut Errors) {
+    validate_range(value, 1, 65_535, path, errors);
 }
 
-/// A number between two, both included.
-pub(crate) fn in_range(value: i64, least: i64, most: i64, path: &Path, errors: &mut Errors) {
-    if !(least..=most).contains(&value) {
-        errors.push(FieldError::invalid(path, value, format!("must be between {least} and {most}, inclusive")));
+/// Checks that `value` is in `min..=max`.
+pub(crate) fn validate_range(value: i64, min: i64, max: i64, path: &Path, errors: &mut Errors) {
+    if !(min..=max).contains(&value) {
+        errors.push(FieldError::invalid(path, value, format!("must be between {min} and {max}, inclusive")));
     }
 }
 
-/// A port by number or by name.
-pub(crate) fn port(value: &Value, path: &Path, errors: &mut Errors) {
+pub(crate) fn validate_port_num_or_name(value: &Value, path: &Path, errors: &mut Errors) {
     match value {
-        Value::String(name) => faults(path, name, port_name(name), errors),
-        other => port_number(other.as_i64().unwrap_or_default(), path, errors),
+        Value::String(name) => report_invalid(path, name, port_name_errors(name), errors),
+        other => validate_port_number(other.as_i64().unwrap_or_default(), path, errors),
     }
 }
 
-/// The name of a port: IANA's service names (RFC 6335).
-pub(crate) fn port_name(name: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Returns the reasons why `name` is not an IANA service name (RFC 6335).
+pub(crate) fn port_name_errors(name: &str) -> Faults {
+    let mut messages = Faults::new();
     if name.len() > 15 {
-        faults.push("must be no more than 15 characters");
+        messages.push("must be no more than 15 characters");
     }
     if !name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-') {
-        faults.push("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)");
+        messages.push("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)");
     }
     if !name.bytes().any(|byte| byte.is_ascii_lowercase()) {
-        faults.push("must contain at least one letter (a-z)");
+        messages.push("must contain at least one letter (a-z)");
     }
     if name.contains("--") {
-        faults.push("must not contain consecutive hyphens");
+        messages.push("must not contain consecutive hyphens");
     }
     if name.is_empty() || name.starts_with('-') || name.ends_with('-') {
-        faults.push("must not begin or end with a hyphen");
+        messages.push("must not begin or end with a hyphen");
     }
-    faults
+    messages
 }
 
-/// The number that a percentage stands for; `None` for anything else.
-pub(crate) fn percent(value: &Value) -> Option<i64> {
+/// Parses a percentage such as `50%`. Returns `None` for any other value.
+pub(crate) fn parse_percent(value: &Value) -> Option<i64> {
     let digits = value.as_str()?.strip_suffix('%')?;
-    let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    plain.then(|| digits.parse().unwrap_or(i64::MAX))
+    let all_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    all_digits.then(|| digits.parse().unwrap_or(i64::MAX))
 }
 
-/// A number that is not below zero, or a percentage.
-pub(crate) fn number_or_percent(value: &Value, path: &Path, errors: &mut Errors) {
+/// Checks that `value` is a non-negative integer or a percentage.
+pub(crate) fn validate_int_or_percent(value: &Value, path: &Path, errors: &mut Errors) {
     match value {
-        Value::String(text) if percent(value).is_none() => {
+        Value::String(text) if parse_percent(value).is_none() => {
             let detail = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or \
                 '93%', regex used for validation is '[0-9]+%')";
             errors.push(FieldError::invalid(path, text.as_str(), detail));
@@ -138,53 +148,56 @@ pub(crate) fn number_or_percent(value: &Value, path: &Path, errors: &mut Errors)
     }
 }
 
-/// Not more than everything.
-pub(crate) fn at_most_all(value: &Value, path: &Path, errors: &mut Errors) {
-    if percent(value).is_some_and(|percent| percent > 100) {
+pub(crate) fn validate_max_100_percent(value: &Value, path: &Path, errors: &mut Errors) {
+    if parse_percent(value).is_some_and(|percent| percent > 100) {
         errors.push(FieldError::invalid(path, value, "must not be greater than 100%"));
     }
 }
 
-/// Whether a number or percentage is nothing.
-pub(crate) fn is_nothing(value: Option<&Value>) -> bool {
-    value.is_some_and(|value| value.as_i64() == Some(0) || percent(value) == Some(0))
+/// Returns whether `value` is `0` or `0%`.
+pub(crate) fn is_zero(value: Option<&Value>) -> bool {
+    value.is_some_and(|value| value.as_i64() == Some(0) || parse_percent(value) == Some(0))
 }
 
-/// The fields stay as they are.
-pub(crate) fn immutable(old: &Map, new: &Map, names: &[&str], path: &Path, errors: &mut Errors) {
+/// Rejects changes to the named fields.
+pub(crate) fn validate_immutable(old: &Map, new: &Map, names: &[&str], path: &Path, errors: &mut Errors) {
     for name in names {
-        let (was, is) = (old.get(name), new.get(name));
-        if was != is {
-            // A text that is gone is an empty one.
-            let gone = if was.is_some_and(|was| was.as_str().is_some()) { Value::from("") } else { Value::Null };
-            errors.push(FieldError::invalid(&path.child(name), is.unwrap_or(&gone), IMMUTABLE));
+        let (old_value, new_value) = (old.get(name), new.get(name));
+        if old_value != new_value {
+            // Go reports a removed string field as an empty string.
+            let zero_value = if old_value.is_some_and(|old_value| old_value.as_str().is_some()) {
+                Value::from("")
+            } else {
+                Value::Null
+            };
+            errors.push(FieldError::invalid(&path.child(name), new_value.unwrap_or(&zero_value), IMMUTABLE));
         }
     }
 }
 
-/// A `LabelSelector`, where it is given.
-pub(crate) fn label_selector(map: &Map, name: &str, path: &Path, errors: &mut Errors) {
+/// Validates a `LabelSelector` field, if it is set.
+pub(crate) fn validate_label_selector(map: &Map, name: &str, path: &Path, errors: &mut Errors) {
     if let Some(selector) = object(map, name) {
         errors.extend(selector::validate_object(selector, &path.child(name)));
     }
 }
 
-/// A selector as messages show it.
-pub(crate) fn selector_shown(selector: &Map) -> ShownValue {
-    ShownValue::raw(selector_text(selector))
+/// Formats a label selector for an error message.
+pub(crate) fn format_selector(selector: &Map) -> ShownValue {
+    ShownValue::raw(selector_json(selector))
 }
 
-/// A selector as JSON, labels first, as in its type.
-pub(crate) fn selector_text(selector: &Map) -> String {
-    let known = |name: &str| {
-        let own = selector.get(name).filter(|own| !own.is_null())?;
-        Some(format!("{}:{own}", Value::from(name)))
+/// Encodes a label selector as JSON, in the field order of the Go type.
+pub(crate) fn selector_json(selector: &Map) -> String {
+    let encode_field = |name: &str| {
+        let value = selector.get(name).filter(|value| !value.is_null())?;
+        Some(format!("{}:{value}", Value::from(name)))
     };
-    let members: Vec<String> = ["matchLabels", "matchExpressions"].into_iter().filter_map(known).collect();
-    format!("{{{}}}", members.join(","))
+    let fields: Vec<String> = ["matchLabels", "matchExpressions"].into_iter().filter_map(encode_field).collect();
+    format!("{{{}}}", fields.join(","))
 }
 
-/// Whether a selector says nothing.
+/// Returns whether a label selector has no requirements.
 pub(crate) fn is_empty_selector(selector: &Map) -> bool {
     selector.iter().all(|(_, value)| match value {
         Value::Object(map) => map.is_empty(),
@@ -193,7 +206,7 @@ pub(crate) fn is_empty_selector(selector: &Map) -> bool {
     })
 }
 
-/// A name such as `example.com/thing`.
+/// Validates a domain-prefixed path such as `example.com/thing`.
 pub(crate) fn domain_prefixed(value: &str, path: &Path, errors: &mut Errors) {
     let (domain, rest) = value.split_once('/').unwrap_or((value, ""));
     if value.is_empty() {
@@ -202,17 +215,17 @@ pub(crate) fn domain_prefixed(value: &str, path: &Path, errors: &mut Errors) {
         let detail = "must be a domain-prefixed path (such as \"acme.io/foo\")";
         errors.push(FieldError::invalid(path, value, detail));
     } else {
-        faults(path, domain, names::dns1123_subdomain(domain), errors);
-        let fits = rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/%-._~!$&'()*+,;=:".contains(&byte));
-        if !fits {
+        report_invalid(path, domain, names::dns1123_subdomain(domain), errors);
+        let valid = rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/%-._~!$&'()*+,;=:".contains(&byte));
+        if !valid {
             let detail = "Invalid path (regex used for validation is '[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+')";
             errors.push(FieldError::invalid(path, rest, detail));
         }
     }
 }
 
-/// Label keys and values.
-pub(crate) fn labels(map: &Map, name: &str, path: &Path, errors: &mut Errors) {
+/// Validates label keys and values.
+pub(crate) fn validate_labels(map: &Map, name: &str, path: &Path, errors: &mut Errors) {
     if let Some(labels) = object(map, name) {
         errors.extend(allotment_machinery::metadata::validate_labels(labels, &path.child(name)));
     }
@@ -223,19 +236,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_have_names_of_services() {
-        for (name, faults) in [("http", 0), ("a-b", 0), ("8080", 1), ("Bad_Name", 1), ("a--b", 1), ("-a", 1), ("", 2)] {
-            assert_eq!(port_name(name).len(), faults, "{name}: {:?}", port_name(name));
+    fn validates_port_names() {
+        for (name, error_count) in
+            [("http", 0), ("a-b", 0), ("8080", 1), ("Bad_Name", 1), ("a--b", 1), ("-a", 1), ("", 2)]
+        {
+            assert_eq!(port_name_errors(name).len(), error_count, "{name}: {:?}", port_name_errors(name));
         }
-        assert_eq!(port_name("abcdefghijklmnop"), ["must be no more than 15 characters"]);
+        assert_eq!(port_name_errors("abcdefghijklmnop"), ["must be no more than 15 characters"]);
     }
 
     #[test]
-    fn percentages_are_digits_and_a_sign() {
+    fn parses_percentages() {
         for (text, expect) in
             [("50%", Some(50)), ("0%", Some(0)), ("x%", None), ("%", None), ("5", None), ("-1%", None)]
         {
-            assert_eq!(percent(&Value::from(text)), expect, "{text}");
+            assert_eq!(parse_percent(&Value::from(text)), expect, "{text}");
         }
     }
 }

@@ -1,47 +1,46 @@
-//! What is wrong with an object, as far as anybody will read it.
+//! A list of validation errors with a size limit.
 
 use std::ops::Deref;
 
 use allotment_machinery::field::{FieldError, MAX_ERRORS};
 
-/// The most faults that are kept: what an answer shows, and enough more to say that there are many. A rule about
-/// two lists finds as many as their product, and each may show a value of some KiB.
-const MAX_KEPT: usize = 10 * MAX_ERRORS;
+/// Maximum number of stored errors: those that fit in a response, plus enough to show that there are many more. A rule
+/// that compares two lists can report an error for every pair, and each error can quote several KiB.
+const MAX_STORED: usize = 10 * MAX_ERRORS;
 
-/// What is wrong with an object, so far: the first faults, and how many there were.
+/// The first validation errors of an object, and the total count.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Errors {
-    kept: Vec<FieldError>,
-    found: usize,
+    stored: Vec<FieldError>,
+    total: usize,
 }
 
 impl Errors {
-    /// Adds a fault, if there is room.
+    /// Counts an error and stores it unless the list is full.
     pub(crate) fn push(&mut self, error: FieldError) {
-        self.found += 1;
+        self.total += 1;
         if !self.is_full() {
-            self.kept.push(error);
+            self.stored.push(error);
         }
     }
 
-    /// How many were found; at least so many, where there was no room for all.
+    /// Returns the number of errors found. This is a lower bound once the list is full.
     pub(crate) fn len(&self) -> usize {
-        self.found
+        self.total
     }
 
-    /// Whether nothing more is kept, so that nothing more need be looked for.
+    /// Returns whether the list is full, in which case callers can stop validating.
     pub(crate) fn is_full(&self) -> bool {
-        self.kept.len() >= MAX_KEPT
+        self.stored.len() >= MAX_STORED
     }
 
-    /// Forgets all of them.
     pub(crate) fn clear(&mut self) {
         *self = Errors::default();
     }
 
-    /// Those that were kept.
+    /// Returns the stored errors.
     pub(crate) fn into_vec(self) -> Vec<FieldError> {
-        self.kept
+        self.stored
     }
 }
 
@@ -49,7 +48,7 @@ impl Deref for Errors {
     type Target = [FieldError];
 
     fn deref(&self) -> &[FieldError] {
-        &self.kept
+        &self.stored
     }
 }
 
@@ -71,16 +70,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_are_counted_beyond_those_that_are_kept() {
-        let fault = |index: usize| FieldError::required(&Path::new("list").index(index), "");
-        let (mut errors, mut looked) = (Errors::default(), 0);
-        errors.extend((0..usize::MAX).inspect(|_| looked += 1).map(fault));
+    fn counts_errors_beyond_limit() {
+        let error = |index: usize| FieldError::required(&Path::new("list").index(index), "");
+        let (mut errors, mut consumed) = (Errors::default(), 0);
+        errors.extend((0..usize::MAX).inspect(|_| consumed += 1).map(error));
         assert!(errors.is_full());
         let before = errors.len();
-        errors.push(fault(0));
-        errors.extend([fault(1)]);
-        assert_eq!((errors.len(), errors.iter().count()), (before + 2, MAX_KEPT), "whether there are more is known");
+        errors.push(error(0));
+        errors.extend([error(1)]);
+        assert_eq!(
+            (errors.len(), errors.iter().count()),
+            (before + 2, MAX_STORED),
+            "errors beyond the limit are still counted"
+        );
         assert_eq!(errors.into_vec()[0].path, Path::new("list").index(0));
-        assert_eq!(looked, MAX_KEPT);
+        assert_eq!(consumed, MAX_STORED);
     }
 }

@@ -1,81 +1,83 @@
-//! Where a load balancer can be reached, as Services and Ingresses tell in their status
-//! (`ValidateLoadBalancerStatus`, `ValidateIngressLoadBalancerStatus`).
+//! Validation of the load balancer status of Services and Ingresses (`ValidateLoadBalancerStatus`,
+//! `ValidateIngressLoadBalancerStatus`).
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use super::Errors;
-use super::accessors::{items, object_at, text};
-use super::addresses::{address, address_warning, is_address};
-use super::checks::faults;
+use super::accessors::{items, object_at, string};
+use super::addresses::{ip_warning, is_ip, validate_ip};
+use super::checks::report_invalid;
 
 use crate::registry::Warnings;
 
-/// How an address may be used.
-const MODES: [&str; 2] = ["Proxy", "VIP"];
+const IP_MODES: [&str; 2] = ["Proxy", "VIP"];
 
-fn path() -> Path {
+fn ingress_path() -> Path {
     Path::new("status").child("loadBalancer").child("ingress")
 }
 
-fn balancer(object: &Map) -> Option<&Map> {
+fn load_balancer(object: &Map) -> Option<&Map> {
     object_at(object, &["status", "loadBalancer"])
 }
 
-/// What is wrong with the status of an Ingress.
 pub(crate) fn validate_ingress_status(ingress: &Map, errors: &mut Errors) {
-    let Some(balancer) = balancer(ingress) else { return };
-    for (index, entry) in items(balancer, "ingress") {
-        let path = path().index(index);
-        if !text(entry, "ip").is_empty() {
-            address(text(entry, "ip"), &path.child("ip"), errors);
+    let Some(load_balancer) = load_balancer(ingress) else { return };
+    for (index, entry) in items(load_balancer, "ingress") {
+        let path = ingress_path().index(index);
+        if !string(entry, "ip").is_empty() {
+            validate_ip(string(entry, "ip"), &path.child("ip"), errors);
         }
-        host(entry, &path, errors);
+        validate_hostname(entry, &path, errors);
     }
 }
 
-/// What is wrong with the status of a Service.
 pub(crate) fn validate_service_status(service: &Map, errors: &mut Errors) {
-    let Some(balancer) = balancer(service) else { return };
-    let kind = object_at(service, &["spec"]).map_or("", |spec| text(spec, "type"));
-    if kind != "LoadBalancer" && items(balancer, "ingress").next().is_some() {
-        return errors.push(FieldError::forbidden(&path(), "may only be used when `spec.type` is 'LoadBalancer'"));
+    let Some(load_balancer) = load_balancer(service) else { return };
+    let kind = object_at(service, &["spec"]).map_or("", |spec| string(spec, "type"));
+    if kind != "LoadBalancer" && items(load_balancer, "ingress").next().is_some() {
+        return errors
+            .push(FieldError::forbidden(&ingress_path(), "may only be used when `spec.type` is 'LoadBalancer'"));
     }
-    for (index, entry) in items(balancer, "ingress") {
-        let path = path().index(index);
-        let ip = text(entry, "ip");
+    for (index, entry) in items(load_balancer, "ingress") {
+        let path = ingress_path().index(index);
+        let ip = string(entry, "ip");
         if !ip.is_empty() {
-            address(ip, &path.child("ip"), errors);
+            validate_ip(ip, &path.child("ip"), errors);
         }
-        let at = path.child("ipMode");
+        let field_path = path.child("ipMode");
         match entry.get("ipMode").and_then(Value::as_str) {
-            None if !ip.is_empty() => errors.push(FieldError::required(&at, "must be specified when `ip` is set")),
-            Some(_) if ip.is_empty() => {
-                errors.push(FieldError::forbidden(&at, "may not be specified when `ip` is not set"));
+            None if !ip.is_empty() => {
+                errors.push(FieldError::required(&field_path, "must be specified when `ip` is set"))
             }
-            Some(mode) if !MODES.contains(&mode) => errors.push(FieldError::not_supported(&at, mode, &MODES)),
+            Some(_) if ip.is_empty() => {
+                errors.push(FieldError::forbidden(&field_path, "may not be specified when `ip` is not set"));
+            }
+            Some(mode) if !IP_MODES.contains(&mode) => {
+                errors.push(FieldError::not_supported(&field_path, mode, &IP_MODES))
+            }
             _ => {}
         }
-        host(entry, &path, errors);
+        validate_hostname(entry, &path, errors);
     }
 }
 
-fn host(entry: &Map, path: &Path, errors: &mut Errors) {
-    let (path, host) = (path.child("hostname"), text(entry, "hostname"));
+fn validate_hostname(entry: &Map, path: &Path, errors: &mut Errors) {
+    let (path, host) = (path.child("hostname"), string(entry, "hostname"));
     if host.is_empty() {
         return;
     }
-    faults(&path, host, names::dns1123_subdomain(host), errors);
-    if is_address(host) {
+    report_invalid(&path, host, names::dns1123_subdomain(host), errors);
+    if is_ip(host) {
         errors.push(FieldError::invalid(&path, host, "must be a DNS name, not an IP address"));
     }
 }
 
-/// What is said of addresses in a status.
+/// Returns warnings for non-canonical IP addresses in the status.
 pub(crate) fn status_warnings(object: &Map) -> Warnings {
-    let entries = balancer(object).into_iter().flat_map(|balancer| items(balancer, "ingress"));
-    entries.filter_map(|(index, entry)| address_warning(text(entry, "ip"), &path().index(index))).collect()
+    let entries = load_balancer(object).into_iter().flat_map(|load_balancer| items(load_balancer, "ingress"));
+    entries.filter_map(|(index, entry)| ip_warning(string(entry, "ip"), &ingress_path().index(index))).collect()
 }
 
 #[cfg(test)]
@@ -85,15 +87,15 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(judge: fn(&Map, &mut Errors), object: Value, expect: &[&str]) {
+    fn check(validate: fn(&Map, &mut Errors), object: Value, expect: &[&str]) {
         let mut errors = Errors::default();
-        judge(object.as_object().expect("an object"), &mut errors);
+        validate(object.as_object().expect("an object"), &mut errors);
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(errors, expect);
     }
 
     #[test]
-    fn a_load_balancer_is_where_an_address_or_a_host_is() {
+    fn validates_ingress_ip_and_hostname() {
         let status =
             |entry: Value| json!({"spec": {"type": "LoadBalancer"}, "status": {"loadBalancer": {"ingress": [entry]}}});
         check(validate_service_status, status(json!({"ip": "1.2.3.4", "ipMode": "VIP"})), &[]);

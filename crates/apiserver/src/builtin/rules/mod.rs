@@ -1,5 +1,6 @@
-//! A kind's strategy as data: what is particular about it in a few flags and functions, so that a kind more
-//! is a row more. What all kinds with a status have in common, status set by `/status` alone, stands here.
+//! A declarative [`Strategy`], so that a new kind needs only a few flags and hook functions.
+//!
+//! It also implements the rule that only the `/status` subresource can change an object's status.
 
 pub(super) mod accessors;
 pub(super) mod addresses;
@@ -21,117 +22,118 @@ use crate::registry::{MetadataChecks, NameRule, Operation, Strategy, Warnings};
 
 pub(crate) use errors::Errors;
 
-/// Of a kind that judges new metadata by itself too when an object changes.
-pub(crate) const WHOLE_TOO: MetadataChecks = MetadataChecks { change: 1, whole: 1, core: true };
+/// Metadata checks for kinds whose updates run both `ValidateObjectMetaUpdate` and `ValidateObjectMeta`.
+pub(crate) const REVALIDATE_METADATA: MetadataChecks = MetadataChecks { change: 1, whole: 1, core: true };
 
-/// Judges the change from the first to the second.
-pub(crate) type ChangeCheck = fn(&Map, &Map, &mut Errors);
+/// An update validator. It receives the old object, then the new one.
+pub(crate) type UpdateValidator = fn(&Map, &Map, &mut Errors);
 
-/// The particulars of a kind. [`Rules::of`] has those of a plain one.
+/// The strategy of a built-in kind. [`Rules::new`] provides the defaults.
 #[derive(Clone, Copy)]
 pub(crate) struct Rules {
-    /// Its message in the type table.
+    /// The name of the kind's message in the type table.
     pub(crate) message: &'static str,
-    /// How names have to look.
-    pub(crate) names: NameRule,
-    /// Whether a new object without a name is called by a UID.
-    pub(crate) names_itself: bool,
-    /// Whether `metadata.generation` counts changes.
-    pub(crate) counts: bool,
-    /// A member of metadata whose changes are counted as well.
-    pub(crate) counts_metadata: Option<&'static str>,
-    /// What is said where dependents are orphaned unasked.
-    pub(crate) orphans_unasked: Option<&'static str>,
-    /// Whether deletes answer an object whose deletion had begun.
-    pub(crate) ends_gracefully: bool,
-    /// Whether a PUT of an absent name creates.
-    pub(crate) creates_on_update: bool,
-    /// Whether a PUT needs no resource version.
-    pub(crate) unconditional: bool,
-    /// Whether the kind's own validation of a new object includes its metadata.
-    pub(crate) judges_metadata: bool,
-    /// How often metadata is judged.
+    /// The rule for `metadata.name`.
+    pub(crate) name_rule: NameRule,
+    /// Whether an object created without a name gets a UID as its name.
+    pub(crate) default_name_to_uid: bool,
+    /// Whether updates increment `metadata.generation`.
+    pub(crate) tracks_generation: bool,
+    /// A metadata field whose changes also increment the generation.
+    pub(crate) generation_metadata_field: Option<&'static str>,
+    /// If set, deletion orphans dependents by default and returns this warning, unless it is empty.
+    pub(crate) orphan_by_default: Option<&'static str>,
+    /// Whether the response to a delete shows the object as terminating.
+    pub(crate) graceful_delete: bool,
+    /// Whether a PUT creates the object if it does not exist.
+    pub(crate) allow_create_on_update: bool,
+    /// Whether a PUT can omit the resourceVersion.
+    pub(crate) allow_unconditional_update: bool,
+    /// Whether the kind's own validation covers the metadata on create.
+    pub(crate) validates_metadata: bool,
+    /// The number of metadata validation passes.
     pub(crate) metadata: MetadataChecks,
-    /// Whether a delete answers the object.
-    pub(crate) answers_object: bool,
-    /// Whether faults of the change itself are told before those of the object.
-    pub(crate) change_first: bool,
-    /// Whether a new object keeps the status that it comes with.
-    pub(crate) born_with_status: bool,
-    /// What is set beyond types and table when a body is decoded.
+    /// Whether a delete returns the object instead of a Status.
+    pub(crate) return_deleted_object: bool,
+    /// Whether `validate_update` runs before `validate`. This determines the order of errors.
+    pub(crate) validate_update_first: bool,
+    /// Whether a create keeps the status that the client sent.
+    pub(crate) keep_status_on_create: bool,
+    /// Sets defaults that the type table and the defaults table do not cover.
     pub(crate) default: fn(&mut Map),
-    /// What the server sets and keeps, after the status has been.
+    /// Sets and preserves server-managed fields. Runs after the status is reset.
     pub(crate) prepare: fn(Operation<'_>, &mut Map),
-    /// What is wrong with a new object, or with a changed one as such.
+    /// Validates the object on both create and update.
     pub(crate) validate: fn(&Map, &mut Errors),
-    /// What is wrong with a new object, besides that.
-    pub(crate) validate_new: fn(&Map, &mut Errors),
-    /// What is wrong with the change from the first to the second, besides what [`Rules::validate`] finds.
-    pub(crate) validate_change: fn(&Map, &Map, &mut Errors),
-    /// What is wrong with a change that a subresource of its own makes, instead of what [`Rules::validate_change`] finds.
-    pub(crate) parts: &'static [(&'static str, ChangeCheck)],
-    /// What is wrong with a status, with the object before.
+    /// Runs additional validation on create.
+    pub(crate) validate_create: fn(&Map, &mut Errors),
+    /// Runs additional validation on update. Receives the old object, then the new one.
+    pub(crate) validate_update: fn(&Map, &Map, &mut Errors),
+    /// Validators that replace [`Rules::validate_update`] for the named subresources.
+    pub(crate) subresource_validators: &'static [(&'static str, UpdateValidator)],
+    /// Validates a status update. Receives the old object, then the new one.
     pub(crate) validate_status: fn(&Map, &Map, &mut Errors),
-    /// What the client is warned of.
+    /// Returns warnings for the client.
     pub(crate) warn: fn(Operation<'_>, &Map) -> Warnings,
-    /// The cells of tables.
+    /// Returns the cells of the object's table row.
     pub(crate) cells: Option<fn(&Map, Timestamp) -> Vec<Value>>,
-    /// Values of field selectors that are not simply found.
+    /// Returns the value of a selectable field that needs more than a path lookup.
     pub(crate) select: fn(&Map, &str) -> Option<String>,
-    /// What is said of a field that selectors cannot ask for.
-    pub(crate) unselectable: fn(&str) -> String,
-    /// What a bookmark of the kind shows besides what its type always has.
+    /// Returns the error message for an unsupported field selector.
+    pub(crate) unsupported_field_message: fn(&str) -> String,
+    /// Sets the fields that a bookmark event's object has in addition to the type's zero value.
     pub(crate) bookmark: fn(&mut Map),
 }
 
 impl Rules {
-    /// A kind without particulars whose objects are `message`s: subdomains as names, every PUT taken,
-    /// nothing checked.
-    pub(crate) const fn of(message: &'static str) -> Self {
+    /// Returns the default strategy for `message`: DNS subdomain names, unconditional updates and no validation.
+    pub(crate) const fn new(message: &'static str) -> Self {
         Rules {
             message,
-            names: NameRule::Subdomain,
-            names_itself: false,
-            counts: false,
-            counts_metadata: None,
-            orphans_unasked: None,
-            ends_gracefully: false,
-            creates_on_update: false,
-            unconditional: true,
-            judges_metadata: true,
+            name_rule: NameRule::Subdomain,
+            default_name_to_uid: false,
+            tracks_generation: false,
+            generation_metadata_field: None,
+            orphan_by_default: None,
+            graceful_delete: false,
+            allow_create_on_update: false,
+            allow_unconditional_update: true,
+            validates_metadata: true,
             metadata: MetadataChecks { change: 1, whole: 0, core: true },
-            answers_object: false,
-            change_first: false,
-            born_with_status: false,
+            return_deleted_object: false,
+            validate_update_first: false,
+            keep_status_on_create: false,
             default: |_| {},
             prepare: |_, _| {},
             validate: |_, _| {},
-            validate_new: |_, _| {},
-            validate_change: |_, _, _| {},
-            parts: &[],
+            validate_create: |_, _| {},
+            validate_update: |_, _, _| {},
+            subresource_validators: &[],
             validate_status: |_, _, _| {},
             warn: |_, _| Warnings::default(),
             cells: None,
             select: |_, _| None,
-            unselectable: |field| format!("field label not supported: {field}"),
+            unsupported_field_message: |field| format!("field label not supported: {field}"),
             bookmark: |_| {},
         }
     }
 
-    /// The same particulars for another message.
-    pub(crate) const fn as_message(self, message: &'static str) -> Self {
+    /// Reuses this strategy for another message.
+    pub(crate) const fn with_message(self, message: &'static str) -> Self {
         Rules { message, ..self }
     }
 
-    /// New objects have no status yet; only `/status` changes it.
-    fn keep_status(&self, operation: Operation<'_>, object: &mut Map) {
-        let kept = match operation {
-            Operation::Create if self.born_with_status && object.get("status").is_some() => return,
-            Operation::Create => types::message(self.message).and_then(|message| canonical::empty(message, "status")),
+    /// Clears the status on create, and restores the old status on updates to the main resource or `/scale`.
+    fn reset_status(&self, operation: Operation<'_>, object: &mut Map) {
+        let status = match operation {
+            Operation::Create if self.keep_status_on_create && object.get("status").is_some() => return,
+            Operation::Create => {
+                types::message(self.message).and_then(|message| canonical::unset_field(message, "status"))
+            }
             Operation::Update { old, subresource: "" | "scale" } => old.get("status").cloned(),
             Operation::Update { .. } => return,
         };
-        match kept {
+        match status {
             Some(status) => object.insert("status", status),
             None => object.remove("status"),
         };
@@ -146,39 +148,39 @@ impl fmt::Debug for Rules {
 
 impl Strategy for Rules {
     fn name_rule(&self) -> NameRule {
-        self.names
+        self.name_rule
     }
 
     fn names_itself(&self) -> bool {
-        self.names_itself
+        self.default_name_to_uid
     }
 
     fn counts_generation(&self) -> bool {
-        self.counts
+        self.tracks_generation
     }
 
     fn counts_metadata(&self) -> Option<&'static str> {
-        self.counts_metadata
+        self.generation_metadata_field
     }
 
     fn orphans_unasked(&self) -> Option<&'static str> {
-        self.orphans_unasked
+        self.orphan_by_default
     }
 
     fn ends_gracefully(&self) -> bool {
-        self.ends_gracefully
+        self.graceful_delete
     }
 
     fn creates_on_update(&self) -> bool {
-        self.creates_on_update
+        self.allow_create_on_update
     }
 
     fn updates_unconditionally(&self) -> bool {
-        self.unconditional
+        self.allow_unconditional_update
     }
 
     fn validates_metadata(&self) -> bool {
-        self.judges_metadata
+        self.validates_metadata
     }
 
     fn metadata_checks(&self) -> MetadataChecks {
@@ -190,7 +192,7 @@ impl Strategy for Rules {
     }
 
     fn prepare(&self, operation: Operation<'_>, object: &mut Map) {
-        self.keep_status(operation, object);
+        self.reset_status(operation, object);
         (self.prepare)(operation, object);
     }
 
@@ -199,17 +201,21 @@ impl Strategy for Rules {
         match operation {
             Operation::Create => {
                 (self.validate)(object, &mut errors);
-                (self.validate_new)(object, &mut errors);
+                (self.validate_create)(object, &mut errors);
             }
             Operation::Update { old, subresource: "status" } => (self.validate_status)(old, object, &mut errors),
-            Operation::Update { old, .. } if self.change_first => {
-                (self.validate_change)(old, object, &mut errors);
+            Operation::Update { old, .. } if self.validate_update_first => {
+                (self.validate_update)(old, object, &mut errors);
                 (self.validate)(object, &mut errors);
             }
             Operation::Update { old, subresource } => {
                 (self.validate)(object, &mut errors);
-                let part = self.parts.iter().find(|(name, _)| *name == subresource).map(|(_, validate)| *validate);
-                part.unwrap_or(self.validate_change)(old, object, &mut errors);
+                let validator = self
+                    .subresource_validators
+                    .iter()
+                    .find(|(name, _)| *name == subresource)
+                    .map(|(_, validate)| *validate);
+                validator.unwrap_or(self.validate_update)(old, object, &mut errors);
             }
         }
         errors.into_vec()
@@ -228,7 +234,7 @@ impl Strategy for Rules {
     }
 
     fn unselectable(&self, field: &str) -> String {
-        (self.unselectable)(field)
+        (self.unsupported_field_message)(field)
     }
 
     fn fill_bookmark(&self, object: &mut Map) {
@@ -236,6 +242,6 @@ impl Strategy for Rules {
     }
 
     fn delete_answers_object(&self) -> bool {
-        self.answers_object
+        self.return_deleted_object
     }
 }

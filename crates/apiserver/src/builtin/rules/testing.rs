@@ -1,15 +1,15 @@
-//! For tests of the kinds: an object goes through a kind's preparation and judgement, as a write does.
+//! Test helpers that run an object through a strategy in the same order as a write request.
 
 use allotment_machinery::json::{Map, Value};
 
 use crate::registry::{Operation, Strategy};
 
-/// The map behind a value.
+/// Unwraps a JSON object.
 pub(crate) fn object(value: Value) -> Map {
     value.as_object().expect("an object").clone()
 }
 
-/// Defaults, prepares and validates `new` as a create, or as an update of `old`; the errors are those of `expect`.
+/// Defaults, prepares and validates `new`, as an update if `old` is set. Asserts that the errors equal `expect`.
 #[track_caller]
 pub(crate) fn check(strategy: &dyn Strategy, old: Option<Value>, new: Value, expect: &[&str]) {
     let (old, mut new) = (old.map(object), object(new));

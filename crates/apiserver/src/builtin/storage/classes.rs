@@ -7,44 +7,42 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use jiff::Timestamp;
 
-use crate::builtin::core::node::old_label;
+use crate::builtin::core::node::deprecated_label_warning;
 use crate::builtin::print::cells;
 use crate::builtin::print::name_or_default;
-use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, text, texts};
-use crate::builtin::rules::checks::{faults, immutable, one_of};
-use crate::builtin::rules::{Errors, Rules, WHOLE_TOO};
+use crate::builtin::rules::accessors::{flag, int, is_set, items, list, object, string, strings};
+use crate::builtin::rules::checks::{report_invalid, validate_enum, validate_immutable};
+use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
 use crate::registry::{Operation, Warnings};
 
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
-/// How many parameters a class has at most, and how large they are together, in bytes.
-const MOST_PARAMETERS: usize = 512;
-const PARAMETERS_SIZE: usize = 256 * 1024;
-/// How long a token for a driver holds, in seconds.
+/// Limits on the number and total size of a StorageClass's parameters.
+const MAX_PARAMETERS: usize = 512;
+const MAX_PARAMETERS_BYTES: usize = 256 * 1024;
+/// The allowed lifetime of a CSI driver's service account token.
 const TOKEN_SECONDS: std::ops::RangeInclusive<i64> = 600..=1 << 32;
-/// The shortest period in which a driver is asked how much it takes, in seconds.
-const SHORTEST_PERIOD: i64 = 10;
-const LOGGED_TOKENS: &str = "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to \
+/// Minimum `nodeAllocatableUpdatePeriodSeconds`.
+const MIN_UPDATE_PERIOD_SECONDS: i64 = 10;
+const TOKEN_LOGGING_WARNING: &str = "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to \
                              prevent possible logging of tokens in volume attributes";
-/// StorageClasses.
 pub(crate) const STORAGE_CLASS: Rules = Rules {
-    metadata: WHOLE_TOO,
-    answers_object: true,
+    metadata: REVALIDATE_METADATA,
+    return_deleted_object: true,
     validate: validate_class,
-    validate_change: |old, new, errors| {
+    validate_update: |old, new, errors| {
         let fields = ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"];
-        immutable(old, new, &fields, &Path::root(), errors);
+        validate_immutable(old, new, &fields, &Path::root(), errors);
     },
     warn: |_, class| label_warnings(class),
     cells: Some(class_cells),
-    ..Rules::of("storage/v1.StorageClass")
+    ..Rules::new("storage/v1.StorageClass")
 };
 
-/// CSIDrivers.
 pub(crate) const CSI_DRIVER: Rules = Rules {
-    answers_object: true,
-    unconditional: false,
+    return_deleted_object: true,
+    allow_unconditional_update: false,
     prepare: |operation, driver| {
-        // It counts changes, and not the beginning.
+        // Spec changes increment the generation, but a create does not set it.
         if let Operation::Update { old, .. } = operation
             && old.get("spec") != driver.get("spec")
         {
@@ -55,100 +53,105 @@ pub(crate) const CSI_DRIVER: Rules = Rules {
         }
     },
     validate: validate_driver,
-    validate_change: |old, new, errors| {
+    validate_update: |old, new, errors| {
         let empty = Map::new();
         let (old, new) = (object(old, "spec").unwrap_or(&empty), object(new, "spec").unwrap_or(&empty));
-        for (name, told) in [("attachRequired", "attachedRequired"), ("volumeLifecycleModes", "volumeLifecycleModes")] {
-            let (was, is) = (old.get(name), new.get(name));
-            if was != is {
+        for (name, reported_name) in
+            [("attachRequired", "attachedRequired"), ("volumeLifecycleModes", "volumeLifecycleModes")]
+        {
+            let (old_value, new_value) = (old.get(name), new.get(name));
+            if old_value != new_value {
                 let detail = crate::builtin::rules::checks::IMMUTABLE;
-                let path = Path::new("spec").child(told);
-                errors.push(FieldError::invalid(&path, is.unwrap_or(&Value::Null), detail));
+                let path = Path::new("spec").child(reported_name);
+                errors.push(FieldError::invalid(&path, new_value.unwrap_or(&Value::Null), detail));
             }
         }
     },
     warn: driver_warnings,
     cells: Some(driver_cells),
-    ..Rules::of("storage/v1.CSIDriver")
+    ..Rules::new("storage/v1.CSIDriver")
 };
 
 fn validate_class(class: &Map, errors: &mut Errors) {
     let path = Path::root();
-    match text(class, "provisioner") {
+    match string(class, "provisioner") {
         "" => errors.push(FieldError::required(&path.child("provisioner"), "")),
-        name => faults(
+        name => report_invalid(
             &path.child("provisioner"),
             &name.to_lowercase(),
             names::qualified_name(&name.to_lowercase()),
             errors,
         ),
     }
-    parameters(class, &path.child("parameters"), errors);
-    if !text(class, "reclaimPolicy").is_empty() {
-        one_of(class, "reclaimPolicy", &["Delete", "Retain"], &path, errors);
+    validate_parameters(class, &path.child("parameters"), errors);
+    if !string(class, "reclaimPolicy").is_empty() {
+        validate_enum(class, "reclaimPolicy", &["Delete", "Retain"], &path, errors);
     }
-    one_of(class, "volumeBindingMode", &["Immediate", "WaitForFirstConsumer"], &path, errors);
-    topologies(class, &path.child("allowedTopologies"), errors);
+    validate_enum(class, "volumeBindingMode", &["Immediate", "WaitForFirstConsumer"], &path, errors);
+    validate_topologies(class, &path.child("allowedTopologies"), errors);
 }
 
-fn parameters(class: &Map, path: &Path, errors: &mut Errors) {
+fn validate_parameters(class: &Map, path: &Path, errors: &mut Errors) {
     let Some(parameters) = object(class, "parameters") else { return };
-    if parameters.len() > MOST_PARAMETERS {
-        return errors.push(FieldError::too_long(path, MOST_PARAMETERS));
+    if parameters.len() > MAX_PARAMETERS {
+        return errors.push(FieldError::too_long(path, MAX_PARAMETERS));
     }
     if parameters.contains_key("") {
         errors.push(FieldError::invalid(path, "", "field can not be empty."));
     }
     let size = |(key, value): (&str, &Value)| key.len() + value.as_str().map_or(0, str::len);
-    if parameters.iter().map(size).sum::<usize>() > PARAMETERS_SIZE {
-        errors.push(FieldError::too_long(path, PARAMETERS_SIZE));
+    if parameters.iter().map(size).sum::<usize>() > MAX_PARAMETERS_BYTES {
+        errors.push(FieldError::too_long(path, MAX_PARAMETERS_BYTES));
     }
 }
 
-/// Where volumes may be. No two terms say the same; one that says nothing is told of as often as there are terms,
-/// as in Kubernetes.
-fn topologies(class: &Map, path: &Path, errors: &mut Errors) {
+/// Validates `allowedTopologies` and rejects duplicate terms. As in Kubernetes, an empty term is reported once for
+/// every term in the list.
+fn validate_topologies(class: &Map, path: &Path, errors: &mut Errors) {
     let terms = list(class, "allowedTopologies").len();
     let mut seen: Vec<BTreeMap<&str, BTreeSet<&str>>> = vec![BTreeMap::new(); terms];
     for (index, term) in items(class, "allowedTopologies") {
         let path = path.index(index).child("matchLabelExpressions");
-        let mut says = BTreeMap::new();
+        let mut requirements = BTreeMap::new();
         for (index, requirement) in items(term, "matchLabelExpressions") {
             let path = path.index(index);
-            let (key, values) = (text(requirement, "key"), topology_values(requirement, &path, errors));
-            if says.insert(key, values).is_some() {
+            let (key, values) = (string(requirement, "key"), validate_topology_values(requirement, &path, errors));
+            if requirements.insert(key, values).is_some() {
                 errors.push(FieldError::duplicate(&path.child("key"), key));
             }
         }
-        let again = seen.iter().filter(|other| **other == says).count();
-        errors.extend((0..again).map(|_| FieldError::duplicate(&path, "")));
-        seen.push(says);
+        let duplicates = seen.iter().filter(|other| **other == requirements).count();
+        errors.extend((0..duplicates).map(|_| FieldError::duplicate(&path, "")));
+        seen.push(requirements);
     }
 }
 
-fn topology_values<'a>(requirement: &'a Map, path: &Path, errors: &mut Errors) -> BTreeSet<&'a str> {
-    let at = path.child("values");
+fn validate_topology_values<'a>(requirement: &'a Map, path: &Path, errors: &mut Errors) -> BTreeSet<&'a str> {
+    let field_path = path.child("values");
     if list(requirement, "values").is_empty() {
-        errors.push(FieldError::required(&at, ""));
+        errors.push(FieldError::required(&field_path, ""));
     }
     let mut values = BTreeSet::new();
-    for (index, value) in texts(requirement, "values").enumerate() {
+    for (index, value) in strings(requirement, "values").enumerate() {
         if !values.insert(value) {
-            errors.push(FieldError::duplicate(&at.index(index), value));
+            errors.push(FieldError::duplicate(&field_path.index(index), value));
         }
     }
-    let key = text(requirement, "key");
-    faults(&path.child("key"), key, names::qualified_name(key), errors);
+    let key = string(requirement, "key");
+    report_invalid(&path.child("key"), key, names::qualified_name(key), errors);
     values
 }
 
 fn label_warnings(class: &Map) -> Warnings {
     let mut warnings = Warnings::default();
     for (index, term) in items(class, "allowedTopologies") {
-        for (at, requirement) in items(term, "matchLabelExpressions") {
-            let old = old_label(text(requirement, "key"));
-            warnings
-                .extend(old.map(|why| format!("allowedTopologies[{index}].matchLabelExpressions[{at}].key: {why}")));
+        for (position, requirement) in items(term, "matchLabelExpressions") {
+            let warning = deprecated_label_warning(string(requirement, "key"));
+            warnings.extend(
+                warning.map(|reason| {
+                    format!("allowedTopologies[{index}].matchLabelExpressions[{position}].key: {reason}")
+                }),
+            );
         }
     }
     warnings
@@ -157,10 +160,10 @@ fn label_warnings(class: &Map) -> Warnings {
 fn validate_driver(driver: &Map, errors: &mut Errors) {
     let Some(spec) = object(driver, "spec") else { return };
     let path = Path::new("spec");
-    one_of(spec, "fsGroupPolicy", &["File", "None", "ReadWriteOnceWithFSType"], &path, errors);
+    validate_enum(spec, "fsGroupPolicy", &["File", "None", "ReadWriteOnceWithFSType"], &path, errors);
     let mut audiences = BTreeSet::new();
     for (index, request) in items(spec, "tokenRequests") {
-        let (path, audience) = (path.child("tokenRequests").index(index), text(request, "audience"));
+        let (path, audience) = (path.child("tokenRequests").index(index), string(request, "audience"));
         if !audiences.insert(audience) {
             errors.push(FieldError::duplicate(&path.child("audience"), audience));
             continue;
@@ -177,18 +180,20 @@ fn validate_driver(driver: &Map, errors: &mut Errors) {
         }
     }
     let modes = ["Persistent", "Ephemeral"];
-    for mode in texts(spec, "volumeLifecycleModes").filter(|mode| !modes.contains(mode)) {
+    for mode in strings(spec, "volumeLifecycleModes").filter(|mode| !modes.contains(mode)) {
         errors.push(FieldError::not_supported(&path.child("volumeLifecycleModes"), mode, &modes));
     }
-    if let Some(period) = int(spec, "nodeAllocatableUpdatePeriodSeconds").filter(|period| *period < SHORTEST_PERIOD) {
+    if let Some(period) =
+        int(spec, "nodeAllocatableUpdatePeriodSeconds").filter(|period| *period < MIN_UPDATE_PERIOD_SECONDS)
+    {
         let path = path.child("nodeAllocatableUpdatePeriodSeconds");
         errors.push(FieldError::invalid(&path, period, "must be greater than or equal to 10 seconds"));
     }
-    if let Some(given) = spec.get("serviceAccountTokenInSecrets").filter(|given| !given.is_null())
+    if let Some(value) = spec.get("serviceAccountTokenInSecrets").filter(|value| !value.is_null())
         && list(spec, "tokenRequests").is_empty()
     {
         let detail = "serviceAccountTokenInSecrets is set but no tokenRequests are specified";
-        errors.push(FieldError::invalid(&path.child("serviceAccountTokenInSecrets"), given, detail));
+        errors.push(FieldError::invalid(&path.child("serviceAccountTokenInSecrets"), value, detail));
     }
 }
 
@@ -198,17 +203,17 @@ fn driver_warnings(operation: Operation<'_>, driver: &Map) -> Warnings {
         Operation::Create => true,
         Operation::Update { old, .. } => requests(old) != requests(driver),
     };
-    let open = object(driver, "spec")
-        .is_some_and(|spec| !list(spec, "tokenRequests").is_empty() && !is_given(spec, "serviceAccountTokenInSecrets"));
-    (changed && open).then(|| LOGGED_TOKENS.to_owned()).into_iter().collect()
+    let may_log_tokens = object(driver, "spec")
+        .is_some_and(|spec| !list(spec, "tokenRequests").is_empty() && !is_set(spec, "serviceAccountTokenInSecrets"));
+    (changed && may_log_tokens).then(|| TOKEN_LOGGING_WARNING.to_owned()).into_iter().collect()
 }
 
 fn class_cells(class: &Map, now: Timestamp) -> Vec<Value> {
     vec![
         name_or_default(class, DEFAULT_CLASS),
-        Value::from(text(class, "provisioner")),
-        Value::from(text(class, "reclaimPolicy")),
-        Value::from(text(class, "volumeBindingMode")),
+        Value::from(string(class, "provisioner")),
+        Value::from(string(class, "reclaimPolicy")),
+        Value::from(string(class, "volumeBindingMode")),
         Value::from(flag(class, "allowVolumeExpansion")),
         cells::age(class, now),
     ]
@@ -218,14 +223,14 @@ fn driver_cells(driver: &Map, now: Timestamp) -> Vec<Value> {
     let empty = Map::new();
     let spec = object(driver, "spec").unwrap_or(&empty);
     let tokens =
-        items(spec, "tokenRequests").map(|(_, request)| text(request, "audience")).collect::<Vec<_>>().join(",");
-    let modes = texts(spec, "volumeLifecycleModes").collect::<Vec<_>>().join(",");
+        items(spec, "tokenRequests").map(|(_, request)| string(request, "audience")).collect::<Vec<_>>().join(",");
+    let modes = strings(spec, "volumeLifecycleModes").collect::<Vec<_>>().join(",");
     vec![
         cells::name(driver),
         Value::from(flag(spec, "attachRequired")),
         Value::from(flag(spec, "podInfoOnMount")),
         Value::from(flag(spec, "storageCapacity")),
-        Value::from(if is_given(spec, "tokenRequests") { tokens } else { "<unset>".to_owned() }),
+        Value::from(if is_set(spec, "tokenRequests") { tokens } else { "<unset>".to_owned() }),
         Value::from(flag(spec, "requiresRepublish")),
         crate::builtin::print::or_none(&modes),
         cells::age(driver, now),
@@ -240,7 +245,7 @@ mod tests {
     use crate::builtin::rules::testing::check;
 
     #[test]
-    fn no_two_topologies_of_a_class_say_the_same() {
+    fn rejects_duplicate_topologies() {
         let class = |topologies: Value| {
             json!({"provisioner": "example.com/p", "reclaimPolicy": "Delete", "volumeBindingMode": "Immediate",
                 "allowedTopologies": topologies})
@@ -268,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_driver_s_tokens_are_for_different_audiences_and_hold_for_a_while() {
+    fn validates_csi_driver() {
         let driver = |spec: Value| json!({"spec": spec});
         check(
             &CSI_DRIVER,

@@ -1,15 +1,15 @@
-//! What a PersistentVolume is made of (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of PersistentVolume sources and node affinity (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{is_given, items, items_mut, object, object_at, text};
-use crate::builtin::rules::checks::{IMMUTABLE, faults, required};
+use crate::builtin::rules::accessors::{is_set, items, items_mut, object, object_at, string};
+use crate::builtin::rules::checks::{IMMUTABLE, report_invalid, validate_required};
 use crate::registry::Warnings;
 
-/// All sources, in the order in which they are looked for.
+/// Volume sources in validation order.
 const SOURCES: [&str; 22] = [
     "hostPath",
     "gcePersistentDisk",
@@ -34,12 +34,12 @@ const SOURCES: [&str; 22] = [
     "storageos",
     "csi",
 ];
-const HOST_TYPES: [&str; 8] =
+const HOST_PATH_TYPES: [&str; 8] =
     ["", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "Socket"];
-/// The longest name of a driver, in bytes.
-const DRIVER_LENGTH: usize = 63;
-/// Sources that nothing serves any more, and what is said of them.
-const GONE: [(&str, &str, &str); 6] = [
+/// Maximum length of a CSI driver name, in bytes.
+const MAX_DRIVER_NAME_LENGTH: usize = 63;
+/// Deprecated volume sources: the field, its name in the warning, and the message.
+const DEPRECATED_SOURCES: [(&str, &str, &str); 6] = [
     ("cephfs", "cephfs", "deprecated in v1.28, non-functional in v1.31+"),
     ("photonPersistentDisk", "photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"),
     ("scaleIO", "scaleIO", "deprecated in v1.16, non-functional in v1.22+"),
@@ -47,8 +47,8 @@ const GONE: [(&str, &str, &str); 6] = [
     ("glusterfs", "glusterfs", "deprecated in v1.25, non-functional in v1.26+"),
     ("rbd", "rbd", "deprecated in v1.28, non-functional in v1.31+"),
 ];
-/// Labels of nodes that have other names since they are stable.
-const RENAMED: [(&str, &str); 5] = [
+/// Beta node labels and their GA replacements.
+const BETA_TO_GA_LABELS: [(&str, &str); 5] = [
     ("beta.kubernetes.io/arch", "kubernetes.io/arch"),
     ("beta.kubernetes.io/instance-type", "node.kubernetes.io/instance-type"),
     ("beta.kubernetes.io/os", "kubernetes.io/os"),
@@ -56,43 +56,43 @@ const RENAMED: [(&str, &str); 5] = [
     ("failure-domain.beta.kubernetes.io/zone", "topology.kubernetes.io/zone"),
 ];
 const MOUNT_OPTIONS: &str = "volume.beta.kubernetes.io/mount-options";
-/// Annotations that have become members.
-const OLD_ANNOTATIONS: [(&str, &str); 2] = [
+/// Annotations that were replaced by fields, and their warnings.
+const DEPRECATED_ANNOTATIONS: [(&str, &str); 2] = [
     ("volume.beta.kubernetes.io/storage-class", "deprecated since v1.8; use \"storageClassName\" attribute instead"),
     (MOUNT_OPTIONS, "deprecated since v1.31; use \"mountOptions\" attribute instead"),
 ];
 
-/// A volume has one source, and of that what it needs.
-pub(super) fn source(spec: &Map, path: &Path, errors: &mut Errors) {
+/// Checks that exactly one source is set, and validates it.
+pub(super) fn validate_source(spec: &Map, path: &Path, errors: &mut Errors) {
     let affinity = object(spec, "nodeAffinity");
-    if affinity.is_some_and(|affinity| !is_given(affinity, "required")) {
-        let at = path.child("nodeAffinity").child("required");
-        errors.push(FieldError::required(&at, "must specify required node constraints"));
+    if affinity.is_some_and(|affinity| !is_set(affinity, "required")) {
+        let field_path = path.child("nodeAffinity").child("required");
+        errors.push(FieldError::required(&field_path, "must specify required node constraints"));
     }
-    let mut given = SOURCES.into_iter().filter(|name| is_given(spec, name));
-    let Some(first) = given.next() else {
+    let mut present = SOURCES.into_iter().filter(|name| is_set(spec, name));
+    let Some(first) = present.next() else {
         return errors.push(FieldError::required(path, "must specify a volume type"));
     };
     if let Some(source) = object(spec, first) {
-        validate_source(first, source, &path.child(first), errors);
+        validate_source_fields(first, source, &path.child(first), errors);
     }
     if first == "local" && affinity.is_none() {
-        let at = path.child("nodeAffinity");
-        errors.push(FieldError::required(&at, "Local volume requires node affinity"));
+        let field_path = path.child("nodeAffinity");
+        errors.push(FieldError::required(&field_path, "Local volume requires node affinity"));
     }
-    for name in given {
+    for name in present {
         errors.push(FieldError::forbidden(&path.child(name), "may not specify more than 1 volume type"));
     }
-    let root = object(spec, "hostPath").is_some_and(|host| is_root(text(host, "path")));
-    if root && text(spec, "persistentVolumeReclaimPolicy") == "Recycle" {
+    let root = object(spec, "hostPath").is_some_and(|host| is_root(string(host, "path")));
+    if root && string(spec, "persistentVolumeReclaimPolicy") == "Recycle" {
         let detail = "may not be 'recycle' for a hostPath mount of '/'";
         errors.push(FieldError::forbidden(&path.child("persistentVolumeReclaimPolicy"), detail));
     }
 }
 
-/// An annotation with options of a mount, where the source takes none.
-pub(super) fn mount_options(volume: &Map, errors: &mut Errors) {
-    const TAKING: [&str; 13] = [
+/// Rejects the mount options annotation if the source does not support mount options.
+pub(super) fn validate_mount_options(volume: &Map, errors: &mut Errors) {
+    const SUPPORTED_SOURCES: [&str; 13] = [
         "gcePersistentDisk",
         "awsElasticBlockStore",
         "glusterfs",
@@ -107,97 +107,97 @@ pub(super) fn mount_options(volume: &Map, errors: &mut Errors) {
         "azureDisk",
         "photonPersistentDisk",
     ];
-    let annotated =
-        object_at(volume, &["metadata", "annotations"]).is_some_and(|have| have.contains_key(MOUNT_OPTIONS));
-    let takes = object(volume, "spec").is_some_and(|spec| TAKING.iter().any(|name| is_given(spec, name)));
-    if annotated && !takes {
+    let annotated = object_at(volume, &["metadata", "annotations"])
+        .is_some_and(|annotations| annotations.contains_key(MOUNT_OPTIONS));
+    let supported = object(volume, "spec").is_some_and(|spec| SUPPORTED_SOURCES.iter().any(|name| is_set(spec, name)));
+    if annotated && !supported {
         let path = Path::new("metadata").child("annotations").child(MOUNT_OPTIONS);
         errors.push(FieldError::forbidden(&path, "may not specify mount options for this volume type"));
     }
 }
 
-/// Those that charts carry; of others anything is taken.
-fn validate_source(name: &str, source: &Map, path: &Path, errors: &mut Errors) {
-    let place = text(source, "path");
+/// Validates the sources that charts commonly use. Other sources are accepted without validation.
+fn validate_source_fields(name: &str, source: &Map, path: &Path, errors: &mut Errors) {
+    let source_path = string(source, "path");
     match name {
         "hostPath" | "local" => {
-            let at = path.child("path");
-            if place.is_empty() {
-                return errors.push(FieldError::required(&at, ""));
+            let field_path = path.child("path");
+            if source_path.is_empty() {
+                return errors.push(FieldError::required(&field_path, ""));
             }
-            if place.split('/').any(|part| part == "..") {
-                errors.push(FieldError::invalid(&at, place, "must not contain '..'"));
+            if source_path.split('/').any(|part| part == "..") {
+                errors.push(FieldError::invalid(&field_path, source_path, "must not contain '..'"));
             }
-            if name == "hostPath" && !HOST_TYPES.contains(&text(source, "type")) {
-                errors.push(FieldError::not_supported(&path.child("type"), text(source, "type"), &HOST_TYPES));
+            if name == "hostPath" && !HOST_PATH_TYPES.contains(&string(source, "type")) {
+                errors.push(FieldError::not_supported(&path.child("type"), string(source, "type"), &HOST_PATH_TYPES));
             }
         }
         "nfs" => {
-            required(source, "server", path, errors);
-            required(source, "path", path, errors);
-            if !place.starts_with('/') {
-                errors.push(FieldError::invalid(&path.child("path"), place, "must be an absolute path"));
+            validate_required(source, "server", path, errors);
+            validate_required(source, "path", path, errors);
+            if !source_path.starts_with('/') {
+                errors.push(FieldError::invalid(&path.child("path"), source_path, "must be an absolute path"));
             }
         }
         "csi" => {
-            let (at, driver) = (path.child("driver"), text(source, "driver"));
-            required(source, "driver", path, errors);
+            let (field_path, driver) = (path.child("driver"), string(source, "driver"));
+            validate_required(source, "driver", path, errors);
             if !driver.is_empty() {
-                if driver.len() > DRIVER_LENGTH {
-                    errors.push(FieldError::too_long(&at, DRIVER_LENGTH));
+                if driver.len() > MAX_DRIVER_NAME_LENGTH {
+                    errors.push(FieldError::too_long(&field_path, MAX_DRIVER_NAME_LENGTH));
                 }
-                faults(&at, driver, names::dns1123_subdomain(&driver.to_lowercase()), errors);
+                report_invalid(&field_path, driver, names::dns1123_subdomain(&driver.to_lowercase()), errors);
             }
-            required(source, "volumeHandle", path, errors);
+            validate_required(source, "volumeHandle", path, errors);
         }
         _ => {}
     }
 }
 
-/// Whether a path is but slashes and dots.
+/// Returns whether an absolute path has only empty, `.` and `..` segments.
 fn is_root(path: &str) -> bool {
     path.starts_with('/') && path.split('/').all(|part| matches!(part, "" | "." | ".."))
 }
 
-/// A volume stays what it is made of.
-pub(super) fn change(old: &Map, new: &Map, errors: &mut Errors) {
-    let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec")) else { return };
-    if SOURCES.iter().any(|name| source_of(was, is, name) != is.get(name)) {
+/// Rejects changes to the source and the other immutable fields.
+pub(super) fn validate_update(old: &Map, new: &Map, errors: &mut Errors) {
+    let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec")) else { return };
+    if SOURCES.iter().any(|name| expected_source(old_spec, new_spec, name) != new_spec.get(name)) {
         let detail = "spec.persistentvolumesource is immutable after creation";
         errors.push(FieldError::forbidden(&Path::new("spec").child("persistentvolumesource"), detail));
     }
-    if was.get("volumeMode") != is.get("volumeMode") {
-        let shown = is.get("volumeMode").unwrap_or(&Value::Null);
-        errors.push(FieldError::invalid(&Path::new("volumeMode"), shown, IMMUTABLE));
+    if old_spec.get("volumeMode") != new_spec.get("volumeMode") {
+        let bad_value = new_spec.get("volumeMode").unwrap_or(&Value::Null);
+        errors.push(FieldError::invalid(&Path::new("volumeMode"), bad_value, IMMUTABLE));
     }
-    affinity_change(was, is, errors);
-    if is_given(was, "volumeAttributesClassName") && !is_given(is, "volumeAttributesClassName") {
+    validate_affinity_update(old_spec, new_spec, errors);
+    if is_set(old_spec, "volumeAttributesClassName") && !is_set(new_spec, "volumeAttributesClassName") {
         let path = Path::new("spec").child("volumeAttributesClassName");
         errors.push(FieldError::forbidden(&path, "update from non-nil value to nil is forbidden"));
     }
 }
 
-/// Where a volume can be reached stays, once it is said, but for labels that get their names of today.
-fn affinity_change(was: &Map, is: &Map, errors: &mut Errors) {
-    let Some(before) = object(was, "nodeAffinity") else { return };
-    let now = object(is, "nodeAffinity");
-    if now.is_some_and(|now| with_new_labels(before, now) == *now) {
+/// Rejects changes to an existing node affinity, except for replacing beta labels with GA labels.
+fn validate_affinity_update(old_spec: &Map, new_spec: &Map, errors: &mut Errors) {
+    let Some(old_affinity) = object(old_spec, "nodeAffinity") else { return };
+    let new_affinity = object(new_spec, "nodeAffinity");
+    if new_affinity.is_some_and(|new_affinity| with_ga_labels(old_affinity, new_affinity) == *new_affinity) {
         return;
     }
-    let shown = now.map_or_else(|| ShownValue::raw("null"), affinity_shown);
+    let bad_value = new_affinity.map_or_else(|| ShownValue::raw("null"), format_affinity);
     let detail = format!("{IMMUTABLE}, except for updating from beta label to GA");
-    errors.push(FieldError::invalid(&Path::new("nodeAffinity"), shown, detail));
+    errors.push(FieldError::invalid(&Path::new("nodeAffinity"), bad_value, detail));
 }
 
-/// `before` with those labels renamed that stand in `now`, in the same place, under their new names.
-fn with_new_labels(before: &Map, now: &Map) -> Map {
-    let keys: Vec<&str> = expressions(now).map(|expression| text(expression, "key")).collect();
-    let mut renamed = before.clone();
+/// Returns `old_affinity` with each beta label replaced if `new_affinity` has the GA label at the same position.
+fn with_ga_labels(old_affinity: &Map, new_affinity: &Map) -> Map {
+    let keys: Vec<&str> = expressions(new_affinity).map(|expression| string(expression, "key")).collect();
+    let mut renamed = old_affinity.clone();
     let terms =
         renamed.object_mut("required").into_iter().flat_map(|required| items_mut(required, "nodeSelectorTerms"));
     let expressions = terms.flat_map(|term| items_mut(term, "matchExpressions"));
     for (expression, key) in expressions.zip(keys) {
-        let new = RENAMED.iter().find(|(old, _)| *old == text(expression, "key")).map(|(_, new)| *new);
+        let new = BETA_TO_GA_LABELS.iter().find(|(old, _)| *old == string(expression, "key")).map(|(_, new)| *new);
         if new == Some(key) {
             expression.insert("key", key);
         }
@@ -205,66 +205,69 @@ fn with_new_labels(before: &Map, now: &Map) -> Map {
     renamed
 }
 
-/// All expressions of an affinity, in order.
+/// Iterates over the match expressions of all terms, in order.
 fn expressions(affinity: &Map) -> impl Iterator<Item = &Map> {
     let terms = object(affinity, "required").into_iter().flat_map(|required| items(required, "nodeSelectorTerms"));
     terms.flat_map(|(_, term)| items(term, "matchExpressions")).map(|(_, expression)| expression)
 }
 
-/// An affinity as messages of Kubernetes show it: the members of its internal type.
-fn affinity_shown(affinity: &Map) -> ShownValue {
-    let listed = |map: &Map, name: &str, show: &dyn Fn(&Map) -> String| {
-        if !is_given(map, name) {
+/// Formats a node affinity as Kubernetes error messages do, with the field names of the internal Go type.
+fn format_affinity(affinity: &Map) -> ShownValue {
+    let format_list = |map: &Map, name: &str, format_item: &dyn Fn(&Map) -> String| {
+        if !is_set(map, name) {
             return "null".to_owned();
         }
-        let shown: Vec<String> = items(map, name).map(|(_, item)| show(item)).collect();
-        format!("[{}]", shown.join(","))
+        let formatted: Vec<String> = items(map, name).map(|(_, item)| format_item(item)).collect();
+        format!("[{}]", formatted.join(","))
     };
     let requirement = |requirement: &Map| {
-        let [key, operator] = ["key", "operator"].map(|name| Value::from(text(requirement, name)));
+        let [key, operator] = ["key", "operator"].map(|name| Value::from(string(requirement, name)));
         let values = requirement.get("values").unwrap_or(&Value::Null);
         format!("{{\"Key\":{key},\"Operator\":{operator},\"Values\":{values}}}")
     };
     let term = |term: &Map| {
-        let [expressions, fields] = ["matchExpressions", "matchFields"].map(|name| listed(term, name, &requirement));
+        let [expressions, fields] =
+            ["matchExpressions", "matchFields"].map(|name| format_list(term, name, &requirement));
         format!("{{\"MatchExpressions\":{expressions},\"MatchFields\":{fields}}}")
     };
     let required = object(affinity, "required").map_or_else(
         || "null".to_owned(),
-        |required| format!("{{\"NodeSelectorTerms\":{}}}", listed(required, "nodeSelectorTerms", &term)),
+        |required| format!("{{\"NodeSelectorTerms\":{}}}", format_list(required, "nodeSelectorTerms", &term)),
     );
     ShownValue::raw(format!("{{\"Required\":{required}}}"))
 }
 
-/// The source before; a secret to grow it with may be named later, and the new one is taken for the old one's.
-fn source_of<'a>(was: &'a Map, is: &'a Map, name: &str) -> Option<&'a Value> {
+/// Returns the source that the update must match. This is the old source, unless the update only adds a CSI
+/// `controllerExpandSecretRef`.
+fn expected_source<'a>(old_spec: &'a Map, new_spec: &'a Map, name: &str) -> Option<&'a Value> {
     const SECRET: &str = "controllerExpandSecretRef";
-    let (old, new) = (was.get(name), is.get(name));
+    let (old, new) = (old_spec.get(name), new_spec.get(name));
     let (Some(Value::Object(before)), Some(Value::Object(after)), "csi") = (old, new, name) else { return old };
-    let gains = !is_given(before, SECRET) && is_given(after, SECRET);
-    let rest = |map: &Map| {
+    let adds_secret = !is_set(before, SECRET) && is_set(after, SECRET);
+    let without_secret = |map: &Map| {
         let mut map = map.clone();
         map.remove(SECRET);
         map
     };
-    if gains && rest(before) == rest(after) { new } else { old }
+    if adds_secret && without_secret(before) == without_secret(after) { new } else { old }
 }
 
-/// What is said of a volume.
 pub(super) fn warnings(volume: &Map) -> Warnings {
     let annotations = object_at(volume, &["metadata", "annotations"]);
-    let old = OLD_ANNOTATIONS.iter().filter(|(key, _)| annotations.is_some_and(|have| have.contains_key(key)));
-    let mut warnings: Warnings = old.map(|(key, why)| format!("metadata.annotations[{key}]: {why}")).collect();
+    let old = DEPRECATED_ANNOTATIONS
+        .iter()
+        .filter(|(key, _)| annotations.is_some_and(|annotations| annotations.contains_key(key)));
+    let mut warnings: Warnings = old.map(|(key, reason)| format!("metadata.annotations[{key}]: {reason}")).collect();
     let Some(spec) = object(volume, "spec") else { return warnings };
-    if text(spec, "persistentVolumeReclaimPolicy") == "Recycle" {
+    if string(spec, "persistentVolumeReclaimPolicy") == "Recycle" {
         warnings.push(
             "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended \
              approach is to use dynamic provisioning."
                 .to_owned(),
         );
     }
-    let gone = GONE.iter().filter(|(name, ..)| is_given(spec, name));
-    warnings.extend(gone.map(|(_, shown, why)| format!("spec.{shown}: {why}")));
+    let deprecated = DEPRECATED_SOURCES.iter().filter(|(name, ..)| is_set(spec, name));
+    warnings.extend(deprecated.map(|(_, reported_name, reason)| format!("spec.{reported_name}: {reason}")));
     warnings
 }
 
@@ -277,16 +280,16 @@ mod tests {
     use crate::builtin::rules::testing::check;
     use crate::registry::{Operation, Strategy as _};
 
-    fn volume(more: Value) -> Value {
+    fn volume(extra: Value) -> Value {
         let mut spec = json!({"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}});
-        for (name, value) in more.as_object().expect("an object").iter() {
+        for (name, value) in extra.as_object().expect("an object").iter() {
             spec.as_object_mut().expect("an object").insert(name, value.clone());
         }
         json!({"spec": spec})
     }
 
     #[test]
-    fn a_volume_has_one_source_and_keeps_it() {
+    fn requires_one_immutable_source() {
         let check = |old, new, expect: &[&str]| check(&PERSISTENT_VOLUME, old, volume(new), expect);
         check(None, json!({"hostPath": {"path": "/a"}}), &[]);
         check(None, json!({}), &["spec: Required value: must specify a volume type"]);
@@ -313,17 +316,17 @@ mod tests {
             &["spec.persistentvolumesource: Forbidden: spec.persistentvolumesource is immutable after creation"],
         );
         let csi = json!({"csi": {"driver": "example.com", "volumeHandle": "h"}});
-        let more = json!({"csi": {"driver": "example.com", "volumeHandle": "h",
+        let extra = json!({"csi": {"driver": "example.com", "volumeHandle": "h",
             "controllerExpandSecretRef": {"name": "n", "namespace": "n"}}});
-        check(Some(volume(csi)), more, &[]);
+        check(Some(volume(csi)), extra, &[]);
     }
 
     #[test]
-    fn where_a_volume_can_be_reached_stays_but_for_labels_that_are_renamed() {
+    fn node_affinity_allows_only_ga_label_updates() {
         let local = |affinity: Value| {
-            let mut more = json!({"local": {"path": "/a"}});
-            more.as_object_mut().expect("an object").insert("nodeAffinity", affinity);
-            more
+            let mut extra = json!({"local": {"path": "/a"}});
+            extra.as_object_mut().expect("an object").insert("nodeAffinity", affinity);
+            extra
         };
         let on = |key: &str| {
             local(
@@ -336,11 +339,11 @@ mod tests {
         check(
             json!({"hostPath": {"path": "/a"}}),
             {
-                let mut more = on("a");
-                let map = more.as_object_mut().expect("an object");
+                let mut extra = on("a");
+                let map = extra.as_object_mut().expect("an object");
                 map.remove("local");
                 map.insert("hostPath", json!({"path": "/a"}));
-                more
+                extra
             },
             &[],
         );
@@ -355,21 +358,21 @@ mod tests {
     }
 
     #[test]
-    fn options_of_a_mount_that_takes_none_are_told_of_once_in_a_change_too() {
+    fn reports_unsupported_mount_options_once() {
         let annotated = || {
             let mut volume = volume(json!({"hostPath": {"path": "/a"}}));
             let metadata = json!({"annotations": {"volume.beta.kubernetes.io/mount-options": "ro"}});
             volume.as_object_mut().expect("an object").insert("metadata", metadata);
             volume
         };
-        let fault = "metadata.annotations.volume.beta.kubernetes.io/mount-options: Forbidden: may not specify mount options \
+        let message = "metadata.annotations.volume.beta.kubernetes.io/mount-options: Forbidden: may not specify mount options \
                      for this volume type";
-        check(&PERSISTENT_VOLUME, Some(annotated()), annotated(), &[fault]);
-        check(&PERSISTENT_VOLUME, None, annotated(), &[fault]);
+        check(&PERSISTENT_VOLUME, Some(annotated()), annotated(), &[message]);
+        check(&PERSISTENT_VOLUME, None, annotated(), &[message]);
     }
 
     #[test]
-    fn a_status_of_a_volume_without_the_time_of_its_phase_leaves_it() {
+    fn status_update_preserves_phase_transition_time() {
         let since = json!("2020-01-02T03:04:05Z");
         let with = |status: Value| {
             let mut volume = volume(json!({"hostPath": {"path": "/a"}}));
@@ -388,15 +391,15 @@ mod tests {
     }
 
     #[test]
-    fn what_fills_a_claim_is_told_once_or_twice_the_same() {
-        let claim = |more: Value| {
-            let mut claim = volume(more);
+    fn claim_data_sources_must_match() {
+        let claim = |extra: Value| {
+            let mut claim = volume(extra);
             let spec = claim.get_mut("spec").and_then(Value::as_object_mut).expect("a spec");
             spec.remove("capacity");
             spec.insert("resources", json!({"requests": {"storage": "1Gi"}}));
             claim
         };
-        let check = |more: Value, expect: &[&str]| check(&PERSISTENT_VOLUME_CLAIM, None, claim(more), expect);
+        let check = |extra: Value, expect: &[&str]| check(&PERSISTENT_VOLUME_CLAIM, None, claim(extra), expect);
         let source = json!({"kind": "PersistentVolumeClaim", "name": "a"});
         check(json!({"dataSource": (source.clone()), "dataSourceRef": (source.clone())}), &[]);
         check(

@@ -1,9 +1,7 @@
-//! What a value of a built-in type looks like in JSON once Go has read and written it: unknown members
-//! dropped, nulls and empty values gone or back where the type always shows them, times and bytes in
-//! their one form.
+//! Converts built-in objects to the canonical JSON that a round trip through their Go types produces.
 //!
-//! Clients see that form in every answer, whatever they sent, so it is made once, when a body is decoded.
-//! What values mean is left to the strategies.
+//! Unknown fields are dropped, empty values follow the JSON tags, and times and bytes are normalized. Every response
+//! uses this form, so the conversion runs once, when a request body is decoded. Strategies validate the values.
 
 use allotment_machinery::field::note;
 use allotment_machinery::json::{Map, Value};
@@ -17,28 +15,28 @@ use jiff::Timestamp;
 use crate::builtin::types::{self, Field, Message, SCHEMA_PROPS, Type};
 use crate::registry::{DecodeError, Decoded};
 
-/// Go's decoder takes bits that padding leaves over; so does this.
+/// A base64 engine that accepts non-zero trailing bits, as Go does.
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&STANDARD, GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true));
 
-/// Brings an object of the kind `message` into form, in place. `metadata` is left alone.
+/// Canonicalizes an object in place, except for its top-level `metadata`.
 ///
 /// # Errors
-/// What Go's decoder would say of the first value that does not fit its type.
+/// Returns Go's error for the first value that does not match its type.
 pub(crate) fn decode(message: &'static Message, object: &mut Map) -> Result<Decoded, DecodeError> {
-    Decoder::new(message).whole(object, true)
+    Decoder::new(message).run(object, true)
 }
 
-/// The same for all of an object, metadata included, or for a message that is no kind.
+/// Canonicalizes an object including its metadata. Also accepts messages that are not kinds.
 ///
 /// # Errors
-/// As [`decode`].
+/// See [`decode`].
 pub(crate) fn decode_whole(message: &'static Message, object: &mut Map) -> Result<Decoded, DecodeError> {
-    Decoder::new(message).whole(object, false)
+    Decoder::new(message).run(object, false)
 }
 
-/// Makes nulls of the empty lists and maps that a decoded object of the kind `message` still shows: kinds are
-/// stored as protobuf, which does not tell an empty list or map from none. Definitions are stored as JSON.
+/// Replaces the remaining empty lists and maps of a decoded object with null. Kubernetes stores built-in kinds as
+/// protobuf, which does not distinguish empty from nil. CRDs are exempt because it stores them as JSON.
 pub(crate) fn drop_empty(message: &'static Message, object: &mut Map) {
     if message.name.starts_with("apiextensions/") {
         return;
@@ -53,7 +51,7 @@ pub(crate) fn drop_empty(message: &'static Message, object: &mut Map) {
             }
             (ty, name) => {
                 if let Some(value) = object.get_mut(name) {
-                    drop_empty_within(ty, value);
+                    drop_empty_nested(ty, value);
                     if !field.pointer && is_empty_collection(ty, value) {
                         *value = Value::Null;
                     }
@@ -71,63 +69,67 @@ fn is_empty_collection(ty: &Type, value: &Value) -> bool {
     }
 }
 
-fn drop_empty_within(ty: &'static Type, value: &mut Value) {
+fn drop_empty_nested(ty: &'static Type, value: &mut Value) {
     match (ty, value) {
         (Type::Message(name), Value::Object(map)) => {
             if let Some(message) = types::message(name) {
                 drop_empty(message, map);
             }
         }
-        (Type::List(of), Value::Array(items)) => items.iter_mut().for_each(|item| drop_empty_within(of, item)),
-        (Type::Map(of), Value::Object(map)) => map.iter_mut().for_each(|(_, value)| drop_empty_within(of, value)),
+        (Type::List(element), Value::Array(items)) => {
+            items.iter_mut().for_each(|item| drop_empty_nested(element, item))
+        }
+        (Type::Map(element), Value::Object(map)) => {
+            map.iter_mut().for_each(|(_, value)| drop_empty_nested(element, value))
+        }
         _ => {}
     }
 }
 
 struct Decoder {
     unknown: Vec<String>,
-    /// Steps from the root: member names and `[index]`.
+    /// The current path, as field names and `[index]` segments.
     path: Vec<String>,
-    /// The message whose field is being read, for error texts.
+    /// The message that contains the current field, for error messages.
     owner: &'static Message,
-    /// The first value of the wrong type.
-    saved: Option<DecodeError>,
+    /// The first type mismatch.
+    first_error: Option<DecodeError>,
 }
 
-/// The field that `name` stands for, embedded messages included.
-fn field(message: &'static Message, name: &str) -> Option<&'static Field> {
-    message.fields.iter().find_map(|have| match (have.name, &have.ty) {
-        (".", Type::Message(inner)) => field(types::message(inner)?, name),
-        (own, _) => (own == name).then_some(have),
+/// Finds a field by name, searching embedded messages too.
+fn find_field(message: &'static Message, name: &str) -> Option<&'static Field> {
+    message.fields.iter().find_map(|field| match (field.name, &field.ty) {
+        (".", Type::Message(inner)) => find_field(types::message(inner)?, name),
+        (field_name, _) => (field_name == name).then_some(field),
     })
 }
 
-/// `spec.list[0].name`
-fn place(steps: &[String]) -> String {
+/// Formats a path such as `spec.list[0].name`.
+fn format_path(segments: &[String]) -> String {
     let mut text = String::new();
-    for step in steps {
-        if !text.is_empty() && !step.starts_with('[') {
+    for segment in segments {
+        if !text.is_empty() && !segment.starts_with('[') {
             text.push('.');
         }
-        text.push_str(step);
+        text.push_str(segment);
     }
     text
 }
 
 impl Decoder {
     fn new(message: &'static Message) -> Decoder {
-        Decoder { unknown: Vec::new(), path: Vec::new(), owner: message, saved: None }
+        Decoder { unknown: Vec::new(), path: Vec::new(), owner: message, first_error: None }
     }
 
-    fn whole(mut self, object: &mut Map, root: bool) -> Result<Decoded, DecodeError> {
-        *object = self.members(self.owner, std::mem::take(object), root)?;
-        match self.saved {
+    fn run(mut self, object: &mut Map, root: bool) -> Result<Decoded, DecodeError> {
+        *object = self.fields(self.owner, std::mem::take(object), root)?;
+        match self.first_error {
             Some(error) => Err(error),
             None => Ok(Decoded { unknown: self.unknown }),
         }
     }
 
-    fn members(&mut self, message: &'static Message, map: Map, root: bool) -> Result<Map, DecodeError> {
+    fn fields(&mut self, message: &'static Message, map: Map, root: bool) -> Result<Map, DecodeError> {
         let outer = std::mem::replace(&mut self.owner, message);
         let mut out = Vec::with_capacity(map.len());
         for (name, value) in map {
@@ -137,8 +139,8 @@ impl Decoder {
                 continue;
             }
             self.path.push(name);
-            match field(message, self.path.last().map_or("", String::as_str)) {
-                None => note(&mut self.unknown, || place(&self.path)),
+            match find_field(message, self.path.last().map_or("", String::as_str)) {
+                None => note(&mut self.unknown, || format_path(&self.path)),
                 Some(field) => {
                     if let Some(value) = self.field(field, value)? {
                         out.push((self.path.last().cloned().unwrap_or_default(), value));
@@ -149,11 +151,11 @@ impl Decoder {
         }
         self.owner = outer;
         let mut out = Map::from_iter(out);
-        fill(message, &mut out, root);
+        add_zero_values(message, &mut out, root);
         Ok(out)
     }
 
-    /// The value of a field that was given; `None` where Go leaves it out when it writes.
+    /// Decodes a field's value. Returns `None` if Go would omit it when encoding.
     fn field(&mut self, field: &'static Field, value: Value) -> Result<Option<Value>, DecodeError> {
         if value.is_null() {
             return Ok(None);
@@ -166,7 +168,7 @@ impl Decoder {
             Value::String(text) => text.is_empty() && field.ty != Type::IntOrString,
             Value::Bool(value) => !value,
             Value::Number(number) => number.as_i64() == Some(0) && field.ty != Type::IntOrString,
-            Value::Array(items) => items.is_empty() && field.ty != Type::RawExtension && !self.means_none(field),
+            Value::Array(items) => items.is_empty() && field.ty != Type::RawExtension && !self.keeps_empty_list(field),
             Value::Object(map) => map.is_empty() && matches!(field.ty, Type::Map(_)),
             Value::Null => true,
         };
@@ -176,48 +178,48 @@ impl Decoder {
         Ok(Some(value))
     }
 
-    /// Whether an empty list of a field is no list that is not given, for which a default would stand.
-    fn means_none(&self, field: &Field) -> bool {
+    /// Returns whether an empty list must be kept, because an unset list would be defaulted.
+    fn keeps_empty_list(&self, field: &Field) -> bool {
         (self.owner.name, field.name) == ("autoscaling/v2.HPAScalingRules", "policies")
     }
 
-    /// The value in form. One of the wrong type is noted and left out.
+    /// Decodes a value. On a recoverable error, records it and returns the zero value.
     fn value(&mut self, ty: &'static Type, value: Value) -> Result<Value, DecodeError> {
-        match self.typed(ty, value) {
+        match self.try_value(ty, value) {
             Err(error) if !error.at_once => {
-                self.saved.get_or_insert(error);
+                self.first_error.get_or_insert(error);
                 Ok(element_zero(ty))
             }
             done => done,
         }
     }
 
-    fn typed(&mut self, ty: &'static Type, value: Value) -> Result<Value, DecodeError> {
+    fn try_value(&mut self, ty: &'static Type, value: Value) -> Result<Value, DecodeError> {
         match (ty, value) {
             (_, Value::Null) => Ok(element_zero(ty)),
             (Type::String | Type::Duration, value @ Value::String(_)) => Ok(value),
-            (Type::Quantity, Value::String(text)) => quantity(&text),
-            (Type::Quantity, Value::Number(number)) => quantity(number.as_str()),
-            (Type::Quantity, other) => quantity(&other.to_string()),
+            (Type::Quantity, Value::String(text)) => canonical_quantity(&text),
+            (Type::Quantity, Value::Number(number)) => canonical_quantity(number.as_str()),
+            (Type::Quantity, other) => canonical_quantity(&other.to_string()),
             (Type::Bool, value @ Value::Bool(_)) => Ok(value),
             (Type::Double, value @ Value::Number(_)) => Ok(value),
             (Type::Int32 | Type::Int64 | Type::IntOrString, Value::Number(number)) => {
-                let fits = |value: &i64| *ty == Type::Int64 || i32::try_from(*value).is_ok();
-                match number.as_i64().filter(fits) {
+                let in_range = |value: &i64| *ty == Type::Int64 || i32::try_from(*value).is_ok();
+                match number.as_i64().filter(in_range) {
                     Some(value) => Ok(Value::from(value)),
                     None => Err(self.mismatch(&format!("number {number}"), ty)),
                 }
             }
             (Type::IntOrString, value @ Value::String(_)) => Ok(value),
-            (Type::Bytes, Value::String(text)) => bytes(&text),
-            (Type::Bytes, Value::Array(items)) => self.listed_bytes(&items),
-            (Type::Time, Value::String(text)) => point(&text, time::parse, time::format),
-            (Type::MicroTime, Value::String(text)) => point(&text, time::parse_micro, time::format_micro),
+            (Type::Bytes, Value::String(text)) => canonical_bytes(&text),
+            (Type::Bytes, Value::Array(items)) => self.byte_array(&items),
+            (Type::Time, Value::String(text)) => canonical_time(&text, time::parse, time::format),
+            (Type::MicroTime, Value::String(text)) => canonical_time(&text, time::parse_micro, time::format_micro),
             (Type::Json, value) => Ok(value),
             (Type::FieldsV1, value @ Value::Object(_)) | (Type::RawExtension, value) => Ok(value),
-            (Type::List(of), Value::Array(items)) => self.items(of, items),
+            (Type::List(element), Value::Array(items)) => self.items(element, items),
             (Type::Items, Value::Array(items)) => self.items(&Type::String, items),
-            (Type::Map(of), Value::Object(map)) => self.entries(of, map),
+            (Type::Map(element), Value::Object(map)) => self.entries(element, map),
             (Type::Message(name), Value::Object(map)) => self.message(name, map),
             (Type::SchemaOrBool, value @ Value::Bool(_)) => Ok(value),
             (Type::SchemaOrArray, Value::Array(items)) => self.items(&Type::Message(SCHEMA_PROPS), items),
@@ -229,8 +231,8 @@ impl Decoder {
         }
     }
 
-    /// Bytes may be written as a list of numbers too.
-    fn listed_bytes(&self, items: &[Value]) -> Result<Value, DecodeError> {
+    /// Decodes bytes from a list of numbers, which Go also accepts.
+    fn byte_array(&self, items: &[Value]) -> Result<Value, DecodeError> {
         let mut out = Vec::with_capacity(items.len());
         for item in items {
             let byte = match item {
@@ -241,76 +243,77 @@ impl Decoder {
                 Value::Number(number) => format!("number {number}"),
                 other => other.go_kind().to_owned(),
             };
-            out.push(byte.ok_or_else(|| self.mismatch_of(&found, "uint8"))?);
+            out.push(byte.ok_or_else(|| self.unmarshal_error(&found, "uint8"))?);
         }
         Ok(Value::from(BASE64.encode(out)))
     }
 
     fn message(&mut self, name: &str, map: Map) -> Result<Value, DecodeError> {
         match types::message(name) {
-            Some(message) => Ok(Value::Object(self.members(message, map, false)?)),
+            Some(message) => Ok(Value::Object(self.fields(message, map, false)?)),
             None => Ok(Value::Object(map)),
         }
     }
 
-    fn items(&mut self, of: &'static Type, items: Vec<Value>) -> Result<Value, DecodeError> {
+    fn items(&mut self, element: &'static Type, items: Vec<Value>) -> Result<Value, DecodeError> {
         let mut out = Vec::with_capacity(items.len());
         for (index, item) in items.into_iter().enumerate() {
             self.path.push(format!("[{index}]"));
-            out.push(self.value(of, item)?);
+            out.push(self.value(element, item)?);
             self.path.pop();
         }
         Ok(Value::Array(out))
     }
 
-    fn entries(&mut self, of: &'static Type, map: Map) -> Result<Value, DecodeError> {
+    fn entries(&mut self, element: &'static Type, map: Map) -> Result<Value, DecodeError> {
         let mut out = Vec::with_capacity(map.len());
         for (key, value) in map {
             self.path.push(key);
-            let value = self.value(of, value)?;
+            let value = self.value(element, value)?;
             out.push((self.path.pop().unwrap_or_default(), value));
         }
         Ok(Value::Object(Map::from_iter(out)))
     }
 
-    /// Where the decoder is, as strict decoding names it.
+    /// Returns Go's type mismatch error for the current path.
     fn mismatch(&self, found: &str, ty: &Type) -> DecodeError {
         let at_once = matches!(ty, Type::IntOrString | Type::Time | Type::MicroTime | Type::Duration);
-        DecodeError { at_once, ..self.mismatch_of(found, &go_type(ty)) }
+        DecodeError { at_once, ..self.unmarshal_error(found, &go_type(ty)) }
     }
 
-    fn mismatch_of(&self, found: &str, ty: &str) -> DecodeError {
-        let steps: Vec<&str> = self.path.iter().map(String::as_str).filter(|step| !step.starts_with('[')).collect();
+    fn unmarshal_error(&self, found: &str, ty: &str) -> DecodeError {
+        let segments: Vec<&str> =
+            self.path.iter().map(String::as_str).filter(|segment| !segment.starts_with('[')).collect();
         let owner = self.owner.name.rsplit('.').next().unwrap_or_default();
-        let place = steps.join(".");
+        let path = segments.join(".");
         DecodeError {
-            message: format!("json: cannot unmarshal {found} into Go struct field {owner}.{place} of type {ty}"),
+            message: format!("json: cannot unmarshal {found} into Go struct field {owner}.{path} of type {ty}"),
             at_once: false,
         }
     }
 }
 
-/// Puts in what Go shows even where it was not given.
-fn fill(message: &'static Message, out: &mut Map, root: bool) {
+/// Adds the unset fields that Go always encodes.
+fn add_zero_values(message: &'static Message, out: &mut Map, root: bool) {
     for field in &message.fields {
         if let (".", Type::Message(name)) = (field.name, &field.ty) {
             if let Some(inner) = types::message(name) {
-                fill(inner, out, false);
+                add_zero_values(inner, out, false);
             }
             continue;
         }
         if root && field.name == "metadata" || out.contains_key(field.name) {
             continue;
         }
-        if let Some(value) = absent(field) {
+        if let Some(value) = unset_value(field) {
             out.insert(field.name, value);
         }
     }
 }
 
-/// What Go writes for a field that has its zero value; `None` for nothing. `omitempty` does not leave
-/// out structs, `omitzero` does.
-fn absent(field: &Field) -> Option<Value> {
+/// Returns Go's encoding of an unset field, or `None` if it is omitted. Unlike `omitzero`, `omitempty` does not omit
+/// structs.
+fn unset_value(field: &Field) -> Option<Value> {
     let is_struct = matches!(
         field.ty,
         Type::Message(_) | Type::Time | Type::MicroTime | Type::IntOrString | Type::Quantity | Type::RawExtension
@@ -324,12 +327,12 @@ fn absent(field: &Field) -> Option<Value> {
     zero(&field.ty)
 }
 
-/// What the member `name` of a message is where nothing is given.
-pub(crate) fn empty(message: &Message, name: &str) -> Option<Value> {
-    message.fields.iter().find(|field| field.name == name).and_then(absent)
+/// Returns Go's encoding of the field `name` when it is unset.
+pub(crate) fn unset_field(message: &Message, name: &str) -> Option<Value> {
+    message.fields.iter().find(|field| field.name == name).and_then(unset_value)
 }
 
-/// The zero value of a type as Go writes it.
+/// Returns Go's encoding of a type's zero value.
 fn zero(ty: &Type) -> Option<Value> {
     Some(match ty {
         Type::String => Value::from(""),
@@ -339,14 +342,14 @@ fn zero(ty: &Type) -> Option<Value> {
         Type::Int32 | Type::Int64 | Type::Double | Type::IntOrString => Value::from(0),
         Type::Message(name) => {
             let mut map = Map::new();
-            fill(types::message(name)?, &mut map, false);
+            add_zero_values(types::message(name)?, &mut map, false);
             Value::Object(map)
         }
         _ => Value::Null,
     })
 }
 
-/// What `null` in a list or map of this type becomes.
+/// Returns the value that a null list item or map value decodes to.
 fn element_zero(ty: &Type) -> Value {
     match ty {
         Type::Bytes => Value::from(""),
@@ -354,41 +357,39 @@ fn element_zero(ty: &Type) -> Value {
     }
 }
 
-fn bytes(text: &str) -> Result<Value, DecodeError> {
+fn canonical_bytes(text: &str) -> Result<Value, DecodeError> {
     let wrapped = text.contains(['\n', '\r']);
-    let plain = if wrapped { text.replace(['\n', '\r'], "") } else { text.to_owned() };
-    let decoded = BASE64.decode(&plain).map_err(|error| {
-        let place = match error {
-            base64::DecodeError::InvalidByte(place, _) | base64::DecodeError::InvalidLastSymbol(place, _) => place,
+    let unwrapped = if wrapped { text.replace(['\n', '\r'], "") } else { text.to_owned() };
+    let decoded = BASE64.decode(&unwrapped).map_err(|error| {
+        let offset = match error {
+            base64::DecodeError::InvalidByte(offset, _) | base64::DecodeError::InvalidLastSymbol(offset, _) => offset,
             base64::DecodeError::InvalidLength(length) => length / 4 * 4,
-            base64::DecodeError::InvalidPadding => plain.len(),
+            base64::DecodeError::InvalidPadding => unwrapped.len(),
         };
-        DecodeError { message: format!("illegal base64 data at input byte {place}"), at_once: false }
+        DecodeError { message: format!("illegal base64 data at input byte {offset}"), at_once: false }
     })?;
     Ok(Value::String(BASE64.encode(decoded)))
 }
 
-fn at_once(error: impl std::fmt::Display) -> DecodeError {
+fn fatal_error(error: impl std::fmt::Display) -> DecodeError {
     DecodeError { message: error.to_string(), at_once: true }
 }
 
-/// An amount in its one form.
-fn quantity(text: &str) -> Result<Value, DecodeError> {
-    let quantity = text.trim().parse::<Quantity>().map_err(at_once)?;
+fn canonical_quantity(text: &str) -> Result<Value, DecodeError> {
+    let quantity = text.trim().parse::<Quantity>().map_err(fatal_error)?;
     Ok(Value::from(quantity.to_string()))
 }
 
-/// A point in time in its one form.
-fn point(
+fn canonical_time(
     text: &str,
     parse: fn(&str) -> Result<Timestamp, TimeError>,
     format: fn(Timestamp) -> String,
 ) -> Result<Value, DecodeError> {
-    let time = parse(text).map_err(at_once)?;
+    let time = parse(text).map_err(fatal_error)?;
     Ok(Value::String(format(time)))
 }
 
-/// What Go calls a type.
+/// Returns the Go name of a type.
 fn go_type(ty: &Type) -> String {
     match ty {
         Type::String => "string".to_owned(),
@@ -397,8 +398,8 @@ fn go_type(ty: &Type) -> String {
         Type::Int64 => "int64".to_owned(),
         Type::Double => "float64".to_owned(),
         Type::Bytes => "[]uint8".to_owned(),
-        Type::List(of) => format!("[]{}", go_type(of)),
-        Type::Map(of) => format!("map[string]{}", go_type(of)),
+        Type::List(element) => format!("[]{}", go_type(element)),
+        Type::Map(element) => format!("map[string]{}", go_type(element)),
         Type::Message(name) => {
             // `core/v1.Secret` is `v1.Secret` in Go.
             name.split_once('/').map_or(*name, |(_, rest)| rest).to_owned()
@@ -431,16 +432,16 @@ mod tests {
         let message = types::message(name).expect(name);
         let decoded = decode(message, &mut object);
         drop_empty(message, &mut object);
-        let shown = match decoded {
+        let actual = match decoded {
             Ok(decoded) if decoded.unknown.is_empty() => Value::Object(object).to_string(),
             Ok(decoded) => format!("{} unknown: {}", Value::Object(object), decoded.unknown.join(" ")),
             Err(error) => error.message,
         };
-        assert_eq!(shown, expect, "{input}");
+        assert_eq!(actual, expect, "{input}");
     }
 
     #[test]
-    fn empty_values_are_left_out_where_go_leaves_them_out() {
+    fn omits_empty_values_like_go() {
         check("core/v1.ConfigMap", r#"{"data":{},"immutable":null,"binaryData":null}"#, "{}");
         check(
             "core/v1.ConfigMap",
@@ -467,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_lists_are_there_until_it_is_known_who_wrote_them() {
+    fn decode_keeps_empty_lists_for_field_management() {
         for (name, input, expect) in [
             ("rbac/v1.Role", r#"{"rules":[]}"#, r#"{"rules":[]}"#),
             ("rbac/v1.Role", r#"{"rules":null}"#, r#"{"rules":null}"#),
@@ -480,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_embedded_messages_stand_inline() {
+    fn inlines_embedded_fields() {
         check(
             "core/v1.Pod",
             r#"{"spec":{"volumes":[{"name":"v","configMap":{"name":"c"},"no":1}],"containers":[]}}"#,
@@ -489,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_types_are_refused_in_the_words_of_go() {
+    fn type_errors_match_go() {
         check(
             "core/v1.ConfigMap",
             r#"{"data":{"a":1}}"#,
@@ -526,7 +527,7 @@ mod tests {
     }
 
     #[test]
-    fn schemas_contain_themselves() {
+    fn decodes_recursive_schemas() {
         check(
             "apiextensions/v1.JSONSchemaProps",
             r#"{"properties":{"a":{"items":{"type":"object"},"additionalProperties":true,"enum":[null,1.0]}},"x":1}"#,
@@ -535,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_of_the_object_itself_is_the_callers_and_that_of_parts_is_not() {
+    fn skips_only_top_level_metadata() {
         check("core/v1.ConfigMap", r#"{"metadata":{"nope":1}}"#, r#"{"metadata":{"nope":1}}"#);
         check(
             "apps/v1.DaemonSet",
@@ -543,7 +544,7 @@ mod tests {
             r#"{"spec":{"selector":null,"template":{"metadata":{},"spec":{"containers":null}},"updateStrategy":{}},"status":{"currentNumberScheduled":0,"desiredNumberScheduled":0,"numberMisscheduled":0,"numberReady":0}} unknown: spec.template.metadata.nope"#,
         );
         let mut metadata = Map::from_iter([("name".to_owned(), Value::from(""))]);
-        let message = types::message("meta/v1.ObjectMeta").expect("is there");
+        let message = types::message("meta/v1.ObjectMeta").expect("exists");
         assert_eq!(decode_whole(message, &mut metadata), Ok(Decoded::default()));
         assert!(metadata.is_empty());
     }
@@ -569,9 +570,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decoding_what_was_decoded_changes_nothing(value in any_json(), index in 0usize..500) {
+        fn decoding_is_idempotent(value in any_json(), index in 0usize..500) {
             let names = types::names();
-            let message = types::message(names[index % names.len()]).expect("is there");
+            let message = types::message(names[index % names.len()]).expect("exists");
             if let Value::Object(mut object) = value
                 && decode(message, &mut object).is_ok()
             {

@@ -1,9 +1,7 @@
-//! What members of built-in types are when nothing is given: what the types declare, a table of the
-//! others, and a function for each message whose defaults depend on its members
-//! (`k8s.io/kubernetes/pkg/apis/*/v1`, SetDefaults_*).
+//! Defaulting for built-in types (`SetDefaults_*` in `k8s.io/kubernetes/pkg/apis/*/v1`).
 //!
-//! Parents come before their parts, as in Kubernetes. What a whole object needs beyond its messages is left
-//! to the kinds' strategies.
+//! Defaults come from `defaults.txt`, the type table and [`conditional_defaults`]. As in Kubernetes, a message is
+//! defaulted before its nested messages. Any other defaults are set by the kind's strategy.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -16,52 +14,52 @@ use crate::builtin::types::{self, Field, Message, Type};
 
 const TABLE: &str = include_str!("defaults.txt");
 
-type Members = Vec<(&'static str, Value)>;
+type FieldDefaults = Vec<(&'static str, Value)>;
 
-/// The table, by message.
-static DEFAULTS: LazyLock<BTreeMap<&'static str, Members>> = LazyLock::new(|| {
-    let mut defaults: BTreeMap<&'static str, Members> = BTreeMap::new();
+/// The contents of `defaults.txt`, by message name.
+static DEFAULTS: LazyLock<BTreeMap<&'static str, FieldDefaults>> = LazyLock::new(|| {
+    let mut defaults: BTreeMap<&'static str, FieldDefaults> = BTreeMap::new();
     let mut message = "";
     for line in TABLE.lines().filter(|line| !line.starts_with('#')) {
         match line.strip_prefix('=') {
             Some(name) => message = name,
-            None => defaults.entry(message).or_default().extend(parse_member(line)),
+            None => defaults.entry(message).or_default().extend(parse_default(line)),
         }
     }
     defaults
 });
 
-fn parse_member(line: &'static str) -> Option<(&'static str, Value)> {
+fn parse_default(line: &'static str) -> Option<(&'static str, Value)> {
     let (name, value) = line.split_once(' ')?;
     Some((name, json::parse(value.as_bytes()).ok()?))
 }
 
-/// Fills in what is not given, in place, in an object that has been decoded.
+/// Applies defaults to a decoded object, recursively.
 pub(crate) fn apply(message: &'static Message, object: &mut Map) {
-    if let Some(members) = DEFAULTS.get(message.name) {
-        for (name, value) in members {
+    if let Some(fields) = DEFAULTS.get(message.name) {
+        for (name, value) in fields {
             let pointer = message.fields.iter().find(|field| field.name == *name).is_some_and(|field| field.pointer);
-            set_absent(object, name, pointer, value);
+            set_if_unset(object, name, pointer, value);
         }
     }
     for field in message.fields.iter().filter(|field| field.name != ".") {
         if let Some(default) = &field.default {
-            let shows_nothing = !field.pointer && is_zero(default);
-            if !shows_nothing {
-                set_absent(object, field.name, field.pointer, default);
+            let is_zero_default = !field.pointer && is_zero(default);
+            if !is_zero_default {
+                set_if_unset(object, field.name, field.pointer, default);
             }
         }
     }
     conditional_defaults::apply(message.name, object);
     for field in &message.fields {
-        parts(field, object);
+        apply_nested(field, object);
     }
 }
 
-/// A pointer that is not there, or a value that Go cannot tell from absence.
-fn set_absent(object: &mut Map, name: &str, pointer: bool, default: &Value) {
-    let given = object.get(name).is_some_and(|value| !value.is_null() && (pointer || !is_zero(value)));
-    if !given {
+/// Sets a field that Go considers unset: a nil pointer, or the zero value of any other type.
+fn set_if_unset(object: &mut Map, name: &str, pointer: bool, default: &Value) {
+    let has_value = object.get(name).is_some_and(|value| !value.is_null() && (pointer || !is_zero(value)));
+    if !has_value {
         object.insert(name, default.clone());
     }
 }
@@ -77,8 +75,8 @@ fn is_zero(value: &Value) -> bool {
     }
 }
 
-fn parts(field: &'static Field, object: &mut Map) {
-    let Some(inner) = message_of(&field.ty) else {
+fn apply_nested(field: &'static Field, object: &mut Map) {
+    let Some(inner) = nested_message(&field.ty) else {
         if field.ty == Type::Map(Box::new(Type::Quantity)) {
             round_quantities(object.get_mut(field.name));
         }
@@ -99,17 +97,17 @@ fn parts(field: &'static Field, object: &mut Map) {
     }
 }
 
-/// The message that a value of this type is, or is made of. Metadata has no defaults, schemas have none.
-fn message_of(ty: &'static Type) -> Option<&'static Message> {
+/// Returns the message of a type or of its elements. Skips metadata and CRD schemas, which have no defaults.
+fn nested_message(ty: &'static Type) -> Option<&'static Message> {
     match ty {
         Type::Message("meta/v1.ObjectMeta" | types::SCHEMA_PROPS) => None,
         Type::Message(name) => types::message(name),
-        Type::List(of) | Type::Map(of) => message_of(of),
+        Type::List(element) | Type::Map(element) => nested_message(element),
         _ => None,
     }
 }
 
-/// Lists of resources know no smaller part than a thousandth.
+/// Rounds the quantities of a resource list up to milli-units.
 fn round_quantities(list: Option<&mut Value>) {
     const MILLI: i128 = 1_000_000;
     let Some(Value::Object(list)) = list else { return };
@@ -129,21 +127,21 @@ mod tests {
     fn check(name: &str, input: &str, expect: &str) {
         let message = types::message(name).expect(name);
         let mut object = json::parse(input.as_bytes()).expect(input).as_object().expect("an object").clone();
-        crate::builtin::types::canonical::decode(message, &mut object).expect("fits its type");
+        crate::builtin::types::canonical::decode(message, &mut object).expect("object matches its type");
         apply(message, &mut object);
         assert_eq!(Value::Object(object.clone()).to_string(), expect, "{input}");
         let once = object.clone();
         apply(message, &mut object);
-        assert_eq!(object, once, "defaults filled in again change nothing");
+        assert_eq!(object, once, "defaulting is idempotent");
     }
 
     #[test]
-    fn every_line_of_the_table_names_a_member_of_its_message() {
+    fn table_names_existing_fields() {
         let mut lines = 0;
-        for (name, members) in &*DEFAULTS {
-            let message = types::message(name).unwrap_or_else(|| panic!("{name} is no message"));
-            for (member, _) in members {
-                assert!(message.fields.iter().any(|field| field.name == *member), "{name}.{member}");
+        for (name, fields) in &*DEFAULTS {
+            let message = types::message(name).unwrap_or_else(|| panic!("unknown message {name}"));
+            for (field_name, _) in fields {
+                assert!(message.fields.iter().any(|field| field.name == *field_name), "{name}.{field_name}");
                 lines += 1;
             }
         }
@@ -151,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_are_not_given_have_their_defaults() {
+    fn defaults_unset_fields() {
         check(
             "core/v1.Probe",
             r#"{"httpGet":{"port":80},"periodSeconds":5}"#,
@@ -176,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn images_without_a_tag_are_pulled_always() {
+    fn defaults_pull_policy_from_tag() {
         for (image, expect) in [
             ("i", "Always"),
             ("i:latest", "Always"),
@@ -187,13 +185,13 @@ mod tests {
             ("i:latest@sha256:0123456789012345678901234567890123456789012345678901234567890123", "Always"),
         ] {
             let mut container = Map::from_iter([("image".to_owned(), Value::from(image))]);
-            apply(types::message("core/v1.Container").expect("is there"), &mut container);
+            apply(types::message("core/v1.Container").expect("exists"), &mut container);
             assert_eq!(container.get("imagePullPolicy"), Some(&Value::from(expect)), "{image}");
         }
     }
 
     #[test]
-    fn amounts_of_resources_are_rounded_up_to_thousandths() {
+    fn rounds_quantities_up_to_milli() {
         check(
             "core/v1.ResourceRequirements",
             r#"{"limits":{"cpu":"1.0001","memory":"1024Mi"}}"#,

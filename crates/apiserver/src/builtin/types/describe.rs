@@ -1,42 +1,42 @@
-//! What the fields of built-in types mean, in a line each, for `kubectl explain` and other readers of the
-//! OpenAPI documents. The texts are our own and are kept by hand in `descriptions.txt`; the types are not.
+//! One-line descriptions of built-in types and fields, for the OpenAPI documents and `kubectl explain`.
+//!
+//! Unlike the type table, `descriptions.txt` is not generated from Kubernetes. Edit it directly.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-const TEXTS: &str = include_str!("descriptions.txt");
+const TABLE: &str = include_str!("descriptions.txt");
 
-/// Message and field to text. The message is empty for names that mean the same everywhere, the field
-/// for what the message itself is.
+/// Descriptions by message and field name. An empty message name marks the fallback for a field of any message. An
+/// empty field name marks the description of the message itself.
 static DESCRIPTIONS: LazyLock<BTreeMap<(&'static str, &'static str), &'static str>> = LazyLock::new(|| {
-    let mut all = BTreeMap::new();
+    let mut descriptions = BTreeMap::new();
     let mut message = "";
-    for line in TEXTS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in TABLE.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (name, text) = line.split_once(' ').unwrap_or((line, ""));
         match name.strip_prefix('=') {
             Some(name) => {
                 message = name;
-                all.insert((message, ""), text);
+                descriptions.insert((message, ""), text);
             }
             None => {
-                all.insert((message, name), text);
+                descriptions.insert((message, name), text);
             }
         }
     }
-    all.retain(|_, text| !text.is_empty());
-    all
+    descriptions.retain(|_, text| !text.is_empty());
+    descriptions
 });
 
-/// What `field` of `message` means, or what `message` is where `field` is empty; `None` where nothing is
-/// written about it.
+/// Returns the description of `field`, or of `message` itself if `field` is empty.
 pub(crate) fn describe(message: &str, field: &str) -> Option<&'static str> {
-    let own = DESCRIPTIONS.get(&(message, field));
-    own.or_else(|| DESCRIPTIONS.get(&("", field)).filter(|_| !field.is_empty())).copied()
+    let specific = DESCRIPTIONS.get(&(message, field));
+    specific.or_else(|| DESCRIPTIONS.get(&("", field)).filter(|_| !field.is_empty())).copied()
 }
 
-/// Names the content of all texts.
+/// Returns the raw description table, for use in digests.
 pub(crate) fn descriptions() -> &'static str {
-    TEXTS
+    TABLE
 }
 
 #[cfg(test)]
@@ -47,27 +47,27 @@ mod tests {
     fn has_field(message: &'static types::Message, name: &str) -> bool {
         message.fields.iter().any(|field| match (field.name, &field.ty) {
             (".", types::Type::Message(inner)) => types::message(inner).is_some_and(|inner| has_field(inner, name)),
-            (own, _) => own == name,
+            (field_name, _) => field_name == name,
         })
     }
 
     #[test]
-    fn every_text_is_about_a_message_or_a_field_that_there_is() {
+    fn descriptions_name_existing_fields() {
         for (message, field) in DESCRIPTIONS.keys().filter(|(message, _)| !message.is_empty()) {
-            let found = types::message(message).unwrap_or_else(|| panic!("there is no {message}"));
+            let found = types::message(message).unwrap_or_else(|| panic!("unknown message {message}"));
             assert!(field.is_empty() || has_field(found, field), "{message} has no {field}");
         }
     }
 
     #[test]
-    fn texts_are_one_sentence_or_two_and_end_as_sentences_do() {
+    fn descriptions_are_short_sentences() {
         for ((message, field), text) in DESCRIPTIONS.iter() {
             assert!(text.ends_with('.') && text.len() < 300, "{message}.{field}: {text}");
         }
     }
 
     #[test]
-    fn names_that_mean_the_same_everywhere_are_described_once() {
+    fn common_fields_share_a_description() {
         assert_eq!(describe("core/v1.ConfigMap", "metadata"), describe("core/v1.Secret", "metadata"));
         assert!(describe("core/v1.ConfigMap", "").is_some());
         assert_eq!(describe("core/v1.ConfigMap", "nope"), None);

@@ -1,5 +1,6 @@
-//! Built-in types as schemas: made from the type table when a kind is first patched or described, shared
-//! by all kinds that contain a type. Types that nobody asks for cost nothing.
+//! Builds schemas for built-in types from the type table.
+//!
+//! A schema is built when a kind is first patched or described. All kinds that contain a type share its schema.
 
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -9,26 +10,25 @@ use allotment_machinery::schema::{ListType, MapType, NamedSchema, Patch, Schema,
 
 use crate::builtin::types::{self, Field, List, Message, Type};
 
-/// What has been made so far, by message name. Types contain themselves, so a name is known before its
-/// schema is.
-static MADE: LazyLock<Mutex<BTreeMap<&'static str, NamedSchema>>> = LazyLock::new(Mutex::default);
+/// Schemas built so far, by message name. Types can be recursive, so an entry is added before it is defined.
+static CACHE: LazyLock<Mutex<BTreeMap<&'static str, NamedSchema>>> = LazyLock::new(Mutex::default);
 
-/// The schema of a message; any value where there is no such message.
+/// Returns the schema of a message. The schema of an unknown message accepts any value.
 pub(crate) fn schema(name: &'static str) -> NamedSchema {
-    let mut made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
-    named(name, &mut made)
+    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    message_schema(name, &mut cache)
 }
 
-fn named(name: &'static str, made: &mut BTreeMap<&'static str, NamedSchema>) -> NamedSchema {
-    if let Some(known) = made.get(name) {
-        return known.clone();
+fn message_schema(name: &'static str, cache: &mut BTreeMap<&'static str, NamedSchema>) -> NamedSchema {
+    if let Some(cached) = cache.get(name) {
+        return cached.clone();
     }
     let node = NamedSchema::new(name);
-    made.insert(name, node.clone());
+    cache.insert(name, node.clone());
     if let Some(message) = types::message(name) {
         let mut properties = Vec::new();
         let mut required = Vec::new();
-        members(message, made, &mut properties, &mut required);
+        collect_properties(message, cache, &mut properties, &mut required);
         let mut schema = Schema::object(properties);
         schema.required = required.into();
         schema.map_type = if message.atomic { MapType::Atomic } else { MapType::Granular };
@@ -39,9 +39,9 @@ fn named(name: &'static str, made: &mut BTreeMap<&'static str, NamedSchema>) -> 
 
 type Properties = Vec<(Box<str>, SchemaRef)>;
 
-fn members(
+fn collect_properties(
     message: &'static Message,
-    made: &mut BTreeMap<&'static str, NamedSchema>,
+    cache: &mut BTreeMap<&'static str, NamedSchema>,
     properties: &mut Properties,
     required: &mut Vec<Box<str>>,
 ) {
@@ -51,57 +51,56 @@ fn members(
     for field in &message.fields {
         if let (".", Type::Message(name)) = (field.name, &field.ty) {
             if let Some(inner) = types::message(name) {
-                members(inner, made, properties, required);
+                collect_properties(inner, cache, properties, required);
             }
             continue;
         }
         if field.required {
             required.push(field.name.into());
         }
-        properties.push((field.name.into(), property(field, made)));
+        properties.push((field.name.into(), property(field, cache)));
     }
 }
 
-/// The schema of a field: that of its type, with what the field itself says.
-fn property(field: &'static Field, made: &mut BTreeMap<&'static str, NamedSchema>) -> SchemaRef {
-    let plain = node(&field.ty, made);
-    let says_something = field.list.is_some()
+/// Returns the schema of the field's type, with the field's markers applied.
+fn property(field: &'static Field, cache: &mut BTreeMap<&'static str, NamedSchema>) -> SchemaRef {
+    let base = type_schema(&field.ty, cache);
+    let has_markers = field.list.is_some()
         || field.atomic.is_some()
         || !field.patch_strategies.is_empty()
         || field.default.is_some()
         || !field.values.is_empty();
-    if let Some(zero) = zero(field).filter(|_| !says_something) {
+    if let Some(zero) = zero_default_schema(field).filter(|_| !has_markers) {
         return zero;
     }
-    // A field that says something of a named type needs a node of its own, which a copy of the type is;
-    // the types in it stay shared.
-    if !says_something {
-        return plain;
+    // Markers apply to this field only, so they go on a shallow copy of the type's schema. Nested types stay shared.
+    if !has_markers {
+        return base;
     }
-    let mut own = plain.get().clone();
-    own.list_type = match &field.list {
+    let mut schema = base.get().clone();
+    schema.list_type = match &field.list {
         Some(List::Set) => ListType::Set,
         Some(List::Map(keys)) => ListType::Map(keys.iter().map(|key| Box::from(*key)).collect()),
-        Some(List::Atomic) | None => own.list_type,
+        Some(List::Atomic) | None => schema.list_type,
     };
     if let Some(atomic) = field.atomic {
-        own.map_type = if atomic { MapType::Atomic } else { MapType::Granular };
+        schema.map_type = if atomic { MapType::Atomic } else { MapType::Granular };
     }
     if !field.patch_strategies.is_empty() {
         let strategies = field.patch_strategies.iter().map(|strategy| Box::from(*strategy)).collect();
-        own.patch = Some(Box::new(Patch { strategies, merge_key: field.patch_key.into() }));
+        schema.patch = Some(Box::new(Patch { strategies, merge_key: field.patch_key.into() }));
     }
-    own.default = field.default.clone().map(Box::new);
+    schema.default = field.default.clone().map(Box::new);
     if !field.values.is_empty() {
         let values = field.values.iter().map(|value| Value::from(value.replace('~', " "))).collect();
-        own.rules.get_or_insert_default().one_of_values = values;
+        schema.rules.get_or_insert_default().one_of_values = values;
     }
-    own.into()
+    schema.into()
 }
 
-/// The node of a scalar that Go writes even where it is zero, which the published schemas call its default:
-/// elements of lists are told apart by it where it is not given. There is one for each type.
-fn zero(field: &'static Field) -> Option<SchemaRef> {
+/// Returns the shared schema for a scalar field that Go serializes even when it is zero. Kubernetes publishes the zero
+/// value as the default, and uses it for a list map key that is unset.
+fn zero_default_schema(field: &'static Field) -> Option<SchemaRef> {
     static NODES: LazyLock<[SchemaRef; 4]> = LazyLock::new(|| {
         let node = |shape, format: &str, zero: Value| {
             let schema = if format.is_empty() { Schema::of(shape) } else { Schema::of(shape).with_format(format) };
@@ -117,41 +116,41 @@ fn zero(field: &'static Field) -> Option<SchemaRef> {
     if field.pointer || field.omit_empty || field.omit_zero {
         return None;
     }
-    let [text, short, long, truth] = &*NODES;
+    let [string, int32, int64, boolean] = &*NODES;
     let node = match field.ty {
-        Type::String => text,
-        Type::Int32 => short,
-        Type::Int64 => long,
-        Type::Bool => truth,
+        Type::String => string,
+        Type::Int32 => int32,
+        Type::Int64 => int64,
+        Type::Bool => boolean,
         _ => return None,
     };
     Some(node.clone())
 }
 
-fn node(ty: &'static Type, made: &mut BTreeMap<&'static str, NamedSchema>) -> SchemaRef {
-    let text = |format: &str| Schema::of(Shape::String).with_format(format);
-    // Whatever it is, it is one value: nobody owns a part of it.
+fn type_schema(ty: &'static Type, cache: &mut BTreeMap<&'static str, NamedSchema>) -> SchemaRef {
+    let string = |format: &str| Schema::of(Shape::String).with_format(format);
+    // Atomic, so a field manager cannot own part of the value.
     let any_object = || Schema { preserve_unknown: true, map_type: MapType::Atomic, ..Schema::of(Shape::Object) };
-    // That it is an object is for whoever reads it to say.
-    let anything_whole = || Schema { map_type: MapType::Atomic, ..Schema::anything() };
+    // The code that consumes the value checks that it is an object.
+    let any_atomic = || Schema { map_type: MapType::Atomic, ..Schema::anything() };
     match ty {
         Type::String | Type::Duration => Schema::of(Shape::String).into(),
-        // Numbers are quantities too, which a string with a format leaves open.
-        Type::Quantity => text("quantity").into(),
+        // A quantity can also be a number, which a string schema with a format allows.
+        Type::Quantity => string("quantity").into(),
         Type::Bool => Schema::of(Shape::Boolean).into(),
         Type::Int32 => Schema::of(Shape::Integer).with_format("int32").into(),
         Type::Int64 => Schema::of(Shape::Integer).with_format("int64").into(),
         Type::Double => Schema::of(Shape::Number).with_format("double").into(),
-        Type::Bytes => text("byte").into(),
-        Type::Time | Type::MicroTime => text("date-time").into(),
+        Type::Bytes => string("byte").into(),
+        Type::Time | Type::MicroTime => string("date-time").into(),
         Type::IntOrString => Schema::of(Shape::IntOrString).into(),
         Type::FieldsV1 => any_object().into(),
-        Type::RawExtension => anything_whole().into(),
+        Type::RawExtension => any_atomic().into(),
         Type::Json | Type::SchemaOrArray | Type::SchemaOrBool | Type::SchemaOrStrings => Schema::anything().into(),
         Type::Items => Schema::array(Schema::of(Shape::String)).into(),
-        Type::List(of) => Schema::array(node(of, made)).into(),
-        Type::Map(of) => Schema::map(node(of, made)).into(),
-        Type::Message(name) => named(name, made).into(),
+        Type::List(element) => Schema::array(type_schema(element, cache)).into(),
+        Type::Map(element) => Schema::map(type_schema(element, cache)).into(),
+        Type::Message(name) => message_schema(name, cache).into(),
     }
 }
 
@@ -160,7 +159,7 @@ mod tests {
     use super::*;
     use crate::builtin::types::SCHEMA_PROPS;
 
-    fn at(root: &'static str, path: &[&str]) -> Schema {
+    fn schema_at(root: &'static str, path: &[&str]) -> Schema {
         let root = schema(root);
         path.iter().fold(root.get().clone(), |node, step| match *step {
             "[]" => node.items.as_ref().expect("a list").get().clone(),
@@ -169,23 +168,23 @@ mod tests {
     }
 
     #[test]
-    fn fields_say_how_they_merge() {
-        let ports = at("core/v1.Service", &["spec", "ports"]);
+    fn applies_merge_markers() {
+        let ports = schema_at("core/v1.Service", &["spec", "ports"]);
         assert_eq!(ports.list_type, ListType::Map(["port".into(), "protocol".into()].into()));
         assert_eq!(ports.patch.as_ref().map(|patch| &*patch.merge_key), Some("port"));
-        assert_eq!(at("core/v1.Service", &["spec", "selector"]).map_type, MapType::Atomic);
-        let volumes = at("apps/v1.Deployment", &["spec", "template", "spec", "volumes"]);
-        let strategies = volumes.patch.expect("says how it merges").strategies;
+        assert_eq!(schema_at("core/v1.Service", &["spec", "selector"]).map_type, MapType::Atomic);
+        let volumes = schema_at("apps/v1.Deployment", &["spec", "template", "spec", "volumes"]);
+        let strategies = volumes.patch.expect("volumes has a patch strategy").strategies;
         assert_eq!(strategies.iter().map(|name| &**name).collect::<Vec<_>>(), ["merge", "retainKeys"]);
-        let protocol = at("core/v1.Service", &["spec", "ports", "[]", "protocol"]);
+        let protocol = schema_at("core/v1.Service", &["spec", "ports", "[]", "protocol"]);
         assert_eq!(protocol.default.as_deref(), Some(&Value::from("TCP")));
     }
 
     #[test]
-    fn types_contain_themselves_and_embedded_members_stand_inline() {
-        let deep = at(SCHEMA_PROPS, &["properties", "a", "not", "allOf", "[]", "type"]);
+    fn supports_recursive_and_embedded_types() {
+        let deep = schema_at(SCHEMA_PROPS, &["properties", "a", "not", "allOf", "[]", "type"]);
         assert_eq!(deep.shape, Shape::String);
-        let volume = at("core/v1.Pod", &["spec", "volumes", "[]"]);
+        let volume = schema_at("core/v1.Pod", &["spec", "volumes", "[]"]);
         assert!(volume.property("configMap").is_some() && volume.property("name").is_some());
     }
 }

@@ -1,13 +1,13 @@
-//! What Go's JSON decoder says of a text that is no object; some messages of the API quote it.
+//! Reproduces the errors of Go's JSON decoder, which some validation messages quote.
 
-/// How deep Go's decoder follows nesting; deeper texts are refused. Kept small, since this recurses.
+/// Maximum nesting depth. It is low because the scanner is recursive.
 const MAX_DEPTH: usize = 200;
 
-/// Why `text` is no JSON object; `None` if it is one.
-pub(crate) fn object_fault(text: &[u8]) -> Option<String> {
-    let mut scanner = Scanner { text, at: 0 };
-    if let Err(fault) = scanner.whole() {
-        return Some(fault);
+/// Returns Go's error for unmarshaling `text` into a map, or `None` if that succeeds.
+pub(crate) fn unmarshal_error(text: &[u8]) -> Option<String> {
+    let mut scanner = Scanner { text, offset: 0 };
+    if let Err(message) = scanner.document() {
+        return Some(message);
     }
     let first = text.iter().find(|byte| !byte.is_ascii_whitespace())?;
     let found = match first {
@@ -22,15 +22,15 @@ pub(crate) fn object_fault(text: &[u8]) -> Option<String> {
 
 struct Scanner<'a> {
     text: &'a [u8],
-    at: usize,
+    offset: usize,
 }
 
 type Scan = Result<(), String>;
 
 impl Scanner<'_> {
-    fn whole(&mut self) -> Scan {
+    fn document(&mut self) -> Scan {
         self.value(0)?;
-        self.blanks();
+        self.skip_whitespace();
         match self.peek() {
             None => Ok(()),
             Some(byte) => Err(invalid(byte, "after top-level value")),
@@ -38,18 +38,18 @@ impl Scanner<'_> {
     }
 
     fn peek(&self) -> Option<u8> {
-        self.text.get(self.at).copied()
+        self.text.get(self.offset).copied()
     }
 
-    fn blanks(&mut self) {
+    fn skip_whitespace(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\r' | b'\n')) {
-            self.at += 1;
+            self.offset += 1;
         }
     }
 
     fn next(&mut self) -> Result<u8, String> {
         let byte = self.peek().ok_or_else(|| "unexpected end of JSON input".to_owned())?;
-        self.at += 1;
+        self.offset += 1;
         Ok(byte)
     }
 
@@ -57,7 +57,7 @@ impl Scanner<'_> {
         if depth > MAX_DEPTH {
             return Err("exceeded max depth".to_owned());
         }
-        self.blanks();
+        self.skip_whitespace();
         match self.next()? {
             b'{' => self.object(depth),
             b'[' => self.array(depth),
@@ -103,19 +103,19 @@ impl Scanner<'_> {
     }
 
     fn digits(&mut self) -> usize {
-        let start = self.at;
+        let start = self.offset;
         while self.peek().is_some_and(|byte| byte.is_ascii_digit()) {
-            self.at += 1;
+            self.offset += 1;
         }
-        self.at - start
+        self.offset - start
     }
 
-    fn some_digits(&mut self, place: &str) -> Scan {
+    fn require_digits(&mut self, context: &str) -> Scan {
         if self.digits() > 0 {
             return Ok(());
         }
         let byte = self.next()?;
-        Err(invalid(byte, place))
+        Err(invalid(byte, context))
     }
 
     fn number(&mut self, first: u8) -> Scan {
@@ -128,28 +128,28 @@ impl Scanner<'_> {
             other => return Err(invalid(other, "in numeric literal")),
         }
         if self.peek() == Some(b'.') {
-            self.at += 1;
-            self.some_digits("after decimal point in numeric literal")?;
+            self.offset += 1;
+            self.require_digits("after decimal point in numeric literal")?;
         }
         if matches!(self.peek(), Some(b'e' | b'E')) {
-            self.at += 1;
+            self.offset += 1;
             if matches!(self.peek(), Some(b'+' | b'-')) {
-                self.at += 1;
+                self.offset += 1;
             }
-            self.some_digits("in exponent of numeric literal")?;
+            self.require_digits("in exponent of numeric literal")?;
         }
         Ok(())
     }
 
     fn array(&mut self, depth: usize) -> Scan {
-        self.blanks();
+        self.skip_whitespace();
         if self.peek() == Some(b']') {
-            self.at += 1;
+            self.offset += 1;
             return Ok(());
         }
         loop {
             self.value(depth + 1)?;
-            self.blanks();
+            self.skip_whitespace();
             match self.next()? {
                 b']' => return Ok(()),
                 b',' => {}
@@ -159,24 +159,24 @@ impl Scanner<'_> {
     }
 
     fn object(&mut self, depth: usize) -> Scan {
-        self.blanks();
+        self.skip_whitespace();
         if self.peek() == Some(b'}') {
-            self.at += 1;
+            self.offset += 1;
             return Ok(());
         }
         loop {
-            self.blanks();
+            self.skip_whitespace();
             match self.next()? {
                 b'"' => self.string()?,
                 other => return Err(invalid(other, "looking for beginning of object key string")),
             }
-            self.blanks();
+            self.skip_whitespace();
             match self.next()? {
                 b':' => {}
                 other => return Err(invalid(other, "after object key")),
             }
             self.value(depth + 1)?;
-            self.blanks();
+            self.skip_whitespace();
             match self.next()? {
                 b'}' => return Ok(()),
                 b',' => {}
@@ -186,13 +186,13 @@ impl Scanner<'_> {
     }
 }
 
-fn invalid(byte: u8, place: &str) -> String {
-    let shown = match byte {
+fn invalid(byte: u8, context: &str) -> String {
+    let quoted = match byte {
         b'\'' => "'\\''".to_owned(),
         b'"' => "'\"'".to_owned(),
         _ => format!("{:?}", char::from(byte)),
     };
-    format!("invalid character {shown} {place}")
+    format!("invalid character {quoted} {context}")
 }
 
 #[cfg(test)]
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_read_as_those_of_go() {
+    fn errors_match_go() {
         for (text, expect) in [
             ("", "unexpected end of JSON input"),
             ("{", "unexpected end of JSON input"),
@@ -217,10 +217,13 @@ mod tests {
             ("[]", "json: cannot unmarshal array into Go value of type map[string]interface {}"),
             ("1.5e3", "json: cannot unmarshal number into Go value of type map[string]interface {}"),
         ] {
-            assert_eq!(object_fault(text.as_bytes()).as_deref(), Some(expect), "{text}");
+            assert_eq!(unmarshal_error(text.as_bytes()).as_deref(), Some(expect), "{text}");
         }
-        assert_eq!(object_fault(br#" {"a": [1, -0.5e+3, true, null, {"b": "\u00e9\n"}, [], {}]} "#), None);
-        assert_eq!(object_fault(b"null"), None, "Go leaves the map nil");
-        assert!(object_fault(&b"[".repeat(1_000_000)).is_some(), "the stack holds");
+        assert_eq!(unmarshal_error(br#" {"a": [1, -0.5e+3, true, null, {"b": "\u00e9\n"}, [], {}]} "#), None);
+        assert_eq!(unmarshal_error(b"null"), None, "Go leaves the map nil");
+        assert!(
+            unmarshal_error(&b"[".repeat(1_000_000)).is_some(),
+            "deep nesting is rejected without a stack overflow"
+        );
     }
 }

@@ -1,7 +1,6 @@
-//! Reads the generated table of the built-in types, a message at a time, when it is first asked for.
+//! Parser for the generated table of built-in types. Each message is parsed on first use.
 //!
-//! Owns the table's form. What values of these types look like in JSON is left to [`crate::builtin::types::canonical`], on
-//! the wire to [`crate::protobuf`].
+//! [`canonical`] handles the JSON encoding of these types, and [`crate::protobuf`] the protobuf encoding.
 
 pub(super) mod canonical;
 pub(super) mod conditional_defaults;
@@ -18,39 +17,38 @@ use allotment_machinery::json::{self, Value};
 
 const TABLE: &str = include_str!("types.txt");
 
-/// A message: a Go struct.
+/// A protobuf message, which corresponds to a Go struct.
 #[derive(Debug)]
 pub(crate) struct Message {
-    /// `core/v1.ConfigMap`
+    /// The qualified name, such as `core/v1.ConfigMap`.
     pub(crate) name: &'static str,
     /// Whether it has `apiVersion` and `kind`.
     pub(crate) is_kind: bool,
-    /// Whether the whole is one value when configurations are merged.
+    /// Whether server-side apply treats the struct as a single value.
     pub(crate) atomic: bool,
-    /// Its fields, in the order of the source.
+    /// The fields, in the order of the Go source.
     pub(crate) fields: Box<[Field]>,
 }
 
 /// A field of a message.
 #[derive(Debug)]
 pub(crate) struct Field {
-    /// The name in JSON; `.` for an embedded message whose members stand inline.
+    /// The JSON name, or `.` for an embedded message whose fields are inlined.
     pub(crate) name: &'static str,
-    /// The number in protobuf; 0 where it is not there.
+    /// The protobuf field number, or 0 if the field has none.
     pub(crate) number: u32,
-    /// Its type.
     pub(crate) ty: Type,
-    /// Whether Go may tell absence from a zero value (a pointer).
+    /// Whether the Go field is a pointer, which distinguishes unset from zero.
     pub(crate) pointer: bool,
-    /// Whether an empty value is left out of JSON.
+    /// Whether the JSON tag has `omitempty`.
     pub(crate) omit_empty: bool,
-    /// Whether a zero value is left out of JSON, structs too.
+    /// Whether the JSON tag has `omitzero`, which also omits structs.
     pub(crate) omit_zero: bool,
-    /// Whether documentation calls it required; decoders do not ask for it.
+    /// Whether OpenAPI lists the field as required. Decoding does not enforce this.
     pub(crate) required: bool,
-    /// How elements of a list are told apart.
+    /// The `+listType` marker.
     pub(crate) list: Option<List>,
-    /// Whether a map or struct is one value when configurations are merged; where absent, as its type says.
+    /// Whether server-side apply treats the map or struct as a single value. `None` inherits from the type.
     pub(crate) atomic: Option<bool>,
     /// Strategies of strategic merge patch.
     pub(crate) patch_strategies: Box<[&'static str]>,
@@ -58,25 +56,25 @@ pub(crate) struct Field {
     pub(crate) patch_key: &'static str,
     /// The default that the type declares.
     pub(crate) default: Option<Value>,
-    /// All values there are, where the set is closed.
+    /// The allowed values if the field is an enum.
     pub(crate) values: Box<[&'static str]>,
 }
 
 /// `+listType`
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum List {
-    /// One value.
+    /// A list that is replaced as a whole.
     Atomic,
-    /// Scalars, each once.
+    /// A list of unique scalars.
     Set,
-    /// Objects with these keys.
+    /// A list of objects that are identified by these keys.
     Map(Box<[&'static str]>),
 }
 
 /// The type of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Type {
-    /// `string` and types of it.
+    /// `string`, or a type defined as `string`.
     String,
     /// `bool`
     Bool,
@@ -90,7 +88,7 @@ pub(crate) enum Type {
     Bytes,
     /// A list.
     List(Box<Type>),
-    /// A map from strings.
+    /// A map with string keys.
     Map(Box<Type>),
     /// A message, by name.
     Message(&'static str),
@@ -98,7 +96,7 @@ pub(crate) enum Type {
     Time,
     /// `metav1.MicroTime`: microseconds.
     MicroTime,
-    /// `metav1.Duration`: text.
+    /// `metav1.Duration`: a string in JSON.
     Duration,
     /// `intstr.IntOrString`
     IntOrString,
@@ -106,43 +104,43 @@ pub(crate) enum Type {
     Quantity,
     /// `runtime.RawExtension`: any object.
     RawExtension,
-    /// `metav1.FieldsV1`: an object of paths.
+    /// `metav1.FieldsV1`: a set of managed fields.
     FieldsV1,
     /// `apiextensions.JSON`: any value.
     Json,
-    /// A list that is a message of its own on the wire.
+    /// A string list that protobuf wraps in a message.
     Items,
-    /// A schema, or a list of them.
+    /// `JSONSchemaPropsOrArray`
     SchemaOrArray,
-    /// A schema, or a truth value.
+    /// `JSONSchemaPropsOrBool`
     SchemaOrBool,
-    /// A schema, or a list of names.
+    /// `JSONSchemaPropsOrStringArray`
     SchemaOrStrings,
 }
 
-struct Slot {
+struct LazyMessage {
     text: &'static str,
     parsed: OnceLock<Message>,
 }
 
-/// Message names and their places in the table, found in one pass over it.
-static MESSAGES: LazyLock<BTreeMap<&'static str, Slot>> = LazyLock::new(|| {
+/// An index of the table by message name, built in one pass.
+static MESSAGES: LazyLock<BTreeMap<&'static str, LazyMessage>> = LazyLock::new(|| {
     let body = TABLE.find("\n=").map_or("", |start| &TABLE[start + 2..]);
     body.split("\n=")
         .map(|text| {
             let name = text.split([' ', '\n']).next().unwrap_or(text);
-            (name, Slot { text, parsed: OnceLock::new() })
+            (name, LazyMessage { text, parsed: OnceLock::new() })
         })
         .collect()
 });
 
-/// The message `name`, as in `core/v1.ConfigMap`.
+/// Looks up a message by qualified name, such as `core/v1.ConfigMap`.
 pub(crate) fn message(name: &str) -> Option<&'static Message> {
     MESSAGES.get(name).map(|slot| slot.parsed.get_or_init(|| parse_message(slot.text)))
 }
 
-/// The message of a kind: `rbac.authorization.k8s.io/v1`, `Role` → `rbac/v1.Role`. Options of requests
-/// belong to every group.
+/// Looks up the message for a kind: `rbac.authorization.k8s.io/v1`, `Role` → `rbac/v1.Role`. Request options such as
+/// `DeleteOptions` exist in every group.
 pub(crate) fn message_of_kind(api_version: &str, kind: &str) -> Option<&'static Message> {
     if matches!(kind, "DeleteOptions" | "CreateOptions" | "UpdateOptions" | "PatchOptions") {
         return message(&format!("meta/v1.{kind}"));
@@ -168,10 +166,10 @@ fn parse_field(line: &'static str) -> Option<Field> {
     let mut words = line.split(' ');
     let name = words.next()?;
     let number = words.next()?.parse().ok()?;
-    let written = words.next()?;
-    let (pointer, ty) = match written.strip_prefix('*') {
+    let type_name = words.next()?;
+    let (pointer, ty) = match type_name.strip_prefix('*') {
         Some(rest) => (true, parse_type(rest)?),
-        None => (false, parse_type(written)?),
+        None => (false, parse_type(type_name)?),
     };
     let mut field = Field {
         name,
@@ -197,7 +195,7 @@ fn parse_field(line: &'static str) -> Option<Field> {
                 _ => return None,
             },
             Some(("l", list)) => field.list = Some(parse_list(list)?),
-            Some(("a", how)) => field.atomic = Some(how == "atomic"),
+            Some(("a", map_type)) => field.atomic = Some(map_type == "atomic"),
             Some(("p", patch)) => {
                 let (strategies, key) = patch.split_once(':').unwrap_or((patch, ""));
                 field.patch_strategies = strategies.split(',').collect();
@@ -253,15 +251,15 @@ fn parse_type(text: &'static str) -> Option<Type> {
     })
 }
 
-/// The text of the table, to name its content by.
+/// Returns the raw type table, for use in digests.
 pub(crate) fn table() -> &'static str {
     TABLE
 }
 
-/// The message that schemas of definitions are.
+/// The message for CRD schemas.
 pub(crate) const SCHEMA_PROPS: &str = "apiextensions/v1.JSONSchemaProps";
 
-/// The names of all messages, in order.
+/// Returns all message names, sorted.
 #[cfg(test)]
 pub(crate) fn names() -> Vec<&'static str> {
     MESSAGES.keys().copied().collect()
@@ -271,39 +269,39 @@ pub(crate) fn names() -> Vec<&'static str> {
 mod tests {
     use super::*;
 
-    fn referred(ty: &Type) -> Option<&'static str> {
+    fn referenced_message(ty: &Type) -> Option<&'static str> {
         match ty {
-            Type::List(inner) | Type::Map(inner) => referred(inner),
+            Type::List(inner) | Type::Map(inner) => referenced_message(inner),
             Type::Message(name) => Some(name),
             _ => None,
         }
     }
 
     #[test]
-    fn every_line_of_the_table_is_understood_and_every_message_it_names_is_there() {
+    fn table_parses_and_references_resolve() {
         let fields = TABLE.lines().filter(|line| !line.starts_with(['#', '='])).count();
-        let mut understood = 0;
+        let mut parsed = 0;
         for name in MESSAGES.keys() {
             let message = message(name).expect("it is in the index");
             assert_eq!(message.name, *name);
-            understood += message.fields.len();
+            parsed += message.fields.len();
             for field in &message.fields {
-                if let Some(target) = referred(&field.ty) {
+                if let Some(target) = referenced_message(&field.ty) {
                     assert!(MESSAGES.contains_key(target), "{name}.{} is a {target}", field.name);
                 }
             }
         }
-        assert_eq!(understood, fields);
+        assert_eq!(parsed, fields);
         assert!(MESSAGES.len() > 400, "{}", MESSAGES.len());
     }
 
     #[test]
-    fn kinds_are_found_by_api_version() {
+    fn finds_kinds_by_api_version() {
         let name = |api_version, kind| message_of_kind(api_version, kind).map(|message| message.name);
         assert_eq!(name("v1", "ConfigMap"), Some("core/v1.ConfigMap"));
         assert_eq!(name("rbac.authorization.k8s.io/v1", "Role"), Some("rbac/v1.Role"));
         assert_eq!(name("apps/v1", "DeleteOptions"), Some("meta/v1.DeleteOptions"));
-        assert_eq!(name("v1", "PodSpec"), None, "a part of a kind, not a kind");
+        assert_eq!(name("v1", "PodSpec"), None, "PodSpec is not a kind");
         assert_eq!(name("v1", "Nope"), None);
         assert_eq!(name("core.example.com/v1", "ConfigMap"), None);
     }

@@ -1,4 +1,4 @@
-//! The shape of a built-in kind's objects, from the type table.
+//! The [`Schema`] implementation for built-in kinds, backed by the type table.
 
 use std::sync::OnceLock;
 
@@ -22,7 +22,7 @@ pub(crate) struct TypeSchema {
 }
 
 impl TypeSchema {
-    /// The schema of the message `name`, as in `core/v1.ConfigMap`.
+    /// Creates the schema for a message such as `core/v1.ConfigMap`.
     pub(crate) fn new(name: &'static str) -> Self {
         TypeSchema { name, message: OnceLock::new(), expanded: OnceLock::new() }
     }

@@ -1,79 +1,79 @@
-//! Fields of `OpenAPIv3.proto`, as far as our documents and the schemas of definitions use them.
+//! The fields of `OpenAPIv3.proto` that the served documents and CRD schemas use.
 
-use super::{Field, Shape};
+use super::{Descriptor, Field};
 
 /// `Schema`
-pub(in super::super) static SCHEMA: Shape = Shape {
+pub(in super::super) static SCHEMA: Descriptor = Descriptor {
     fields: &[
-        ("nullable", 1, Field::Flag),
+        ("nullable", 1, Field::Bool),
         ("externalDocs", 6, Field::Message(&EXTERNAL_DOCS)),
         ("example", 7, Field::Any),
-        ("title", 9, Field::Text),
+        ("title", 9, Field::String),
         ("multipleOf", 10, Field::Double),
         ("maximum", 11, Field::Double),
-        ("exclusiveMaximum", 12, Field::Flag),
+        ("exclusiveMaximum", 12, Field::Bool),
         ("minimum", 13, Field::Double),
-        ("exclusiveMinimum", 14, Field::Flag),
+        ("exclusiveMinimum", 14, Field::Bool),
         ("maxLength", 15, Field::Integer),
         ("minLength", 16, Field::Integer),
-        ("pattern", 17, Field::Text),
+        ("pattern", 17, Field::String),
         ("maxItems", 18, Field::Integer),
         ("minItems", 19, Field::Integer),
-        ("uniqueItems", 20, Field::Flag),
+        ("uniqueItems", 20, Field::Bool),
         ("maxProperties", 21, Field::Integer),
         ("minProperties", 22, Field::Integer),
-        ("required", 23, Field::Texts),
+        ("required", 23, Field::Strings),
         ("enum", 24, Field::Anys),
-        ("type", 25, Field::Text),
+        ("type", 25, Field::String),
         ("allOf", 26, Field::OrReferences(&SCHEMA)),
         ("oneOf", 27, Field::OrReferences(&SCHEMA)),
         ("anyOf", 28, Field::OrReferences(&SCHEMA)),
         ("not", 29, Field::Message(&SCHEMA)),
-        ("items", 30, Field::Within(1, &Field::OrReference(&SCHEMA))),
+        ("items", 30, Field::Wrapped(1, &Field::OrReference(&SCHEMA))),
         ("properties", 31, Field::Named(1, &Field::OrReference(&SCHEMA))),
-        ("additionalProperties", 32, Field::OrFlag(&Field::OrReference(&SCHEMA))),
+        ("additionalProperties", 32, Field::OrBool(&Field::OrReference(&SCHEMA))),
         ("default", 33, Field::Scalar),
-        ("description", 34, Field::Text),
-        ("format", 35, Field::Text),
+        ("description", 34, Field::String),
+        ("format", 35, Field::String),
     ],
     extensions: 36,
 };
 
-static EXTERNAL_DOCS: Shape =
-    Shape { fields: &[("description", 1, Field::Text), ("url", 2, Field::Text)], extensions: 3 };
+static EXTERNAL_DOCS: Descriptor =
+    Descriptor { fields: &[("description", 1, Field::String), ("url", 2, Field::String)], extensions: 3 };
 
-static MEDIA_TYPE: Shape = Shape { fields: &[("schema", 1, Field::OrReference(&SCHEMA))], extensions: 5 };
+static MEDIA_TYPE: Descriptor = Descriptor { fields: &[("schema", 1, Field::OrReference(&SCHEMA))], extensions: 5 };
 
-static PARAMETER: Shape = Shape {
+static PARAMETER: Descriptor = Descriptor {
     fields: &[
-        ("name", 1, Field::Text),
-        ("in", 2, Field::Text),
-        ("description", 3, Field::Text),
-        ("required", 4, Field::Flag),
+        ("name", 1, Field::String),
+        ("in", 2, Field::String),
+        ("description", 3, Field::String),
+        ("required", 4, Field::Bool),
         ("schema", 10, Field::OrReference(&SCHEMA)),
     ],
     extensions: 14,
 };
 
-static REQUEST_BODY: Shape = Shape {
+static REQUEST_BODY: Descriptor = Descriptor {
     fields: &[
-        ("description", 1, Field::Text),
+        ("description", 1, Field::String),
         ("content", 2, Field::Named(1, &Field::Message(&MEDIA_TYPE))),
-        ("required", 3, Field::Flag),
+        ("required", 3, Field::Bool),
     ],
     extensions: 4,
 };
 
-static RESPONSE: Shape = Shape {
-    fields: &[("description", 1, Field::Text), ("content", 3, Field::Named(1, &Field::Message(&MEDIA_TYPE)))],
+static RESPONSE: Descriptor = Descriptor {
+    fields: &[("description", 1, Field::String), ("content", 3, Field::Named(1, &Field::Message(&MEDIA_TYPE)))],
     extensions: 5,
 };
 
-static OPERATION: Shape = Shape {
+static OPERATION: Descriptor = Descriptor {
     fields: &[
-        ("tags", 1, Field::Texts),
-        ("description", 3, Field::Text),
-        ("operationId", 5, Field::Text),
+        ("tags", 1, Field::Strings),
+        ("description", 3, Field::String),
+        ("operationId", 5, Field::String),
         ("parameters", 6, Field::OrReferences(&PARAMETER)),
         ("requestBody", 7, Field::OrReference(&REQUEST_BODY)),
         ("responses", 8, Field::Named(2, &Field::OrReference(&RESPONSE))),
@@ -82,7 +82,7 @@ static OPERATION: Shape = Shape {
 };
 
 /// `PathItem`
-pub(in super::super) static PATH_ITEM: Shape = Shape {
+pub(in super::super) static PATH_ITEM: Descriptor = Descriptor {
     fields: &[
         ("get", 4, Field::Message(&OPERATION)),
         ("put", 5, Field::Message(&OPERATION)),
@@ -94,22 +94,25 @@ pub(in super::super) static PATH_ITEM: Shape = Shape {
     extensions: 14,
 };
 
-static INFO: Shape = Shape { fields: &[("title", 1, Field::Text), ("version", 6, Field::Text)], extensions: 7 };
+static INFO: Descriptor =
+    Descriptor { fields: &[("title", 1, Field::String), ("version", 6, Field::String)], extensions: 7 };
 
-static SECURITY_SCHEME: Shape = Shape {
+static SECURITY_SCHEME: Descriptor = Descriptor {
     fields: &[
-        ("type", 1, Field::Text),
-        ("description", 2, Field::Text),
-        ("name", 3, Field::Text),
-        ("in", 4, Field::Text),
+        ("type", 1, Field::String),
+        ("description", 2, Field::String),
+        ("name", 3, Field::String),
+        ("in", 4, Field::String),
     ],
     extensions: 9,
 };
 
-/// `Components`, but for the schemas, which are its field 1.
-pub(in super::super) static COMPONENTS: Shape =
-    Shape { fields: &[("securitySchemes", 7, Field::Named(1, &Field::OrReference(&SECURITY_SCHEME)))], extensions: 10 };
+/// `Components`, without the schemas (field 1).
+pub(in super::super) static COMPONENTS: Descriptor = Descriptor {
+    fields: &[("securitySchemes", 7, Field::Named(1, &Field::OrReference(&SECURITY_SCHEME)))],
+    extensions: 10,
+};
 
-/// The beginning of `Document`; paths are its field 4, components 5.
-pub(in super::super) static DOCUMENT: Shape =
-    Shape { fields: &[("openapi", 1, Field::Text), ("info", 2, Field::Message(&INFO))], extensions: 9 };
+/// `Document`, without the paths (field 4) and components (field 5).
+pub(in super::super) static DOCUMENT: Descriptor =
+    Descriptor { fields: &[("openapi", 1, Field::String), ("info", 2, Field::Message(&INFO))], extensions: 9 };

@@ -1,47 +1,47 @@
-//! Annotations that mean something to pods: profiles of old, what a pod's deletion costs, pods that mirror a node's
-//! own (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of pod annotations: legacy security profiles, deletion cost and mirror pods
+//! (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{object, text};
+use crate::builtin::rules::accessors::{object, string};
 
-use super::containers::visit;
-use super::mounts::descending;
+use super::containers::all_containers;
+use super::mounts::validate_descending_path;
 
-/// Set on pods that a node has of its own.
+/// The annotation that marks the mirror of a static pod.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
-pub(crate) const SECCOMP_OF_POD: &str = "seccomp.security.alpha.kubernetes.io/pod";
-pub(crate) const SECCOMP_OF_CONTAINER: &str = "container.seccomp.security.alpha.kubernetes.io/";
-pub(crate) const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io/";
+pub(crate) const SECCOMP_POD_KEY: &str = "seccomp.security.alpha.kubernetes.io/pod";
+pub(crate) const SECCOMP_CONTAINER_PREFIX: &str = "container.seccomp.security.alpha.kubernetes.io/";
+pub(crate) const APP_ARMOR_PREFIX: &str = "container.apparmor.security.beta.kubernetes.io/";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
-const LOCAL: &str = "localhost/";
+const LOCALHOST_PREFIX: &str = "localhost/";
 
-/// The annotations of `owner`, a pod or a template.
-pub(crate) fn of(owner: &Map) -> Option<&Map> {
+/// Returns the annotations of a pod or pod template.
+pub(crate) fn get(owner: &Map) -> Option<&Map> {
     object(owner, "metadata").and_then(|metadata| object(metadata, "annotations"))
 }
 
-/// What the annotations of a pod or template with `spec` have to be.
+/// Validates the annotations of a pod or pod template against its `spec`.
 pub(crate) fn validate(annotations: &Map, spec: &Map, path: &Path, errors: &mut Errors) {
     let value = |key: &str| annotations.get(key).map(|value| value.as_str().unwrap_or_default());
-    if let Some(mirror) = value(MIRROR).filter(|_| text(spec, "nodeName").is_empty()) {
+    if let Some(mirror) = value(MIRROR).filter(|_| string(spec, "nodeName").is_empty()) {
         let detail = "must set spec.nodeName if mirror pod annotation is set";
         errors.push(FieldError::invalid(&path.key(MIRROR), mirror, detail));
     }
-    if let Some(cost) = value(DELETION_COST).filter(|cost| !is_number(cost)) {
+    if let Some(cost) = value(DELETION_COST).filter(|cost| !is_int32(cost)) {
         errors.push(FieldError::invalid(&path.key(DELETION_COST), cost, "must be a 32bit integer"));
     }
     for (key, profile) in annotations.iter().filter_map(|(key, value)| Some((key, value.as_str()?))) {
-        if key == SECCOMP_OF_POD || key.starts_with(SECCOMP_OF_CONTAINER) {
-            seccomp(profile, &path.child(key), errors);
+        if key == SECCOMP_POD_KEY || key.starts_with(SECCOMP_CONTAINER_PREFIX) {
+            validate_seccomp(profile, &path.child(key), errors);
         }
-        if let Some(name) = key.strip_prefix(APP_ARMOR) {
-            if visit(spec, path).all(|(_, container)| text(container, "name") != name) {
+        if let Some(name) = key.strip_prefix(APP_ARMOR_PREFIX) {
+            if all_containers(spec, path).all(|(_, container)| string(container, "name") != name) {
                 errors.push(FieldError::invalid(&path.key(key), name, "container not found"));
             }
-            if !matches!(profile, "" | "runtime/default" | "unconfined") && !profile.starts_with(LOCAL) {
+            if !matches!(profile, "" | "runtime/default" | "unconfined") && !profile.starts_with(LOCALHOST_PREFIX) {
                 let detail = format!("invalid AppArmor profile name: {profile:?}");
                 errors.push(FieldError::invalid(&path.key(key), profile, detail));
             }
@@ -49,81 +49,95 @@ pub(crate) fn validate(annotations: &Map, spec: &Map, path: &Path, errors: &mut 
     }
 }
 
-/// A number of 32 bits, written plainly.
-fn is_number(text: &str) -> bool {
-    let plainly = match text.as_bytes() {
+/// Returns whether `text` is a 32-bit integer with no leading `+` or `0`.
+fn is_int32(text: &str) -> bool {
+    let valid_start = match text.as_bytes() {
         [b'0'] => true,
         [first, ..] => matches!(first, b'-' | b'1'..=b'9'),
         [] => false,
     };
-    plainly && text.parse::<i32>().is_ok()
+    valid_start && text.parse::<i32>().is_ok()
 }
 
-fn seccomp(profile: &str, path: &Path, errors: &mut Errors) {
+fn validate_seccomp(profile: &str, path: &Path, errors: &mut Errors) {
     match profile {
         "runtime/default" | "docker/default" | "unconfined" => {}
-        profile => match profile.strip_prefix(LOCAL) {
-            Some(file) => descending(file, path, errors),
+        profile => match profile.strip_prefix(LOCALHOST_PREFIX) {
+            Some(file) => validate_descending_path(file, path, errors),
             None => errors.push(FieldError::invalid(path, profile, "must be a valid seccomp profile")),
         },
     }
 }
 
-/// Some annotations of a pod are there from its beginning or not at all.
-pub(crate) fn validate_change(old: Option<&Map>, new: Option<&Map>, path: &Path, errors: &mut Errors) {
+/// Rejects updates that add, change or remove AppArmor or mirror pod annotations.
+pub(crate) fn validate_update(old: Option<&Map>, new: Option<&Map>, path: &Path, errors: &mut Errors) {
     let empty = Map::new();
     let (old, new) = (old.unwrap_or(&empty), new.unwrap_or(&empty));
     let kind = |key: &str| match key {
-        key if key.starts_with(APP_ARMOR) => Some("AppArmor annotations"),
+        key if key.starts_with(APP_ARMOR_PREFIX) => Some("AppArmor annotations"),
         MIRROR => Some("mirror pod annotation"),
         _ => None,
     };
-    for (key, _) in old.iter().filter(|(key, was)| new.get(key) != Some(was)) {
-        if let Some(what) = kind(key) {
-            errors.push(FieldError::forbidden(&path.key(key), format!("may not remove or update {what}")));
+    for (key, _) in old.iter().filter(|(key, old_value)| new.get(key) != Some(old_value)) {
+        if let Some(description) = kind(key) {
+            errors.push(FieldError::forbidden(&path.key(key), format!("may not remove or update {description}")));
         }
     }
     for (key, _) in new.iter().filter(|(key, _)| !old.contains_key(key)) {
-        if let Some(what) = kind(key) {
-            errors.push(FieldError::forbidden(&path.key(key), format!("may not add {what}")));
+        if let Some(description) = kind(key) {
+            errors.push(FieldError::forbidden(&path.key(key), format!("may not add {description}")));
         }
     }
 }
 
-/// Where a profile is given as annotation and as member, both say the same.
+/// Checks that seccomp and AppArmor annotations match the corresponding fields.
 pub(crate) fn validate_profiles(owner: &Map, spec: &Map, path: &Path, errors: &mut Errors) {
-    let Some(annotations) = of(owner) else { return };
-    let context = |owner: &Map, name: &str| object(owner, "securityContext").and_then(|own| object(own, name)).cloned();
-    if let (Some(field), Some(annotation)) = (context(spec, "seccompProfile"), annotations.get(SECCOMP_OF_POD)) {
+    let Some(annotations) = get(owner) else { return };
+    let context = |owner: &Map, name: &str| {
+        object(owner, "securityContext").and_then(|security_context| object(security_context, name)).cloned()
+    };
+    if let (Some(field), Some(annotation)) = (context(spec, "seccompProfile"), annotations.get(SECCOMP_POD_KEY)) {
         let path = path.child("securityContext").child("seccompProfile");
-        same("seccomp", annotation.as_str().unwrap_or_default(), &field, &path, errors);
+        validate_profile_match("seccomp", annotation.as_str().unwrap_or_default(), &field, &path, errors);
     }
-    for (at, container) in visit(spec, path) {
-        let at = at.child("securityContext");
-        let annotation = |prefix: &str| annotations.get(&format!("{prefix}{}", text(container, "name")));
+    for (field_path, container) in all_containers(spec, path) {
+        let field_path = field_path.child("securityContext");
+        let annotation = |prefix: &str| annotations.get(&format!("{prefix}{}", string(container, "name")));
         let seccomp_field = context(container, "seccompProfile");
-        if let (Some(field), Some(annotation)) = (seccomp_field, annotation(SECCOMP_OF_CONTAINER)) {
-            same("seccomp", annotation.as_str().unwrap_or_default(), &field, &at.child("seccompProfile"), errors);
+        if let (Some(field), Some(annotation)) = (seccomp_field, annotation(SECCOMP_CONTAINER_PREFIX)) {
+            validate_profile_match(
+                "seccomp",
+                annotation.as_str().unwrap_or_default(),
+                &field,
+                &field_path.child("seccompProfile"),
+                errors,
+            );
         }
-        let armor = context(container, "appArmorProfile").or_else(|| context(spec, "appArmorProfile"));
-        if let (Some(field), Some(annotation)) = (armor, annotation(APP_ARMOR)) {
-            same("apparmor", annotation.as_str().unwrap_or_default(), &field, &at.child("appArmorProfile"), errors);
+        let app_armor_field = context(container, "appArmorProfile").or_else(|| context(spec, "appArmorProfile"));
+        if let (Some(field), Some(annotation)) = (app_armor_field, annotation(APP_ARMOR_PREFIX)) {
+            validate_profile_match(
+                "apparmor",
+                annotation.as_str().unwrap_or_default(),
+                &field,
+                &field_path.child("appArmorProfile"),
+                errors,
+            );
         }
     }
 }
 
-fn same(kind: &str, annotation: &str, field: &Map, path: &Path, errors: &mut Errors) {
-    let fits = match text(field, "type") {
+fn validate_profile_match(kind: &str, annotation: &str, field: &Map, path: &Path, errors: &mut Errors) {
+    let valid = match string(field, "type") {
         "Unconfined" => annotation == "unconfined",
         "RuntimeDefault" => annotation == "runtime/default" || kind == "seccomp" && annotation == "docker/default",
-        "Localhost" => annotation.starts_with(LOCAL),
+        "Localhost" => annotation.starts_with(LOCALHOST_PREFIX),
         _ => true,
     };
-    if !fits {
+    if !valid {
         let detail = format!("{kind} type in annotation and field must match");
         errors.push(FieldError::forbidden(&path.child("type"), detail));
-    } else if text(field, "type") == "Localhost"
-        && annotation.strip_prefix(LOCAL) != field.get("localhostProfile").and_then(Value::as_str)
+    } else if string(field, "type") == "Localhost"
+        && annotation.strip_prefix(LOCALHOST_PREFIX) != field.get("localhostProfile").and_then(Value::as_str)
     {
         let detail = format!("{kind} profile in annotation and field must match");
         errors.push(FieldError::forbidden(&path.child("localhostProfile"), detail));

@@ -1,18 +1,20 @@
-//! Volumes that lead to storage elsewhere: what each kind needs (`k8s.io/kubernetes/pkg/apis/core/validation`). Most
-//! of them have no driver in Kubernetes any more; they are judged all the same.
+//! Validation of volume sources that use external storage (`k8s.io/kubernetes/pkg/apis/core/validation`). Kubernetes
+//! has removed most of these in-tree drivers, but still validates their fields.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{flag, int, is_given, list, object, text};
-use crate::builtin::rules::checks::{faults, in_range, one_of, optional_name, required, required_name};
+use crate::builtin::rules::accessors::{flag, int, is_set, list, object, string};
+use crate::builtin::rules::checks::{
+    report_invalid, validate_enum, validate_optional_name, validate_range, validate_required, validate_required_name,
+};
 
-use super::mounts::descending;
-use super::volumes::{driver_name, reference};
+use super::mounts::validate_descending_path;
+use super::volumes::{validate_csi_driver_name, validate_reference};
 
-/// Members that have to be there, by kind of source.
+/// Required fields, by volume source type.
 const REQUIRED: &[(&str, &[&str])] = &[
     ("azureDisk", &["diskName", "diskURI"]),
     ("azureFile", &["secretName", "shareName"]),
@@ -30,46 +32,52 @@ const REQUIRED: &[(&str, &[&str])] = &[
     ("awsElasticBlockStore", &["volumeID"]),
 ];
 
-/// Checks a source of the kind `kind`, which is that of `volume` at `path`.
+/// Validates a volume source of type `kind`. `path` is the path of the enclosing `volume`.
 pub(crate) fn validate(kind: &str, source: &Map, volume: &Map, path: &Path, errors: &mut Errors) {
-    let at = path.child(kind);
-    for (_, names) in REQUIRED.iter().filter(|(of, _)| *of == kind) {
-        names.iter().for_each(|name| required(source, name, &at, errors));
+    let field_path = path.child(kind);
+    for (_, names) in REQUIRED.iter().filter(|(source_type, _)| *source_type == kind) {
+        names.iter().for_each(|name| validate_required(source, name, &field_path, errors));
     }
     match kind {
-        "gitRepo" => descending(text(source, "directory"), &at.child("directory"), errors),
+        "gitRepo" => validate_descending_path(string(source, "directory"), &field_path.child("directory"), errors),
         "gcePersistentDisk" => {
-            // Kubernetes has another name for it here.
-            let at = path.child("persistentDisk");
-            required(source, "pdName", &at, errors);
-            partition(source, &at, errors);
+            // Kubernetes reports this source under a different name.
+            let field_path = path.child("persistentDisk");
+            validate_required(source, "pdName", &field_path, errors);
+            validate_partition(source, &field_path, errors);
         }
-        "awsElasticBlockStore" => partition(source, &at, errors),
-        "nfs" if !text(source, "path").starts_with('/') => {
-            errors.push(FieldError::invalid(&at.child("path"), text(source, "path"), "must be an absolute path"));
+        "awsElasticBlockStore" => validate_partition(source, &field_path, errors),
+        "nfs" if !string(source, "path").starts_with('/') => {
+            errors.push(FieldError::invalid(
+                &field_path.child("path"),
+                string(source, "path"),
+                "must be an absolute path",
+            ));
         }
-        "iscsi" => iscsi(source, volume, path, errors),
-        "flocker" => flocker(source, &at, errors),
+        "iscsi" => validate_iscsi(source, volume, path, errors),
+        "flocker" => validate_flocker(source, &field_path, errors),
         "rbd" | "cephfs" if list(source, "monitors").is_empty() => {
-            errors.push(FieldError::required(&at.child("monitors"), ""));
+            errors.push(FieldError::required(&field_path.child("monitors"), ""));
         }
-        "cinder" => reference(source, "secretRef", &at, errors),
-        "quobyte" => quobyte(source, &at, errors),
-        "fc" => fibre_channel(source, &at, errors),
-        "flexVolume" => flex(source, &at, errors),
-        "azureDisk" => azure_disk(source, &at, errors),
+        "cinder" => validate_reference(source, "secretRef", &field_path, errors),
+        "quobyte" => validate_quobyte(source, &field_path, errors),
+        "fc" => validate_fibre_channel(source, &field_path, errors),
+        "flexVolume" => validate_flex(source, &field_path, errors),
+        "azureDisk" => validate_azure_disk(source, &field_path, errors),
         "storageos" => {
-            required_name(source, "volumeName", names::dns1123_label, &at, errors);
-            optional_name(source, "volumeNamespace", names::dns1123_label, &at, errors);
-            reference(source, "secretRef", &at, errors);
+            validate_required_name(source, "volumeName", names::dns1123_label, &field_path, errors);
+            validate_optional_name(source, "volumeNamespace", names::dns1123_label, &field_path, errors);
+            validate_reference(source, "secretRef", &field_path, errors);
         }
         "csi" => {
-            driver_name(text(source, "driver"), &at.child("driver"), errors);
+            validate_csi_driver_name(string(source, "driver"), &field_path.child("driver"), errors);
             if let Some(secret) = object(source, "nodePublishSecretRef") {
-                match text(secret, "name") {
-                    "" => errors.push(FieldError::required(&at.child("nodePublishSecretRef").child("name"), "")),
-                    // Kubernetes names the source here.
-                    name => faults(&at.child("name"), name, names::dns1123_subdomain(name), errors),
+                match string(secret, "name") {
+                    "" => {
+                        errors.push(FieldError::required(&field_path.child("nodePublishSecretRef").child("name"), ""))
+                    }
+                    // Kubernetes reports the path of the source, not of the Secret reference.
+                    name => report_invalid(&field_path.child("name"), name, names::dns1123_subdomain(name), errors),
                 }
             }
         }
@@ -77,52 +85,52 @@ pub(crate) fn validate(kind: &str, source: &Map, volume: &Map, path: &Path, erro
     }
 }
 
-fn partition(source: &Map, path: &Path, errors: &mut Errors) {
-    // None is 0, of which the message does not speak.
+fn validate_partition(source: &Map, path: &Path, errors: &mut Errors) {
+    // Zero means unset. It is valid, although the message does not mention it.
     if let Some(number) = int(source, "partition").filter(|number| !(0..=255).contains(number)) {
         errors.push(FieldError::invalid(&path.child("partition"), number, "must be between 1 and 255, inclusive"));
     }
 }
 
-fn iscsi(source: &Map, volume: &Map, path: &Path, errors: &mut Errors) {
-    const LONGEST: usize = 64;
-    const FORM: &str = "must be valid format";
-    let at = path.child("iscsi");
-    let begins = |name: &str| ["iqn", "eui", "naa"].iter().any(|prefix| name.starts_with(prefix));
-    let name = text(source, "iqn");
+fn validate_iscsi(source: &Map, volume: &Map, path: &Path, errors: &mut Errors) {
+    const MAX_LENGTH: usize = 64;
+    const INVALID_FORMAT: &str = "must be valid format";
+    let field_path = path.child("iscsi");
+    let has_valid_prefix = |name: &str| ["iqn", "eui", "naa"].iter().any(|prefix| name.starts_with(prefix));
+    let name = string(source, "iqn");
     if name.is_empty() {
-        errors.push(FieldError::required(&at.child("iqn"), ""));
-    } else if !begins(name) {
+        errors.push(FieldError::required(&field_path.child("iqn"), ""));
+    } else if !has_valid_prefix(name) {
         let detail = "must be valid format starting with iqn, eui, or naa";
-        errors.push(FieldError::invalid(&at.child("iqn"), name, detail));
-    } else if !is_initiator(name) {
-        errors.push(FieldError::invalid(&at.child("iqn"), name, FORM));
+        errors.push(FieldError::invalid(&field_path.child("iqn"), name, detail));
+    } else if !is_iscsi_name(name) {
+        errors.push(FieldError::invalid(&field_path.child("iqn"), name, INVALID_FORMAT));
     }
-    in_range(int(source, "lun").unwrap_or_default(), 0, 255, &at.child("lun"), errors);
-    let asks = flag(source, "chapAuthDiscovery") || flag(source, "chapAuthSession");
-    if asks && !is_given(source, "secretRef") {
-        errors.push(FieldError::required(&at.child("secretRef"), ""));
+    validate_range(int(source, "lun").unwrap_or_default(), 0, 255, &field_path.child("lun"), errors);
+    let uses_chap = flag(source, "chapAuthDiscovery") || flag(source, "chapAuthSession");
+    if uses_chap && !is_set(source, "secretRef") {
+        errors.push(FieldError::required(&field_path.child("secretRef"), ""));
     }
-    if !is_given(source, "initiatorName") {
+    if !is_set(source, "initiatorName") {
         return;
     }
-    let initiator = text(source, "initiatorName");
-    if !begins(initiator) {
+    let initiator = string(source, "initiatorName");
+    if !has_valid_prefix(initiator) {
         let detail = "must be valid format starting with iqn, eui, or naa";
-        errors.push(FieldError::invalid(&at.child("initiatorname"), initiator, detail));
-    } else if !is_initiator(initiator) {
-        errors.push(FieldError::invalid(&at.child("initiatorname"), initiator, FORM));
+        errors.push(FieldError::invalid(&field_path.child("initiatorname"), initiator, detail));
+    } else if !is_iscsi_name(initiator) {
+        errors.push(FieldError::invalid(&field_path.child("initiatorname"), initiator, INVALID_FORMAT));
     }
-    let own = text(volume, "name");
-    if own.len() + 1 + text(source, "targetPortal").len() > LONGEST {
+    let volume_name = string(volume, "name");
+    if volume_name.len() + 1 + string(source, "targetPortal").len() > MAX_LENGTH {
         let detail = "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if \
             iscsi.initiatorName is specified.";
-        errors.push(FieldError::invalid(&path.child("name"), own, detail));
+        errors.push(FieldError::invalid(&path.child("name"), volume_name, detail));
     }
 }
 
-/// `iqn.2001-04.com.example:storage`, `eui.0123456789abcdef`, `naa.0123456789abcdef` (RFC 3720, 3980).
-fn is_initiator(name: &str) -> bool {
+/// Returns whether `name` is an iSCSI name in `iqn.`, `eui.` or `naa.` format (RFC 3720, RFC 3980).
+fn is_iscsi_name(name: &str) -> bool {
     let hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     match name.split_once('.') {
         Some(("eui", rest)) => rest.len() == 16 && hex(rest),
@@ -131,24 +139,26 @@ fn is_initiator(name: &str) -> bool {
             let Some((date, owner)) = rest.split_once('.') else { return false };
             let Some((year, month)) = date.split_once('-') else { return false };
             let digits = |text: &str, length: usize| text.len() == length && text.bytes().all(|b| b.is_ascii_digit());
-            let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'.' | b'-');
-            let (domain, own) = owner.split_once(':').map_or((owner, None), |(domain, own)| (domain, Some(own)));
-            let ends = |text: &str| {
+            let is_domain_char =
+                |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'.' | b'-');
+            let (domain, suffix) =
+                owner.split_once(':').map_or((owner, None), |(domain, suffix)| (domain, Some(suffix)));
+            let has_valid_ends = |text: &str| {
                 let edge = |byte: Option<u8>| byte.is_some_and(|byte| byte.is_ascii_alphanumeric());
                 edge(text.bytes().next()) && edge(text.bytes().next_back())
             };
             digits(year, 4)
                 && digits(month, 2)
-                && ends(domain)
-                && domain.bytes().all(plain)
-                && own.is_none_or(|own| !own.is_empty() && !own.contains(char::is_whitespace))
+                && has_valid_ends(domain)
+                && domain.bytes().all(is_domain_char)
+                && suffix.is_none_or(|suffix| !suffix.is_empty() && !suffix.contains(char::is_whitespace))
         }
         _ => false,
     }
 }
 
-fn flocker(source: &Map, path: &Path, errors: &mut Errors) {
-    let (name, id) = (text(source, "datasetName"), text(source, "datasetUUID"));
+fn validate_flocker(source: &Map, path: &Path, errors: &mut Errors) {
+    let (name, id) = (string(source, "datasetName"), string(source, "datasetUUID"));
     if name.is_empty() && id.is_empty() {
         errors.push(FieldError::required(path, "one of datasetName and datasetUUID is required"));
     }
@@ -161,13 +171,13 @@ fn flocker(source: &Map, path: &Path, errors: &mut Errors) {
     }
 }
 
-fn quobyte(source: &Map, path: &Path, errors: &mut Errors) {
-    const LONGEST_TENANT: usize = 64;
+fn validate_quobyte(source: &Map, path: &Path, errors: &mut Errors) {
+    const MAX_TENANT_LENGTH: usize = 64;
     const PAIRS: &str = "must be a host:port pair or multiple pairs separated by commas";
-    let registry = text(source, "registry");
+    let registry = string(source, "registry");
     if registry.is_empty() {
         errors.push(FieldError::required(&path.child("registry"), PAIRS));
-    } else if text(source, "tenant").len() > LONGEST_TENANT {
+    } else if string(source, "tenant").len() > MAX_TENANT_LENGTH {
         let detail = "must be a UUID and may not exceed a length of 64 characters";
         errors.push(FieldError::required(&path.child("tenant"), detail));
     } else {
@@ -177,28 +187,28 @@ fn quobyte(source: &Map, path: &Path, errors: &mut Errors) {
             errors.push(FieldError::invalid(&path.child("registry"), registry, PAIRS));
         }
     }
-    required(source, "volume", path, errors);
+    validate_required(source, "volume", path, errors);
 }
 
-fn fibre_channel(source: &Map, path: &Path, errors: &mut Errors) {
+fn validate_fibre_channel(source: &Map, path: &Path, errors: &mut Errors) {
     let (targets, ids) = (list(source, "targetWWNs"), list(source, "wwids"));
-    let at = path.child("targetWWNs");
+    let field_path = path.child("targetWWNs");
     if targets.is_empty() && ids.is_empty() {
-        errors.push(FieldError::required(&at, "must specify either targetWWNs or wwids, but not both"));
+        errors.push(FieldError::required(&field_path, "must specify either targetWWNs or wwids, but not both"));
     }
     if !targets.is_empty() && !ids.is_empty() {
         let detail = "targetWWNs and wwids can not be specified simultaneously";
-        errors.push(FieldError::invalid(&at, &Value::Array(targets.to_vec()), detail));
+        errors.push(FieldError::invalid(&field_path, &Value::Array(targets.to_vec()), detail));
     }
     if !targets.is_empty() {
         match int(source, "lun") {
             None => errors.push(FieldError::required(&path.child("lun"), "lun is required if targetWWNs is specified")),
-            Some(number) => in_range(number, 0, 255, &path.child("lun"), errors),
+            Some(number) => validate_range(number, 0, 255, &path.child("lun"), errors),
         }
     }
 }
 
-fn flex(source: &Map, path: &Path, errors: &mut Errors) {
+fn validate_flex(source: &Map, path: &Path, errors: &mut Errors) {
     for (key, _) in object(source, "options").into_iter().flat_map(Map::iter) {
         let owner = key.split_once('/').map_or(key, |(owner, _)| owner).to_lowercase();
         let reserved = ["kubernetes.io", "k8s.io"];
@@ -209,19 +219,19 @@ fn flex(source: &Map, path: &Path, errors: &mut Errors) {
     }
 }
 
-fn azure_disk(source: &Map, path: &Path, errors: &mut Errors) {
+fn validate_azure_disk(source: &Map, path: &Path, errors: &mut Errors) {
     const MANAGED: &str =
         "/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}";
     const BLOB: &str = "https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd";
-    one_of(source, "cachingMode", &["None", "ReadOnly", "ReadWrite"], path, errors);
-    one_of(source, "kind", &["Dedicated", "Managed", "Shared"], path, errors);
-    let (place, at) = (text(source, "diskURI"), path.child("diskURI"));
-    let managed = text(source, "kind") == "Managed";
-    if managed && !place.starts_with("/subscriptions/") {
-        errors.push(FieldError::not_supported(&at, place, &[MANAGED]));
+    validate_enum(source, "cachingMode", &["None", "ReadOnly", "ReadWrite"], path, errors);
+    validate_enum(source, "kind", &["Dedicated", "Managed", "Shared"], path, errors);
+    let (uri, field_path) = (string(source, "diskURI"), path.child("diskURI"));
+    let managed = string(source, "kind") == "Managed";
+    if managed && !uri.starts_with("/subscriptions/") {
+        errors.push(FieldError::not_supported(&field_path, uri, &[MANAGED]));
     }
-    if is_given(source, "kind") && !managed && !place.starts_with("https://") {
-        errors.push(FieldError::not_supported(&at, place, &[BLOB]));
+    if is_set(source, "kind") && !managed && !uri.starts_with("https://") {
+        errors.push(FieldError::not_supported(&field_path, uri, &[BLOB]));
     }
 }
 
@@ -241,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_storage_needs_its_own() {
+    fn validates_volume_sources() {
         check("nfs", json!({"server": "s", "path": "/p"}), &[]);
         check(
             "nfs",

@@ -1,5 +1,4 @@
-//! What containers see of the pod's volumes: mounts and devices, and the paths in them
-//! (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of volume mounts, volume devices and their paths (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,83 +6,82 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Map;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{flag, is_given, items, object, text};
-use crate::builtin::rules::checks::required;
+use crate::builtin::rules::accessors::{flag, is_set, items, object, string};
+use crate::builtin::rules::checks::validate_required;
 
-use super::containers::Around;
+use super::containers::PodContext;
 
-/// The mounts and devices of a container.
-pub(crate) fn validate(container: &Map, around: &Around<'_>, path: &Path, errors: &mut Errors) {
-    let members = |list: &'static str, name: &'static str| -> BTreeSet<&str> {
-        items(container, list).map(|(_, element)| text(element, name)).collect()
+/// Validates a container's `volumeMounts` and `volumeDevices`.
+pub(crate) fn validate(container: &Map, pod: &PodContext<'_>, path: &Path, errors: &mut Errors) {
+    let field_values = |list: &'static str, name: &'static str| -> BTreeSet<&str> {
+        items(container, list).map(|(_, element)| string(element, name)).collect()
     };
-    let mut places = BTreeSet::new();
+    let mut mount_paths = BTreeSet::new();
     let list_path = path.child("volumeMounts");
-    let (devices, device_paths) = (members("volumeDevices", "name"), members("volumeDevices", "devicePath"));
+    let (devices, device_paths) = (field_values("volumeDevices", "name"), field_values("volumeDevices", "devicePath"));
     for (index, mount) in items(container, "volumeMounts") {
         let path = list_path.index(index);
-        let (name, place) = (text(mount, "name"), text(mount, "mountPath"));
-        required(mount, "name", &path, errors);
-        if !around.volumes.contains_key(name) {
+        let (name, mount_path) = (string(mount, "name"), string(mount, "mountPath"));
+        validate_required(mount, "name", &path, errors);
+        if !pod.volumes.contains_key(name) {
             errors.push(FieldError::not_found(&path.child("name"), name));
         }
-        required(mount, "mountPath", &path, errors);
-        if !places.insert(place) {
-            errors.push(FieldError::invalid(&path.child("mountPath"), place, "must be unique"));
+        validate_required(mount, "mountPath", &path, errors);
+        if !mount_paths.insert(mount_path) {
+            errors.push(FieldError::invalid(&path.child("mountPath"), mount_path, "must be unique"));
         }
         if devices.contains(name) {
             errors.push(FieldError::invalid(&path.child("name"), name, "must not already exist in volumeDevices"));
         }
-        if device_paths.contains(place) {
+        if device_paths.contains(mount_path) {
             let detail = "must not already exist as a path in volumeDevices";
-            errors.push(FieldError::invalid(&path.child("mountPath"), place, detail));
+            errors.push(FieldError::invalid(&path.child("mountPath"), mount_path, detail));
         }
-        below(mount, &list_path, &path, errors);
-        // Kubernetes names the list here, not the element.
-        propagation(container, mount, &list_path.child("mountPropagation"), errors);
-        recursion(mount, &list_path.child("recursiveReadOnly"), errors);
+        validate_sub_path(mount, &list_path, &path, errors);
+        // Kubernetes reports the path of the list, not of the item.
+        validate_propagation(container, mount, &list_path.child("mountPropagation"), errors);
+        validate_recursive_read_only(mount, &list_path.child("recursiveReadOnly"), errors);
     }
-    validate_devices(container, around, &path.child("volumeDevices"), errors);
+    validate_devices(container, pod, &path.child("volumeDevices"), errors);
 }
 
-/// Which part of a volume is mounted.
-fn below(mount: &Map, list_path: &Path, path: &Path, errors: &mut Errors) {
-    let (part, expression) = (text(mount, "subPath"), text(mount, "subPathExpr"));
-    // Kubernetes names the list here, not the element.
-    descending(part, &list_path.child("subPath"), errors);
-    if !part.is_empty() && !expression.is_empty() {
+fn validate_sub_path(mount: &Map, list_path: &Path, path: &Path, errors: &mut Errors) {
+    let (sub_path, expression) = (string(mount, "subPath"), string(mount, "subPathExpr"));
+    // Kubernetes reports the path of the list, not of the item.
+    validate_descending_path(sub_path, &list_path.child("subPath"), errors);
+    if !sub_path.is_empty() && !expression.is_empty() {
         let detail = "subPathExpr and subPath are mutually exclusive";
         errors.push(FieldError::invalid(&path.child("subPathExpr"), expression, detail));
     }
-    descending(expression, &list_path.child("subPathExpr"), errors);
+    validate_descending_path(expression, &list_path.child("subPathExpr"), errors);
 }
 
-fn propagation(container: &Map, mount: &Map, path: &Path, errors: &mut Errors) {
-    if !is_given(mount, "mountPropagation") {
+fn validate_propagation(container: &Map, mount: &Map, path: &Path, errors: &mut Errors) {
+    if !is_set(mount, "mountPropagation") {
         return;
     }
-    let (given, supported) = (text(mount, "mountPropagation"), ["Bidirectional", "HostToContainer", "None"]);
-    if !supported.contains(&given) {
-        errors.push(FieldError::not_supported(path, given, &supported));
+    let (mode, supported) = (string(mount, "mountPropagation"), ["Bidirectional", "HostToContainer", "None"]);
+    if !supported.contains(&mode) {
+        errors.push(FieldError::not_supported(path, mode, &supported));
     }
     let privileged = object(container, "securityContext").is_some_and(|context| flag(context, "privileged"));
-    if given == "Bidirectional" && !privileged {
+    if mode == "Bidirectional" && !privileged {
         let detail = "Bidirectional mount propagation is available only to privileged containers";
         errors.push(FieldError::forbidden(path, detail));
     }
 }
 
-fn recursion(mount: &Map, path: &Path, errors: &mut Errors) {
-    if !is_given(mount, "recursiveReadOnly") {
+fn validate_recursive_read_only(mount: &Map, path: &Path, errors: &mut Errors) {
+    if !is_set(mount, "recursiveReadOnly") {
         return;
     }
-    match text(mount, "recursiveReadOnly") {
+    match string(mount, "recursiveReadOnly") {
         "Disabled" => {}
         "Enabled" | "IfPossible" => {
             if !flag(mount, "readOnly") {
                 errors.push(FieldError::forbidden(path, "may only be specified when readOnly is true"));
             }
-            if is_given(mount, "mountPropagation") && text(mount, "mountPropagation") != "None" {
+            if is_set(mount, "mountPropagation") && string(mount, "mountPropagation") != "None" {
                 let detail = "may only be specified when mountPropagation is None or not specified";
                 errors.push(FieldError::forbidden(path, detail));
             }
@@ -92,43 +90,43 @@ fn recursion(mount: &Map, path: &Path, errors: &mut Errors) {
     }
 }
 
-fn validate_devices(container: &Map, around: &Around<'_>, path: &Path, errors: &mut Errors) {
-    let (mut names, mut places) = (BTreeSet::new(), BTreeSet::new());
-    let members = |name: &'static str| -> BTreeSet<&str> {
-        items(container, "volumeMounts").map(|(_, mount)| text(mount, name)).collect()
+fn validate_devices(container: &Map, pod: &PodContext<'_>, path: &Path, errors: &mut Errors) {
+    let (mut names, mut device_paths) = (BTreeSet::new(), BTreeSet::new());
+    let field_values = |name: &'static str| -> BTreeSet<&str> {
+        items(container, "volumeMounts").map(|(_, mount)| string(mount, name)).collect()
     };
-    let (mounted, mount_places) = (members("name"), members("mountPath"));
+    let (mounted, mount_paths) = (field_values("name"), field_values("mountPath"));
     for (index, device) in items(container, "volumeDevices") {
         let path = path.index(index);
-        let (name, place) = (text(device, "name"), text(device, "devicePath"));
-        let (name_path, place_path) = (path.child("name"), path.child("devicePath"));
-        required(device, "name", &path, errors);
+        let (name, device_path) = (string(device, "name"), string(device, "devicePath"));
+        let (name_path, device_field) = (path.child("name"), path.child("devicePath"));
+        validate_required(device, "name", &path, errors);
         if names.contains(name) {
             errors.push(FieldError::invalid(&name_path, name, "must be unique"));
         }
-        match around.volumes.get(name) {
+        match pod.volumes.get(name) {
             None => errors.push(FieldError::not_found(&name_path, name)),
-            Some(volume) if is_given(volume, "persistentVolumeClaim") || is_given(volume, "ephemeral") => {}
+            Some(volume) if is_set(volume, "persistentVolumeClaim") || is_set(volume, "ephemeral") => {}
             Some(_) => {
                 let detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode";
                 errors.push(FieldError::invalid(&name_path, name, detail));
             }
         }
-        required(device, "devicePath", &path, errors);
-        if places.contains(place) {
-            errors.push(FieldError::invalid(&place_path, place, "must be unique"));
+        validate_required(device, "devicePath", &path, errors);
+        if device_paths.contains(device_path) {
+            errors.push(FieldError::invalid(&device_field, device_path, "must be unique"));
         }
-        if leads_up(place) {
-            errors.push(FieldError::invalid(&place_path, place, "can not contain backsteps ('..')"));
+        if has_backsteps(device_path) {
+            errors.push(FieldError::invalid(&device_field, device_path, "can not contain backsteps ('..')"));
         } else {
-            places.insert(place);
+            device_paths.insert(device_path);
         }
         if mounted.contains(name) {
             errors.push(FieldError::invalid(&name_path, name, "must not already exist in volumeMounts"));
         }
-        if mount_places.contains(place) {
+        if mount_paths.contains(device_path) {
             let detail = "must not already exist as a path in volumeMounts";
-            errors.push(FieldError::invalid(&place_path, place, detail));
+            errors.push(FieldError::invalid(&device_field, device_path, detail));
         }
         if !name.is_empty() {
             names.insert(name);
@@ -136,51 +134,52 @@ fn validate_devices(container: &Map, around: &Around<'_>, path: &Path, errors: &
     }
 }
 
-fn leads_up(path: &str) -> bool {
+fn has_backsteps(path: &str) -> bool {
     path.split('/').any(|part| part == "..")
 }
 
-/// A path without `..` in it.
-pub(crate) fn no_way_up(value: &str, path: &Path, errors: &mut Errors) {
-    if leads_up(value) {
+/// Rejects paths with a `..` segment.
+pub(crate) fn validate_no_backsteps(value: &str, path: &Path, errors: &mut Errors) {
+    if has_backsteps(value) {
         errors.push(FieldError::invalid(path, value, "must not contain '..'"));
     }
 }
 
-/// A path that stays below where it begins.
-pub(crate) fn descending(value: &str, path: &Path, errors: &mut Errors) {
+/// Checks that a path is relative and has no `..` segment.
+pub(crate) fn validate_descending_path(value: &str, path: &Path, errors: &mut Errors) {
     if value.starts_with('/') {
         errors.push(FieldError::invalid(path, value, "must be a relative path"));
     }
-    no_way_up(value, path, errors);
+    validate_no_backsteps(value, path, errors);
 }
 
-/// A path that stays below where it begins and does not begin as the files do that a node puts there itself.
-pub(crate) fn unreserved(value: &str, path: &Path, errors: &mut Errors) {
-    descending(value, path, errors);
+/// Checks that a path is descending and does not start with `..`, which the kubelet reserves for its own files.
+pub(crate) fn validate_non_reserved_path(value: &str, path: &Path, errors: &mut Errors) {
+    validate_descending_path(value, path, errors);
     if value.starts_with("..") && !value.starts_with("../") {
         errors.push(FieldError::invalid(path, value, "must not start with '..'"));
     }
 }
 
-/// Variables that are read from files need an empty directory that both containers see.
+/// Checks that each `fileKeyRef` refers to an `emptyDir` volume.
 pub(crate) fn validate_file_keys(spec: &Map, path: &Path, errors: &mut Errors) {
-    // Of several of one name the last counts.
+    // If names are duplicated, the last volume wins.
     let volumes: BTreeMap<&str, &Map> =
-        items(spec, "volumes").map(|(_, volume)| (text(volume, "name"), volume)).collect();
-    for (at, container) in super::containers::visit(spec, path) {
+        items(spec, "volumes").map(|(_, volume)| (string(volume, "name"), volume)).collect();
+    for (field_path, container) in super::containers::all_containers(spec, path) {
         for (index, variable) in items(container, "env") {
             let Some(key) = object(variable, "valueFrom").and_then(|source| object(source, "fileKeyRef")) else {
                 continue;
             };
-            let name = text(key, "volumeName");
-            let at = at.child("env").index(index).child("valueFrom").child("fileKeyRef").child("volumeName");
+            let name = string(key, "volumeName");
+            let field_path =
+                field_path.child("env").index(index).child("valueFrom").child("fileKeyRef").child("volumeName");
             match volumes.get(name) {
-                None => errors.push(FieldError::not_found(&at, name)),
+                None => errors.push(FieldError::not_found(&field_path, name)),
                 Some(volume) if object(volume, "emptyDir").is_some() => {}
                 Some(_) => {
                     let detail = "referenced volume must be of type emptyDir";
-                    errors.push(FieldError::invalid(&at, name, detail));
+                    errors.push(FieldError::invalid(&field_path, name, detail));
                 }
             }
         }

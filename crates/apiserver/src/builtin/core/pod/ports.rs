@@ -1,97 +1,95 @@
-//! What is said of ports of containers that stand twice or may get into each other's way
-//! (`k8s.io/kubernetes/pkg/api/pod`, warnings).
+//! Warnings for duplicate and conflicting container ports (`k8s.io/kubernetes/pkg/api/pod`).
 
 use std::collections::BTreeMap;
 
 use allotment_machinery::field::Path;
 use allotment_machinery::json::Map;
 
-use crate::builtin::rules::accessors::{int, items, text};
+use crate::builtin::rules::accessors::{int, items, string};
 use crate::registry::Warnings;
 
-use super::containers::visit;
+use super::containers::all_containers;
 
-/// Ports of one number and protocol, by their places in the list of all: those that are at one port of the node,
-/// and of them those of one of its addresses.
+/// Indexes of the ports that share a container port and protocol, by host port and by host port and IP.
 #[derive(Default)]
-struct Alike<'a> {
-    at_node: BTreeMap<i64, Vec<usize>>,
-    at_address: BTreeMap<(i64, &'a str), Vec<usize>>,
+struct PortGroup<'a> {
+    by_host_port: BTreeMap<i64, Vec<usize>>,
+    by_host_address: BTreeMap<(i64, &'a str), Vec<usize>>,
 }
 
-impl<'a> Alike<'a> {
-    fn add(&mut self, place: usize, host: i64, ip: &'a str) {
-        self.at_node.entry(host).or_default().push(place);
-        self.at_address.entry((host, ip)).or_default().push(place);
+impl<'a> PortGroup<'a> {
+    fn add(&mut self, index: usize, host: i64, ip: &'a str) {
+        self.by_host_port.entry(host).or_default().push(index);
+        self.by_host_address.entry((host, ip)).or_default().push(index);
     }
 
-    /// Those that a further one gets into the way of, the first ones first. One is worth a warning for each, so
-    /// that looking ends with the room for them.
-    fn meets(&self, host: i64, ip: &'a str) -> Vec<usize> {
-        let at_node = |host: i64| self.at_node.get(&host).into_iter().flatten();
-        let at_address = |ip: &'a str| self.at_address.get(&(host, ip)).into_iter().flatten();
-        let mut met: Vec<usize> = match (host, ip) {
-            (0, _) => self.at_node.values().flatten().copied().collect(),
-            (_, "") => at_node(0).chain(at_node(host)).copied().collect(),
-            (_, ip) => at_node(0).chain(at_address("")).chain(at_address(ip)).copied().collect(),
+    /// Returns the indexes of the conflicting ports, in ascending order. Each one produces a warning, so the warning
+    /// limit also limits the work.
+    fn conflicts(&self, host: i64, ip: &'a str) -> Vec<usize> {
+        let by_host_port = |host: i64| self.by_host_port.get(&host).into_iter().flatten();
+        let by_host_address = |ip: &'a str| self.by_host_address.get(&(host, ip)).into_iter().flatten();
+        let mut indexes: Vec<usize> = match (host, ip) {
+            (0, _) => self.by_host_port.values().flatten().copied().collect(),
+            (_, "") => by_host_port(0).chain(by_host_port(host)).copied().collect(),
+            (_, ip) => by_host_port(0).chain(by_host_address("")).chain(by_host_address(ip)).copied().collect(),
         };
-        met.sort_unstable();
-        met
+        indexes.sort_unstable();
+        indexes
     }
 }
 
-/// Goes through the ports of all containers.
+/// Adds warnings for the ports of all containers.
 pub(crate) fn warnings(spec: &Map, path: &Path, warnings: &mut Warnings) {
-    let all: Vec<(Path, &Map)> = visit(spec, path)
-        .flat_map(|(at, container)| {
-            items(container, "ports").map(move |(index, port)| (at.child("ports").index(index), port))
+    let ports: Vec<(Path, &Map)> = all_containers(spec, path)
+        .flat_map(|(port_path, container)| {
+            items(container, "ports").map(move |(index, port)| (port_path.child("ports").index(index), port))
         })
         .collect();
-    in_the_way(&all, warnings);
+    warn_conflicts(&ports, warnings);
     let mut names: BTreeMap<&str, &Path> = BTreeMap::new();
-    for (at, port) in all.iter().filter(|(_, port)| !text(port, "name").is_empty()) {
-        let name = text(port, "name");
+    for (port_path, port) in ports.iter().filter(|(_, port)| !string(port, "name").is_empty()) {
+        let name = string(port, "name");
         match names.get(name) {
             Some(other) => warnings.push(format!(
-                "{at}: duplicate port name {name:?} with {other}, services and probes that select ports by name will use \
+                "{port_path}: duplicate port name {name:?} with {other}, services and probes that select ports by name will use \
                  {other}"
             )),
             None => {
-                names.insert(name, at);
+                names.insert(name, port_path);
             }
         }
     }
 }
 
-fn in_the_way(all: &[(Path, &Map)], warnings: &mut Warnings) {
+fn warn_conflicts(ports: &[(Path, &Map)], warnings: &mut Warnings) {
     let number = |port: &Map, name: &str| int(port, name).unwrap_or_default();
-    let mut seen: BTreeMap<(i64, &str), Alike<'_>> = BTreeMap::new();
-    for (place, (at, port)) in all.iter().enumerate() {
+    let mut seen: BTreeMap<(i64, &str), PortGroup<'_>> = BTreeMap::new();
+    for (index, (port_path, port)) in ports.iter().enumerate() {
         if warnings.is_full() {
             return;
         }
-        let (ip, host) = (text(port, "hostIP"), number(port, "hostPort"));
+        let (ip, host) = (string(port, "hostIP"), number(port, "hostPort"));
         if !ip.is_empty() && host == 0 {
-            let (name, own) = (text(port, "name"), number(port, "containerPort"));
-            let protocol = text(port, "protocol");
+            let (name, container_port) = (string(port, "name"), number(port, "containerPort"));
+            let protocol = string(port, "protocol");
             warnings.push(format!(
-                "{at}: hostIP set without hostPort: {{Name:{name} HostPort:0 ContainerPort:{own} Protocol:{protocol} \
+                "{port_path}: hostIP set without hostPort: {{Name:{name} HostPort:0 ContainerPort:{container_port} Protocol:{protocol} \
                  HostIP:{ip}}}"
             ));
         }
-        let alike = seen.entry((number(port, "containerPort"), text(port, "protocol"))).or_default();
-        warnings.extend(alike.meets(host, ip).into_iter().map(|other| {
-            let (other_at, other) = &all[other];
-            let (other_ip, other_host) = (text(other, "hostIP"), number(other, "hostPort"));
-            let how = if ip == other_ip && host == other_host {
+        let group = seen.entry((number(port, "containerPort"), string(port, "protocol"))).or_default();
+        warnings.extend(group.conflicts(host, ip).into_iter().map(|other| {
+            let (other_path, other) = &ports[other];
+            let (other_ip, other_host) = (string(other, "hostIP"), number(other, "hostPort"));
+            let conflict = if ip == other_ip && host == other_host {
                 "duplicate"
             } else if host == 0 || other_host == 0 {
                 "overlapping"
             } else {
                 "dangerously ambiguous"
             };
-            format!("{at}: {how} port definition with {other_at}")
+            format!("{port_path}: {conflict} port definition with {other_path}")
         }));
-        alike.add(place, host, ip);
+        group.add(index, host, ip);
     }
 }

@@ -1,4 +1,4 @@
-//! What tables show of a pod (`k8s.io/kubernetes/pkg/printers/internalversion`, printPod).
+//! Table output for pods (`printPod` in `k8s.io/kubernetes/pkg/printers/internalversion`).
 
 use std::collections::BTreeSet;
 
@@ -8,60 +8,60 @@ use jiff::Timestamp;
 
 use crate::builtin::print::cells::{self, human_duration};
 use crate::builtin::print::or_none;
-use crate::builtin::rules::accessors::{flag, int, is_given, items, list, object, object_at, text};
+use crate::builtin::rules::accessors::{flag, int, is_set, items, list, object, object_at, string};
 
-/// The cells of a pod.
 pub(crate) fn cells(pod: &Map, now: Timestamp) -> Vec<Value> {
     let (empty_spec, empty_status) = (Map::new(), Map::new());
     let spec = object(pod, "spec").unwrap_or(&empty_spec);
     let status = object(pod, "status").unwrap_or(&empty_status);
     let sidecars =
-        || items(spec, "initContainers").filter(|(_, container)| text(container, "restartPolicy") == "Always");
-    let mut seen = Seen { total: list(spec, "containers").len() + sidecars().count(), ..Seen::of(status) };
-    let initializing = seen.init(spec, status);
-    if !initializing || condition(status, "Initialized") == Some("True") {
-        seen.running(status);
+        || items(spec, "initContainers").filter(|(_, container)| string(container, "restartPolicy") == "Always");
+    let mut summary = Summary { total: list(spec, "containers").len() + sidecars().count(), ..Summary::new(status) };
+    let initializing = summary.add_init_containers(spec, status);
+    if !initializing || condition_status(status, "Initialized") == Some("True") {
+        summary.add_containers(status);
     }
-    let deleting = object(pod, "metadata").is_some_and(|metadata| is_given(metadata, "deletionTimestamp"));
-    if deleting && text(status, "reason") == "NodeLost" {
-        seen.reason = "Unknown".to_owned();
-    } else if deleting && !matches!(text(status, "phase"), "Failed" | "Succeeded") {
-        seen.reason = "Terminating".to_owned();
+    let deleting = object(pod, "metadata").is_some_and(|metadata| is_set(metadata, "deletionTimestamp"));
+    if deleting && string(status, "reason") == "NodeLost" {
+        summary.reason = "Unknown".to_owned();
+    } else if deleting && !matches!(string(status, "phase"), "Failed" | "Succeeded") {
+        summary.reason = "Terminating".to_owned();
     }
-    let restarts = match seen.last_restart {
-        Some(last) if seen.restarts != 0 => format!("{} ({} ago)", seen.restarts, human_duration(last, now)),
-        _ => seen.restarts.to_string(),
+    let restarts = match summary.last_restart {
+        Some(last) if summary.restarts != 0 => format!("{} ({} ago)", summary.restarts, human_duration(last, now)),
+        _ => summary.restarts.to_string(),
     };
-    let address = items(status, "podIPs").next().map_or("", |(_, ip)| text(ip, "ip"));
+    let address = items(status, "podIPs").next().map_or("", |(_, ip)| string(ip, "ip"));
     vec![
         cells::name(pod),
-        Value::from(format!("{}/{}", seen.ready, seen.total)),
-        Value::from(seen.reason),
+        Value::from(format!("{}/{}", summary.ready, summary.total)),
+        Value::from(summary.reason),
         Value::from(restarts),
         cells::age(pod, now),
         or_none(address),
-        or_none(text(spec, "nodeName")),
-        or_none(text(status, "nominatedNodeName")),
-        gates(spec, status),
+        or_none(string(spec, "nodeName")),
+        or_none(string(status, "nominatedNodeName")),
+        format_readiness_gates(spec, status),
     ]
 }
 
-fn condition<'a>(status: &'a Map, kind: &str) -> Option<&'a str> {
+fn condition_status<'a>(status: &'a Map, kind: &str) -> Option<&'a str> {
     items(status, "conditions")
-        .find(|(_, condition)| text(condition, "type") == kind)
-        .map(|(_, have)| text(have, "status"))
+        .find(|(_, condition)| string(condition, "type") == kind)
+        .map(|(_, found)| string(found, "status"))
 }
 
-fn gates(spec: &Map, status: &Map) -> Value {
+fn format_readiness_gates(spec: &Map, status: &Map) -> Value {
     let gates = items(spec, "readinessGates");
-    let all = gates.clone().count();
-    let open = gates.filter(|(_, gate)| condition(status, text(gate, "conditionType")) == Some("True")).count();
-    if all == 0 { or_none("") } else { Value::from(format!("{open}/{all}")) }
+    let total = gates.clone().count();
+    let passed =
+        gates.filter(|(_, gate)| condition_status(status, string(gate, "conditionType")) == Some("True")).count();
+    if total == 0 { or_none("") } else { Value::from(format!("{passed}/{total}")) }
 }
 
-/// What has been counted of a pod's containers.
+/// A summary of a pod's container statuses.
 #[derive(Default)]
-struct Seen {
+struct Summary {
     total: usize,
     ready: usize,
     restarts: i64,
@@ -69,93 +69,94 @@ struct Seen {
     reason: String,
 }
 
-impl Seen {
-    fn of(status: &Map) -> Self {
+impl Summary {
+    fn new(status: &Map) -> Self {
         let gated = items(status, "conditions").any(|(_, condition)| {
-            text(condition, "type") == "PodScheduled" && text(condition, "reason") == "SchedulingGated"
+            string(condition, "type") == "PodScheduled" && string(condition, "reason") == "SchedulingGated"
         });
-        let reason = match text(status, "reason") {
+        let reason = match string(status, "reason") {
             _ if gated => "SchedulingGated",
-            "" => text(status, "phase"),
+            "" => string(status, "phase"),
             reason => reason,
         };
-        Seen { reason: reason.to_owned(), ..Seen::default() }
+        Summary { reason: reason.to_owned(), ..Summary::default() }
     }
 
-    fn restarted(&mut self, container: &Map) {
+    fn add_restarts(&mut self, container: &Map) {
         self.restarts += int(container, "restartCount").unwrap_or_default();
-        let ended = object_at(container, &["lastState", "terminated"]).map(|ended| text(ended, "finishedAt"));
-        self.last_restart = self.last_restart.max(ended.and_then(|ended| time::parse(ended).ok()));
+        let terminated =
+            object_at(container, &["lastState", "terminated"]).map(|terminated| string(terminated, "finishedAt"));
+        self.last_restart = self.last_restart.max(terminated.and_then(|terminated| time::parse(terminated).ok()));
     }
 
-    /// Goes through the containers that run first; whether one of them has not ended well.
-    fn init(&mut self, spec: &Map, status: &Map) -> bool {
-        let all = list(spec, "initContainers").len();
-        let always: BTreeSet<&str> = items(spec, "initContainers")
-            .filter(|(_, container)| text(container, "restartPolicy") == "Always")
-            .map(|(_, container)| text(container, "name"))
+    /// Adds the init container statuses. Returns whether the pod is still initializing.
+    fn add_init_containers(&mut self, spec: &Map, status: &Map) -> bool {
+        let total = list(spec, "initContainers").len();
+        let sidecar_names: BTreeSet<&str> = items(spec, "initContainers")
+            .filter(|(_, container)| string(container, "restartPolicy") == "Always")
+            .map(|(_, container)| string(container, "name"))
             .collect();
-        let mut sidecars = Seen::default();
+        let mut sidecars = Summary::default();
         for (index, container) in items(status, "initContainerStatuses") {
-            let sidecar = always.contains(text(container, "name"));
-            self.restarted(container);
+            let sidecar = sidecar_names.contains(string(container, "name"));
+            self.add_restarts(container);
             if sidecar {
-                sidecars.restarted(container);
+                sidecars.add_restarts(container);
             }
-            let ended = object_at(container, &["state", "terminated"]);
-            let waiting = object_at(container, &["state", "waiting"]).map(|waiting| text(waiting, "reason"));
-            if ended.is_some_and(|ended| int(ended, "exitCode").unwrap_or_default() == 0) {
+            let terminated = object_at(container, &["state", "terminated"]);
+            let waiting = object_at(container, &["state", "waiting"]).map(|waiting| string(waiting, "reason"));
+            if terminated.is_some_and(|terminated| int(terminated, "exitCode").unwrap_or_default() == 0) {
                 continue;
             }
             if sidecar && flag(container, "started") {
                 self.ready += usize::from(flag(container, "ready"));
                 continue;
             }
-            self.reason = match (ended, waiting) {
-                (Some(ended), _) => format!("Init:{}", end_reason(ended)),
+            self.reason = match (terminated, waiting) {
+                (Some(terminated), _) => format!("Init:{}", termination_reason(terminated)),
                 (None, Some(reason)) if !matches!(reason, "" | "PodInitializing") => format!("Init:{reason}"),
-                _ => format!("Init:{index}/{all}"),
+                _ => format!("Init:{index}/{total}"),
             };
             return true;
         }
-        // Only those that run on count among those that run now.
+        // After initialization, only the restarts of sidecars still count.
         (self.restarts, self.last_restart) = (sidecars.restarts, sidecars.last_restart);
         false
     }
 
-    fn running(&mut self, status: &Map) {
-        let (mut runs, mut error) = (false, String::new());
+    fn add_containers(&mut self, status: &Map) {
+        let (mut has_running, mut error) = (false, String::new());
         for (_, container) in items(status, "containerStatuses").collect::<Vec<_>>().into_iter().rev() {
-            self.restarted(container);
+            self.add_restarts(container);
             let state = |name: &str| object_at(container, &["state", name]);
-            let waiting = state("waiting").map(|waiting| text(waiting, "reason")).unwrap_or_default();
+            let waiting = state("waiting").map(|waiting| string(waiting, "reason")).unwrap_or_default();
             if !waiting.is_empty() {
                 self.reason = waiting.to_owned();
-            } else if let Some(ended) = state("terminated") {
-                self.reason = end_reason(ended);
-                if int(ended, "exitCode").unwrap_or_default() != 0 {
+            } else if let Some(terminated) = state("terminated") {
+                self.reason = termination_reason(terminated);
+                if int(terminated, "exitCode").unwrap_or_default() != 0 {
                     error.clone_from(&self.reason);
                 }
             } else if flag(container, "ready") && state("running").is_some() {
-                runs = true;
+                has_running = true;
                 self.ready += 1;
             }
         }
         if self.reason == "Completed" {
-            if runs && condition(status, "Ready") == Some("True") {
+            if has_running && condition_status(status, "Ready") == Some("True") {
                 "Running".clone_into(&mut self.reason);
             } else if !error.is_empty() {
                 self.reason = error;
-            } else if runs {
+            } else if has_running {
                 "NotReady".clone_into(&mut self.reason);
             }
         }
     }
 }
 
-fn end_reason(ended: &Map) -> String {
-    match (text(ended, "reason"), int(ended, "signal").unwrap_or_default()) {
-        ("", 0) => format!("ExitCode:{}", int(ended, "exitCode").unwrap_or_default()),
+fn termination_reason(terminated: &Map) -> String {
+    match (string(terminated, "reason"), int(terminated, "signal").unwrap_or_default()) {
+        ("", 0) => format!("ExitCode:{}", int(terminated, "exitCode").unwrap_or_default()),
         ("", signal) => format!("Signal:{signal}"),
         (reason, _) => reason.to_owned(),
     }
@@ -168,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_shows_the_state_of_its_containers() {
+    fn prints_container_states() {
         let check = |status: &str, expect: [&str; 3]| {
             let pod = format!(
                 r#"{{"metadata":{{"name":"p"}},"spec":{{"containers":[{{"name":"a"}},{{"name":"b"}}]}},"status":{status}}}"#

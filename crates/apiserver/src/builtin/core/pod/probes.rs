@@ -1,83 +1,80 @@
-//! What a node does to a container that keeps running: probes and hooks, and the actions that they are
-//! (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of probes and lifecycle hooks (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{int, is_given, items, list, object, text};
-use crate::builtin::rules::checks::{not_negative, port, required};
+use crate::builtin::rules::accessors::{int, is_set, items, list, object, string};
+use crate::builtin::rules::checks::{validate_non_negative, validate_port_num_or_name, validate_required};
 
-use super::containers::Around;
+use super::containers::PodContext;
 
-/// What a probe may be.
-const PROBES: &[&str] = &["exec", "httpGet", "tcpSocket", "grpc"];
-/// What a hook may be.
-const HOOKS: &[&str] = &["exec", "httpGet", "tcpSocket", "sleep"];
+const PROBE_HANDLERS: &[&str] = &["exec", "httpGet", "tcpSocket", "grpc"];
+const LIFECYCLE_HANDLERS: &[&str] = &["exec", "httpGet", "tcpSocket", "sleep"];
 
-/// Probes and hooks of a container that keeps running.
-pub(crate) fn validate(container: &Map, around: &Around<'_>, path: &Path, errors: &mut Errors) {
+/// Validates the probes and lifecycle hooks of a regular or sidecar container.
+pub(crate) fn validate(container: &Map, pod: &PodContext<'_>, path: &Path, errors: &mut Errors) {
     if let Some(lifecycle) = object(container, "lifecycle") {
         for name in ["postStart", "preStop"] {
             if let Some(handler) = object(lifecycle, name) {
-                action(handler, HOOKS, around, &path.child("lifecycle").child(name), errors);
+                validate_handler(handler, LIFECYCLE_HANDLERS, pod, &path.child("lifecycle").child(name), errors);
             }
         }
     }
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if let Some(probe) = object(container, name) {
-            validate_probe(name, probe, around, &path.child(name), errors);
+            validate_probe(name, probe, pod, &path.child(name), errors);
         }
     }
 }
 
-fn validate_probe(name: &str, probe: &Map, around: &Around<'_>, path: &Path, errors: &mut Errors) {
+fn validate_probe(name: &str, probe: &Map, pod: &PodContext<'_>, path: &Path, errors: &mut Errors) {
     const NUMBERS: [&str; 5] =
         ["initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold"];
-    action(probe, PROBES, around, path, errors);
-    not_negative(probe, &NUMBERS, path, errors);
-    let grace = int(probe, "terminationGracePeriodSeconds");
+    validate_handler(probe, PROBE_HANDLERS, pod, path, errors);
+    validate_non_negative(probe, &NUMBERS, path, errors);
+    let grace_period = int(probe, "terminationGracePeriodSeconds");
     let grace_path = path.child("terminationGracePeriodSeconds");
-    if let Some(grace) = grace.filter(|grace| *grace <= 0) {
-        errors.push(FieldError::invalid(&grace_path, grace, "must be greater than 0"));
+    if let Some(grace_period) = grace_period.filter(|grace_period| *grace_period <= 0) {
+        errors.push(FieldError::invalid(&grace_path, grace_period, "must be greater than 0"));
     }
     if name == "readinessProbe" {
-        if let Some(grace) = grace {
-            errors.push(FieldError::invalid(&grace_path, grace, "must not be set for readinessProbes"));
+        if let Some(grace_period) = grace_period {
+            errors.push(FieldError::invalid(&grace_path, grace_period, "must not be set for readinessProbes"));
         }
     } else if let Some(count) = int(probe, "successThreshold").filter(|count| *count != 1) {
         errors.push(FieldError::invalid(&path.child("successThreshold"), count, "must be 1"));
     }
 }
 
-/// What a probe or a hook does: one thing.
-fn action(handler: &Map, kinds: &[&str], around: &Around<'_>, path: &Path, errors: &mut Errors) {
-    let mut given = kinds.iter().filter(|name| is_given(handler, name));
-    let Some(first) = given.next() else {
+/// Checks that exactly one of the handler types in `kinds` is set, and validates it.
+fn validate_handler(handler: &Map, kinds: &[&str], pod: &PodContext<'_>, path: &Path, errors: &mut Errors) {
+    let mut present = kinds.iter().filter(|name| is_set(handler, name));
+    let Some(first) = present.next() else {
         return errors.push(FieldError::required(path, "must specify a handler type"));
     };
-    for more in given {
-        errors.push(FieldError::forbidden(&path.child(more), "may not specify more than 1 handler type"));
+    for extra in present {
+        errors.push(FieldError::forbidden(&path.child(extra), "may not specify more than 1 handler type"));
     }
     let (Some(action), path) = (object(handler, first), path.child(first)) else { return };
     let port_of = |action: &'_ Map| action.get("port").cloned().unwrap_or(Value::Null);
     match *first {
         "exec" if list(action, "command").is_empty() => errors.push(FieldError::required(&path.child("command"), "")),
         "httpGet" => {
-            required(action, "path", &path, errors);
-            port(&port_of(action), &path.child("port"), errors);
-            let (scheme, schemes) = (text(action, "scheme"), ["HTTP", "HTTPS"]);
+            validate_required(action, "path", &path, errors);
+            validate_port_num_or_name(&port_of(action), &path.child("port"), errors);
+            let (scheme, schemes) = (string(action, "scheme"), ["HTTP", "HTTPS"]);
             if !schemes.contains(&scheme) {
                 errors.push(FieldError::not_supported(&path.child("scheme"), scheme, &schemes));
             }
-            headers(action, &path.child("httpHeaders"), errors);
+            validate_headers(action, &path.child("httpHeaders"), errors);
         }
-        "tcpSocket" | "grpc" => port(&port_of(action), &path.child("port"), errors),
+        "tcpSocket" | "grpc" => validate_port_num_or_name(&port_of(action), &path.child("port"), errors),
         "sleep" => {
             let seconds = int(action, "seconds").unwrap_or_default();
-            if seconds < 0 || seconds > around.grace {
+            if seconds < 0 || seconds > pod.grace_period {
                 let detail =
-                    format!("must be non-negative and less than terminationGracePeriodSeconds ({})", around.grace);
+                    format!("must be non-negative and less than terminationGracePeriodSeconds ({})", pod.grace_period);
                 errors.push(FieldError::invalid(&path, seconds, detail));
             }
         }
@@ -85,14 +82,14 @@ fn action(handler: &Map, kinds: &[&str], around: &Around<'_>, path: &Path, error
     }
 }
 
-fn headers(action: &Map, path: &Path, errors: &mut Errors) {
+fn validate_headers(action: &Map, path: &Path, errors: &mut Errors) {
     for (_, header) in items(action, "httpHeaders") {
-        let name = text(header, "name");
-        let fits = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-        if !fits {
+        let name = string(header, "name");
+        let valid = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        if !valid {
             let detail = "a valid HTTP header must consist of alphanumeric characters or '-' (e.g. 'X-Header-Name', \
                 regex used for validation is '[-A-Za-z0-9]+')";
-            // Kubernetes names the list here, not the element.
+            // Kubernetes reports the path of the list, not of the item.
             errors.push(FieldError::invalid(path, name, detail));
         }
     }

@@ -1,39 +1,42 @@
-//! The quality of service that a pod's requests and limits give it
-//! (`k8s.io/kubernetes/pkg/apis/core/v1/helper/qos`).
+//! Computes a pod's QoS class from its requests and limits (`k8s.io/kubernetes/pkg/apis/core/v1/helper/qos`).
 
 use std::collections::BTreeMap;
 
 use allotment_machinery::json::Map;
 use allotment_machinery::quantity::Quantity;
 
-use crate::builtin::core::resources::{entries, read};
+use crate::builtin::core::resources::{entries, parse_quantity};
 use crate::builtin::rules::accessors::{items, object};
 
-const COUNTED: [&str; 2] = ["cpu", "memory"];
+const QOS_RESOURCES: [&str; 2] = ["cpu", "memory"];
 
-/// `Guaranteed`, `Burstable` or `BestEffort`.
+/// Returns `Guaranteed`, `Burstable` or `BestEffort`.
 pub(crate) fn class(pod: &Map) -> &'static str {
     let Some(spec) = object(pod, "spec") else { return "BestEffort" };
     let mut sums: BTreeMap<(&str, &str), Quantity> = BTreeMap::new();
     let mut all_limited = true;
     for (_, container) in items(spec, "containers").chain(items(spec, "initContainers")) {
-        let wanted = object(container, "resources");
+        let requirements = object(container, "resources");
         let mut limited = 0;
         for kind in ["limits", "requests"] {
-            for (name, amount) in wanted.into_iter().flat_map(|wanted| entries(wanted, kind)) {
-                let Some(amount) = read(amount).filter(|amount| COUNTED.contains(&name) && amount.nanos() > 0) else {
+            for (name, quantity) in requirements.into_iter().flat_map(|requirements| entries(requirements, kind)) {
+                let Some(quantity) =
+                    parse_quantity(quantity).filter(|quantity| QOS_RESOURCES.contains(&name) && quantity.nanos() > 0)
+                else {
                     continue;
                 };
                 limited += usize::from(kind == "limits");
-                sums.entry((kind, name)).and_modify(|sum| *sum = sum.plus(&amount)).or_insert(amount);
+                sums.entry((kind, name)).and_modify(|sum| *sum = sum.plus(&quantity)).or_insert(quantity);
             }
         }
-        all_limited &= limited == COUNTED.len();
+        all_limited &= limited == QOS_RESOURCES.len();
     }
     let sum = |kind: &'static str, name: &'static str| sums.get(&(kind, name)).copied();
     match () {
         () if sums.is_empty() => "BestEffort",
-        () if all_limited && COUNTED.iter().all(|name| sum("limits", name) == sum("requests", name)) => "Guaranteed",
+        () if all_limited && QOS_RESOURCES.iter().all(|name| sum("limits", name) == sum("requests", name)) => {
+            "Guaranteed"
+        }
         () => "Burstable",
     }
 }
@@ -45,10 +48,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quality_follows_from_requests_and_limits() {
+    fn computes_qos_class() {
         let class_of = |resources: &str| {
             let pod = format!(r#"{{"spec":{{"containers":[{{"resources":{resources}}}]}}}}"#);
-            class(parse(pod.as_bytes()).expect("is JSON").as_object().expect("an object"))
+            class(parse(pod.as_bytes()).expect("valid JSON").as_object().expect("an object"))
         };
         assert_eq!(class_of("{}"), "BestEffort");
         assert_eq!(class_of(r#"{"requests":{"cpu":"1"}}"#), "Burstable");

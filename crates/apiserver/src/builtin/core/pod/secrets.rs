@@ -1,4 +1,4 @@
-//! The secrets that a pod refers to, and which of them its account lets it
+//! Finds the Secrets that a pod references and checks them against its ServiceAccount
 //! (`k8s.io/kubernetes/plugin/pkg/admission/serviceaccount`).
 
 use std::collections::BTreeSet;
@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use allotment_machinery::json::Map;
 use allotment_machinery::object::metadata_str;
 
-use crate::builtin::rules::accessors::{items, object, object_at, text};
+use crate::builtin::rules::accessors::{items, object, object_at, string};
 
-use super::containers::visit;
+use super::containers::all_containers;
 
-/// The names of all secrets that a pod refers to.
-pub(crate) fn of_pod(pod: &Map) -> BTreeSet<&str> {
-    /// Where sources of volumes keep a reference, and under which name.
-    const OF_VOLUMES: [(&[&str], &str); 10] = [
+/// Returns the names of all Secrets that a pod references.
+pub(crate) fn referenced_secrets(pod: &Map) -> BTreeSet<&str> {
+    /// The path of each volume source's Secret reference, and the field that holds the name.
+    const VOLUME_SECRET_REFS: [(&[&str], &str); 10] = [
         (&["secret"], "secretName"),
         (&["azureFile"], "secretName"),
         (&["cephfs", "secretRef"], "name"),
@@ -26,64 +26,65 @@ pub(crate) fn of_pod(pod: &Map) -> BTreeSet<&str> {
         (&["csi", "nodePublishSecretRef"], "name"),
     ];
     let Some(spec) = object(pod, "spec") else { return BTreeSet::new() };
-    let mut found: BTreeSet<&str> = items(spec, "imagePullSecrets").map(|(_, secret)| text(secret, "name")).collect();
-    for (_, container) in visit(spec, &allotment_machinery::field::Path::root()) {
-        found.extend(of_container(container).map(|(_, secret)| secret));
+    let mut found: BTreeSet<&str> = items(spec, "imagePullSecrets").map(|(_, secret)| string(secret, "name")).collect();
+    for (_, container) in all_containers(spec, &allotment_machinery::field::Path::root()) {
+        found.extend(env_secrets(container).map(|(_, secret)| secret));
     }
     for (_, volume) in items(spec, "volumes") {
-        found.extend(OF_VOLUMES.iter().filter_map(|(path, name)| Some(text(object_at(volume, path)?, name))));
+        found.extend(VOLUME_SECRET_REFS.iter().filter_map(|(path, name)| Some(string(object_at(volume, path)?, name))));
         let sources = object(volume, "projected").into_iter().flat_map(|projected| items(projected, "sources"));
-        found.extend(sources.filter_map(|(_, source)| Some(text(object(source, "secret")?, "name"))));
+        found.extend(sources.filter_map(|(_, source)| Some(string(object(source, "secret")?, "name"))));
     }
     found.remove("");
     found
 }
 
-/// The secrets that a container's environment is made of, each with how messages call the place.
-fn of_container(container: &Map) -> impl Iterator<Item = (String, &str)> {
+/// Returns the Secrets in a container's environment, each preceded by its location for error messages.
+fn env_secrets(container: &Map) -> impl Iterator<Item = (String, &str)> {
     let variables = items(container, "env").filter_map(|(_, variable)| {
         let secret = object_at(variable, &["valueFrom", "secretKeyRef"])?;
-        Some((format!("envVar {} referencing", text(variable, "name")), text(secret, "name")))
+        Some((format!("envVar {} referencing", string(variable, "name")), string(secret, "name")))
     });
-    let wholes = items(container, "envFrom")
-        .filter_map(|(_, source)| Some(("envFrom referencing".to_owned(), text(object(source, "secretRef")?, "name"))));
-    variables.chain(wholes)
+    let env_from = items(container, "envFrom").filter_map(|(_, source)| {
+        Some(("envFrom referencing".to_owned(), string(object(source, "secretRef")?, "name")))
+    });
+    variables.chain(env_from)
 }
 
-/// Whether a pod refers to no secrets but those that its account lists; if not, why it is refused.
+/// Checks that a pod references only Secrets that its ServiceAccount lists. The error is the rejection message.
 pub(crate) fn check_mountable(account: &Map, pod: &Map) -> Result<(), String> {
-    let own = metadata_str(account, "name").unwrap_or_default();
+    let account_name = metadata_str(account, "name").unwrap_or_default();
     let listed = |name: &'static str| -> BTreeSet<&str> {
-        items(account, name).map(|(_, secret)| text(secret, "name")).collect()
+        items(account, name).map(|(_, secret)| string(secret, "name")).collect()
     };
     let mountable = listed("secrets");
     let Some(spec) = object(pod, "spec") else { return Ok(()) };
-    let refused = |place: String, secret: &str| {
+    let reject = |location: String, secret: &str| {
         Err(format!(
-            "{place} secret.secretName=\"{secret}\" is not allowed because service account {own} does not reference that \
+            "{location} secret.secretName=\"{secret}\" is not allowed because service account {account_name} does not reference that \
              secret"
         ))
     };
     for (_, volume) in items(spec, "volumes") {
-        if let Some(secret) = object(volume, "secret").map(|secret| text(secret, "secretName"))
+        if let Some(secret) = object(volume, "secret").map(|secret| string(secret, "secretName"))
             && !mountable.contains(secret)
         {
-            return refused("volume with".to_owned(), secret);
+            return reject("volume with".to_owned(), secret);
         }
     }
-    for (list, called) in [("initContainers", "init container"), ("containers", "container")] {
+    for (list, container_type) in [("initContainers", "init container"), ("containers", "container")] {
         for (_, container) in items(spec, list) {
-            if let Some((place, secret)) = of_container(container).find(|(_, secret)| !mountable.contains(secret)) {
-                return refused(format!("{called} {} with {place}", text(container, "name")), secret);
+            if let Some((location, secret)) = env_secrets(container).find(|(_, secret)| !mountable.contains(secret)) {
+                return reject(format!("{container_type} {} with {location}", string(container, "name")), secret);
             }
         }
     }
-    let pulls = listed("imagePullSecrets");
+    let pull_secrets = listed("imagePullSecrets");
     for (index, secret) in items(spec, "imagePullSecrets") {
-        let name = text(secret, "name");
-        if !pulls.contains(name) {
+        let name = string(secret, "name");
+        if !pull_secrets.contains(name) {
             return Err(format!(
-                "imagePullSecrets[{index}].name=\"{name}\" is not allowed because service account {own} does not \
+                "imagePullSecrets[{index}].name=\"{name}\" is not allowed because service account {account_name} does not \
                  reference that imagePullSecret"
             ));
         }

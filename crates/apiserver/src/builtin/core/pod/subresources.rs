@@ -1,5 +1,5 @@
-//! Parts of pods that change through subresources of their own: `/ephemeralcontainers` and `/resize`. All else of what
-//! is sent there is let be (`k8s.io/kubernetes/pkg/registry/core/pod`, `pkg/apis/core/validation`).
+//! The `/ephemeralcontainers` and `/resize` subresources of pods. Each ignores changes to unrelated fields
+//! (`k8s.io/kubernetes/pkg/registry/core/pod`, `pkg/apis/core/validation`).
 
 use std::collections::BTreeMap;
 
@@ -7,73 +7,73 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{items, items_mut, list, object, object_at, text};
+use crate::builtin::rules::accessors::{items, items_mut, list, object, object_at, string};
 
 use super::annotations::{self, MIRROR};
 use super::qos;
 use super::update::validate_annotations;
 
-/// Members of metadata that only the object itself changes.
-const KEPT: [&str; 4] = ["labels", "annotations", "finalizers", "ownerReferences"];
-const SIZED: [&str; 2] = ["containers", "initContainers"];
-const MUTABLE: [&str; 2] = ["cpu", "memory"];
+/// Metadata fields that these subresources cannot change.
+const PRESERVED_METADATA: [&str; 4] = ["labels", "annotations", "finalizers", "ownerReferences"];
+const RESIZABLE_LISTS: [&str; 2] = ["containers", "initContainers"];
+const RESIZABLE_RESOURCES: [&str; 2] = ["cpu", "memory"];
 
-/// Makes of what was sent to `/ephemeralcontainers` the pod before with other containers of that sort.
-pub(crate) fn keep_all_but_ephemeral(old: &Map, new: &mut Map) {
-    let given = object(new, "spec").and_then(|spec| spec.get("ephemeralContainers")).cloned();
-    keep(old, new);
+/// Resets `new` to the old pod, except for its ephemeral containers.
+pub(crate) fn prepare_ephemeral(old: &Map, new: &mut Map) {
+    let requested = object(new, "spec").and_then(|spec| spec.get("ephemeralContainers")).cloned();
+    reset_to_old(old, new);
     if let Some(spec) = new.object_mut("spec") {
-        match given {
-            Some(given) => spec.insert("ephemeralContainers", given),
+        match requested {
+            Some(requested) => spec.insert("ephemeralContainers", requested),
             None => spec.remove("ephemeralContainers"),
         };
     }
 }
 
-/// Makes of what was sent to `/resize` the pod before with other amounts. Where containers have come, gone or moved,
-/// it is left as it is: that is for the rules to say.
-pub(crate) fn keep_all_but_sizes(old: &Map, new: &mut Map) {
-    let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec").cloned()) else { return };
-    if SIZED.iter().any(|name| list(was, name).len() != list(&is, name).len()) {
+/// Resets `new` to the old pod, except for resources and resize policies. Added, removed or reordered containers are
+/// kept, so that validation rejects them.
+pub(crate) fn prepare_resize(old: &Map, new: &mut Map) {
+    let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec").cloned()) else { return };
+    if RESIZABLE_LISTS.iter().any(|name| list(old_spec, name).len() != list(&new_spec, name).len()) {
         return;
     }
-    keep(old, new);
+    reset_to_old(old, new);
     let Some(spec) = new.object_mut("spec") else { return };
-    for name in SIZED {
-        let sent = list(&is, name);
-        let same = items(was, name).zip(sent).all(|((_, was), is)| is.get("name") == was.get("name"));
-        if !same {
-            if let Some(sent) = is.get(name) {
-                spec.insert(name, sent.clone());
+    for name in RESIZABLE_LISTS {
+        let requested = list(&new_spec, name);
+        let same_order = items(old_spec, name).zip(requested).all(|((_, a), b)| b.get("name") == a.get("name"));
+        if !same_order {
+            if let Some(requested) = new_spec.get(name) {
+                spec.insert(name, requested.clone());
             }
             continue;
         }
-        for (container, sent) in items_mut(spec, name).zip(sent) {
-            for member in ["resources", "resizePolicy"] {
-                match sent.get(member) {
-                    Some(value) => container.insert(member, value.clone()),
-                    None => container.remove(member),
+        for (container, requested) in items_mut(spec, name).zip(requested) {
+            for field in ["resources", "resizePolicy"] {
+                match requested.get(field) {
+                    Some(value) => container.insert(field, value.clone()),
+                    None => container.remove(field),
                 };
             }
         }
     }
-    match is.get("resources") {
-        Some(of_pod) => spec.insert("resources", of_pod.clone()),
+    match new_spec.get("resources") {
+        Some(pod_resources) => spec.insert("resources", pod_resources.clone()),
         None => spec.remove("resources"),
     };
 }
 
-fn keep(old: &Map, new: &mut Map) {
+fn reset_to_old(old: &Map, new: &mut Map) {
     for name in ["spec", "status"] {
         match old.get(name) {
             Some(value) => new.insert(name, value.clone()),
             None => new.remove(name),
         };
     }
-    let before = object(old, "metadata").cloned().unwrap_or_default();
+    let old_metadata = object(old, "metadata").cloned().unwrap_or_default();
     if let Some(metadata) = new.object_mut("metadata") {
-        for name in KEPT {
-            match before.get(name) {
+        for name in PRESERVED_METADATA {
+            match old_metadata.get(name) {
                 Some(value) => metadata.insert(name, value.clone()),
                 None => metadata.remove(name),
             };
@@ -81,72 +81,81 @@ fn keep(old: &Map, new: &mut Map) {
     }
 }
 
-fn mirrors(pod: &Map) -> bool {
-    annotations::of(pod).is_some_and(|annotations| annotations.contains_key(MIRROR))
+fn is_mirror_pod(pod: &Map) -> bool {
+    annotations::get(pod).is_some_and(|annotations| annotations.contains_key(MIRROR))
 }
 
-/// Containers that were put in stay as they are.
+/// Rejects changes to existing ephemeral containers, and their removal.
 pub(crate) fn validate_ephemeral(old: &Map, new: &Map, errors: &mut Errors) {
     validate_annotations(old, new, errors);
-    if mirrors(old) {
+    if is_mirror_pod(old) {
         errors.clear();
         let detail = "static pods do not support ephemeral containers";
         return errors.push(FieldError::forbidden(&Path::new(""), detail));
     }
-    let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec")) else { return };
+    let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec")) else { return };
     let path = Path::new("spec").child("ephemeralContainers");
-    let mut named: BTreeMap<&str, &Map> = BTreeMap::new();
-    for (_, now) in items(is, "ephemeralContainers") {
-        named.entry(text(now, "name")).or_insert(now);
+    let mut by_name: BTreeMap<&str, &Map> = BTreeMap::new();
+    for (_, new_container) in items(new_spec, "ephemeralContainers") {
+        by_name.entry(string(new_container, "name")).or_insert(new_container);
     }
-    for (_, before) in items(was, "ephemeralContainers") {
-        let name = text(before, "name");
-        let detail = match named.get(name) {
+    for (_, old_container) in items(old_spec, "ephemeralContainers") {
+        let name = string(old_container, "name");
+        let detail = match by_name.get(name) {
             None => format!("existing ephemeral containers {name:?} may not be removed\n"),
-            // What differs is not shown: it may hold secrets.
-            Some(now) if *now != before => format!("existing ephemeral containers {name:?} may not be changed\n"),
+            // Omit the diff, because it can contain secrets.
+            Some(new_container) if *new_container != old_container => {
+                format!("existing ephemeral containers {name:?} may not be changed\n")
+            }
             Some(_) => continue,
         };
         errors.push(FieldError::forbidden(&path, detail));
     }
 }
 
-/// Of what a pod may use cpu and memory change, and stay given where they were.
-pub(crate) fn validate_sizes(old: &Map, new: &Map, errors: &mut Errors) {
-    if mirrors(old) {
+/// Validates a resize. Only CPU and memory can change, and requests and limits cannot be removed.
+pub(crate) fn validate_resize(old: &Map, new: &Map, errors: &mut Errors) {
+    if is_mirror_pod(old) {
         errors.clear();
         return errors.push(FieldError::forbidden(&Path::new(""), "static pods cannot be resized"));
     }
-    let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec")) else { return };
-    if object(was, "os").is_some_and(|os| text(os, "name") == "windows") {
+    let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec")) else { return };
+    if object(old_spec, "os").is_some_and(|os| string(os, "name") == "windows") {
         errors.clear();
         return errors.push(FieldError::forbidden(&Path::new(""), "windows pods cannot be resized"));
     }
     let path = Path::new("spec");
-    let class = |pod: &Map| object(pod, "status").map_or("", |status| text(status, "qosClass")).to_owned();
+    let class = |pod: &Map| object(pod, "status").map_or("", |status| string(status, "qosClass")).to_owned();
     if class(old) != qos::class(new) {
         let detail = "Pod QOS Class may not change as a result of resizing";
         errors.push(FieldError::invalid(&path, class(new).as_str(), detail));
     }
-    if !can_be_resized(old) {
+    if !node_supports_resize(old) {
         errors.push(FieldError::forbidden(&path, "Pod running on node without support for resize"));
     }
-    if !order_stays(was, is, &path, errors) {
+    if !validate_container_order(old_spec, new_spec, &path, errors) {
         return;
     }
-    let before = errors.len();
+    let error_count = errors.len();
     for name in ["initContainers", "containers"] {
-        for ((index, was), (_, is)) in items(was, name).zip(items(is, name)) {
-            amounts_stay(was, is, &path.child(name).index(index).child("resources"), errors);
+        for ((index, old_container), (_, new_container)) in items(old_spec, name).zip(items(new_spec, name)) {
+            validate_no_resources_removed(
+                old_container,
+                new_container,
+                &path.child(name).index(index).child("resources"),
+                errors,
+            );
         }
     }
-    let of_pod = (object(was, "resources"), object(is, "resources"));
-    if let (Some(_), None) = of_pod {
+    let pod_resources = (object(old_spec, "resources"), object(new_spec, "resources"));
+    if let (Some(_), None) = pod_resources {
         errors.push(FieldError::forbidden(&path.child("resources"), "pod-level resources cannot be removed"));
     }
     for name in ["containers", "initContainers"] {
-        for ((index, was), (_, is)) in items(was, name).zip(items(is, name)) {
-            if unsized_of(was, was) != unsized_of(is, was) {
+        for ((index, old_container), (_, new_container)) in items(old_spec, name).zip(items(new_spec, name)) {
+            if with_old_cpu_and_memory(old_container, old_container)
+                != with_old_cpu_and_memory(new_container, old_container)
+            {
                 errors.push(match name {
                     "containers" => FieldError::forbidden(&path, "only cpu and memory resources are mutable"),
                     _ => FieldError::forbidden(
@@ -157,71 +166,72 @@ pub(crate) fn validate_sizes(old: &Map, new: &Map, errors: &mut Errors) {
             }
         }
     }
-    let rest = |spec: &Map| {
+    let other_fields = |spec: &Map| {
         let mut spec = spec.clone();
-        SIZED.into_iter().chain(["resources"]).for_each(|name| {
+        RESIZABLE_LISTS.into_iter().chain(["resources"]).for_each(|name| {
             spec.remove(name);
         });
         spec
     };
-    if errors.len() == before && rest(was) != rest(is) {
+    if errors.len() == error_count && other_fields(old_spec) != other_fields(new_spec) {
         errors.push(FieldError::forbidden(&path, "only cpu and memory resources are mutable"));
     }
 }
 
-/// Whether the node of the pod's running containers tells what they use. Without one that is not known.
-fn can_be_resized(pod: &Map) -> bool {
+/// Returns whether the node reports resources for running containers. Assumes support if none is running.
+fn node_supports_resize(pod: &Map) -> bool {
     let Some(status) = object(pod, "status") else { return true };
-    let running = items(status, "containerStatuses").find(|(_, one)| object_at(one, &["state", "running"]).is_some());
-    running.is_none_or(|(_, one)| object(one, "resources").is_some())
+    let running =
+        items(status, "containerStatuses").find(|(_, container)| object_at(container, &["state", "running"]).is_some());
+    running.is_none_or(|(_, container)| object(container, "resources").is_some())
 }
 
-fn order_stays(was: &Map, is: &Map, path: &Path, errors: &mut Errors) -> bool {
-    let before = errors.len();
-    for name in SIZED {
+fn validate_container_order(old_spec: &Map, new_spec: &Map, path: &Path, errors: &mut Errors) -> bool {
+    let error_count = errors.len();
+    for name in RESIZABLE_LISTS {
         let path = path.child(name);
-        if list(was, name).len() != list(is, name).len() {
+        if list(old_spec, name).len() != list(new_spec, name).len() {
             errors.push(FieldError::forbidden(&path, format!("{name} may not be added or removed on resize")));
             continue;
         }
-        for ((index, was), (_, is)) in items(was, name).zip(items(is, name)) {
-            if text(was, "name") != text(is, "name") {
+        for ((index, old_container), (_, new_container)) in items(old_spec, name).zip(items(new_spec, name)) {
+            if string(old_container, "name") != string(new_container, "name") {
                 let detail = format!("{name} may not be renamed or reordered on resize");
                 errors.push(FieldError::forbidden(&path.index(index).child("name"), detail));
             }
         }
     }
-    errors.len() == before
+    errors.len() == error_count
 }
 
-/// What was asked for or limited stays so, with another number.
-fn amounts_stay(was: &Map, is: &Map, path: &Path, errors: &mut Errors) {
-    let amounts = |container: &Map, kind: &str| object_at(container, &["resources", kind]).cloned().unwrap_or_default();
-    for (kind, called) in [("requests", "requests"), ("limits", "limits")] {
-        let (was, is) = (amounts(was, kind), amounts(is, kind));
-        if was.keys().any(|name| !is.contains_key(name)) {
-            let detail = format!("resource {called} cannot be removed");
+fn validate_no_resources_removed(old: &Map, new: &Map, path: &Path, errors: &mut Errors) {
+    let quantities =
+        |container: &Map, kind: &str| object_at(container, &["resources", kind]).cloned().unwrap_or_default();
+    for (kind, reported_name) in [("requests", "requests"), ("limits", "limits")] {
+        let (old, new) = (quantities(old, kind), quantities(new, kind));
+        if old.keys().any(|name| !new.contains_key(name)) {
+            let detail = format!("resource {reported_name} cannot be removed");
             errors.push(FieldError::forbidden(&path.child(kind), detail));
         }
     }
 }
 
-/// A container with the cpu and memory of `before`.
-fn unsized_of(container: &Map, before: &Map) -> Map {
+/// Returns a copy of `container` with the CPU and memory of `old_container`.
+fn with_old_cpu_and_memory(container: &Map, old_container: &Map) -> Map {
     let mut container = container.clone();
-    let mut sizes = Map::new();
+    let mut resources = Map::new();
     for kind in ["limits", "requests"] {
-        let of = |owner: &Map| object_at(owner, &["resources", kind]).cloned().unwrap_or_default();
-        let mut amounts = of(&container);
-        for name in MUTABLE {
-            match of(before).get(name) {
-                Some(amount) => amounts.insert(name, amount.clone()),
-                None => amounts.remove(name),
+        let resource_list = |owner: &Map| object_at(owner, &["resources", kind]).cloned().unwrap_or_default();
+        let mut quantities = resource_list(&container);
+        for name in RESIZABLE_RESOURCES {
+            match resource_list(old_container).get(name) {
+                Some(quantity) => quantities.insert(name, quantity.clone()),
+                None => quantities.remove(name),
             };
         }
-        sizes.insert(kind, Value::Object(amounts));
+        resources.insert(kind, Value::Object(quantities));
     }
-    container.insert("resources", Value::Object(sizes));
+    container.insert("resources", Value::Object(resources));
     container
 }
 
@@ -239,19 +249,19 @@ mod tests {
     #[track_caller]
     fn check(old: Value, new: Value, expect: &[&str]) {
         let (old, mut new) = (pod(old), pod(new));
-        keep_all_but_sizes(&old, &mut new);
+        prepare_resize(&old, &mut new);
         let mut errors = Errors::default();
-        validate_sizes(&old, &new, &mut errors);
+        validate_resize(&old, &new, &mut errors);
         assert_eq!(errors.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
     }
 
     #[test]
-    fn of_what_a_pod_uses_cpu_and_memory_change() {
-        let of = |cpu: &str| json!([{"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}]);
-        check(of("1"), of("2"), &[]);
-        check(of("1"), json!([{"name": "c", "image": "other", "resources": {"requests": {"cpu": "2"}}}]), &[]);
+    fn resize_changes_only_cpu_and_memory() {
+        let with_cpu = |cpu: &str| json!([{"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}]);
+        check(with_cpu("1"), with_cpu("2"), &[]);
+        check(with_cpu("1"), json!([{"name": "c", "image": "other", "resources": {"requests": {"cpu": "2"}}}]), &[]);
         check(
-            of("1"),
+            with_cpu("1"),
             json!([{"name": "c", "resources": {}}]),
             &[
                 "spec: Invalid value: \"Burstable\": Pod QOS Class may not change as a result of resizing",
@@ -259,20 +269,20 @@ mod tests {
             ],
         );
         check(
-            of("1"),
+            with_cpu("1"),
             json!([{"name": "d", "resources": {"requests": {"cpu": "1"}}}]),
             &["spec.containers[0].name: Forbidden: containers may not be renamed or reordered on resize"],
         );
     }
 
     #[test]
-    fn containers_that_were_put_in_stay() {
+    fn rejects_ephemeral_container_removal() {
         let with = |list: Value| json!({"spec": {"ephemeralContainers": list}}).as_object().expect("an object").clone();
         let (old, new) = (with(json!([{"name": "e", "image": "i"}])), with(json!([{"name": "f", "image": "i"}])));
         let mut errors = Errors::default();
         validate_ephemeral(&old, &new, &mut errors);
-        let shown: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        let actual: Vec<String> = errors.iter().map(ToString::to_string).collect();
         let expect = "spec.ephemeralContainers: Forbidden: existing ephemeral containers \"e\" may not be removed\n";
-        assert_eq!(shown, [expect]);
+        assert_eq!(actual, [expect]);
     }
 }

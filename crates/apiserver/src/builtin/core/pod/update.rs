@@ -1,5 +1,4 @@
-//! What of a pod may change: images, how long it may run, more tolerations, fewer gates; and its status
-//! (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of pod updates and status updates (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -9,67 +8,66 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{int, items, items_mut, list, object, text};
-use crate::builtin::rules::addresses::address;
-use crate::builtin::rules::checks::{faults, immutable, in_range, required};
+use crate::builtin::rules::accessors::{int, items, items_mut, list, object, string};
+use crate::builtin::rules::addresses::validate_ip;
+use crate::builtin::rules::checks::{report_invalid, validate_immutable, validate_range, validate_required};
 
-use super::containers::only_for_pods;
+use super::containers::validate_only_for_pod;
 use super::{annotations, restarts, scheduling};
 
-const DETAIL: &str = "pod updates may not change fields other than \
+const IMMUTABLE_SPEC: &str = "pod updates may not change fields other than \
     `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only \
     additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was \
     previously negative)";
 
-/// A pod is what it was made to be, but for a few members.
+/// Validates a pod update. Most of the spec is immutable.
 pub(crate) fn validate(old: &Map, new: &Map, errors: &mut Errors) {
     validate_annotations(old, new, errors);
     let path = Path::new("spec");
-    let (Some(was), Some(is)) = (object(old, "spec"), object(new, "spec")) else { return };
+    let (Some(old_spec), Some(new_spec)) = (object(old, "spec"), object(new, "spec")) else { return };
     for name in ["containers", "initContainers"] {
-        if list(was, name).len() != list(is, name).len() {
+        if list(old_spec, name).len() != list(new_spec, name).len() {
             let detail = "pod updates may not add or remove containers";
             return errors.push(FieldError::forbidden(&path.child(name), detail));
         }
-        for (index, container) in items(is, name) {
+        for (index, container) in items(new_spec, name) {
             let path = path.child(name).index(index);
-            required(container, "image", &path, errors);
-            only_for_pods(container, &path, errors);
+            validate_required(container, "image", &path, errors);
+            validate_only_for_pod(container, &path, errors);
         }
     }
-    if !deadline(was, is, &path.child("activeDeadlineSeconds"), errors) {
+    if !validate_deadline_update(old_spec, new_spec, &path.child("activeDeadlineSeconds"), errors) {
         return;
     }
-    tolerations(was, is, &path.child("tolerations"), errors);
-    gates(was, is, &path.child("schedulingGates"), errors);
-    let gated = !list(was, "schedulingGates").is_empty();
+    validate_tolerations_update(old_spec, new_spec, &path.child("tolerations"), errors);
+    validate_gates_update(old_spec, new_spec, &path.child("schedulingGates"), errors);
+    let gated = !list(old_spec, "schedulingGates").is_empty();
     if gated {
-        node_selector(was, is, &path.child("nodeSelector"), errors);
-        node_affinity(was, is, &path.child("affinity").child("nodeAffinity"), errors);
+        validate_node_selector_update(old_spec, new_spec, &path.child("nodeSelector"), errors);
+        validate_node_affinity_update(old_spec, new_spec, &path.child("affinity").child("nodeAffinity"), errors);
     }
-    if fixed(was, gated, was) != fixed(is, gated, was) {
-        errors.push(FieldError::forbidden(&path, DETAIL));
+    if immutable_fields(old_spec, gated, old_spec) != immutable_fields(new_spec, gated, old_spec) {
+        errors.push(FieldError::forbidden(&path, IMMUTABLE_SPEC));
     }
 }
 
-/// What the annotations of a changed pod have to be.
 pub(crate) fn validate_annotations(old: &Map, new: &Map, errors: &mut Errors) {
     let path = Path::new("metadata").child("annotations");
-    annotations::validate_change(annotations::of(old), annotations::of(new), &path, errors);
-    if let (Some(own), Some(spec)) = (annotations::of(new), object(new, "spec")) {
-        annotations::validate(own, spec, &path, errors);
+    annotations::validate_update(annotations::get(old), annotations::get(new), &path, errors);
+    if let (Some(new_annotations), Some(spec)) = (annotations::get(new), object(new, "spec")) {
+        annotations::validate(new_annotations, spec, &path, errors);
     }
 }
 
-/// A deadline comes nearer; whether what else changes is to be looked at.
-fn deadline(was: &Map, is: &Map, path: &Path, errors: &mut Errors) -> bool {
-    let before = errors.len();
-    match (int(was, "activeDeadlineSeconds"), int(is, "activeDeadlineSeconds")) {
-        (_, Some(now)) if !(0..=i64::from(i32::MAX)).contains(&now) => {
-            in_range(now, 0, i64::from(i32::MAX), path, errors);
+/// Checks that `activeDeadlineSeconds` is not increased or removed. Returns whether validation should continue.
+fn validate_deadline_update(old_spec: &Map, new_spec: &Map, path: &Path, errors: &mut Errors) -> bool {
+    let error_count = errors.len();
+    match (int(old_spec, "activeDeadlineSeconds"), int(new_spec, "activeDeadlineSeconds")) {
+        (_, Some(new_seconds)) if !(0..=i64::from(i32::MAX)).contains(&new_seconds) => {
+            validate_range(new_seconds, 0, i64::from(i32::MAX), path, errors);
         }
-        (Some(before), Some(now)) if before < now => {
-            errors.push(FieldError::invalid(path, now, "must be less than or equal to previous value"));
+        (Some(old_seconds), Some(new_seconds)) if old_seconds < new_seconds => {
+            errors.push(FieldError::invalid(path, new_seconds, "must be less than or equal to previous value"));
         }
         (Some(_), None) => {
             let detail = "must not update from a positive integer to nil value";
@@ -78,177 +76,191 @@ fn deadline(was: &Map, is: &Map, path: &Path, errors: &mut Errors) -> bool {
         }
         _ => {}
     }
-    errors.len() == before
+    errors.len() == error_count
 }
 
-fn tolerations(was: &Map, is: &Map, path: &Path, errors: &mut Errors) {
-    // Members of objects have an order of their own, so that equal ones have equal texts.
-    let timeless = |toleration: &Value| {
+fn validate_tolerations_update(old_spec: &Map, new_spec: &Map, path: &Path, errors: &mut Errors) {
+    // Object keys are sorted, so equal tolerations have equal JSON.
+    let without_seconds = |toleration: &Value| {
         let mut toleration = toleration.clone();
         if let Some(map) = toleration.as_object_mut() {
             map.remove("tolerationSeconds");
         }
         toleration.to_string()
     };
-    let now: BTreeSet<String> = list(is, "tolerations").iter().map(timeless).collect();
-    if list(was, "tolerations").iter().any(|toleration| !now.contains(&timeless(toleration))) {
+    let new_tolerations: BTreeSet<String> = list(new_spec, "tolerations").iter().map(without_seconds).collect();
+    if list(old_spec, "tolerations").iter().any(|toleration| !new_tolerations.contains(&without_seconds(toleration))) {
         let detail = "existing toleration can not be modified except its tolerationSeconds";
         return errors.push(FieldError::forbidden(path, detail));
     }
-    scheduling::tolerations(is, path, errors);
+    scheduling::validate_tolerations(new_spec, path, errors);
 }
 
-fn gates(was: &Map, is: &Map, path: &Path, errors: &mut Errors) {
-    let before: BTreeSet<&str> = items(was, "schedulingGates").map(|(_, gate)| text(gate, "name")).collect();
-    for (index, gate) in items(is, "schedulingGates").filter(|(_, gate)| !before.contains(text(gate, "name"))) {
-        let detail = format!("only deletion is allowed, but found new scheduling gate '{}'", text(gate, "name"));
+fn validate_gates_update(old_spec: &Map, new_spec: &Map, path: &Path, errors: &mut Errors) {
+    let old_names: BTreeSet<&str> = items(old_spec, "schedulingGates").map(|(_, gate)| string(gate, "name")).collect();
+    for (index, gate) in
+        items(new_spec, "schedulingGates").filter(|(_, gate)| !old_names.contains(string(gate, "name")))
+    {
+        let detail = format!("only deletion is allowed, but found new scheduling gate '{}'", string(gate, "name"));
         errors.push(FieldError::forbidden(&path.index(index).child("name"), detail));
     }
 }
 
-/// A pod that waits at a gate may be bound to fewer nodes.
-fn node_selector(was: &Map, is: &Map, path: &Path, errors: &mut Errors) {
+/// Allows only additions to the node selector of a pod with scheduling gates.
+fn validate_node_selector_update(old_spec: &Map, new_spec: &Map, path: &Path, errors: &mut Errors) {
     let empty = Map::new();
-    let (was, is) = (object(was, "nodeSelector").unwrap_or(&empty), object(is, "nodeSelector").unwrap_or(&empty));
-    if was.iter().any(|(key, value)| is.get(key) != Some(value)) {
+    let (old_selector, new_selector) =
+        (object(old_spec, "nodeSelector").unwrap_or(&empty), object(new_spec, "nodeSelector").unwrap_or(&empty));
+    if old_selector.iter().any(|(key, value)| new_selector.get(key) != Some(value)) {
         let detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)";
-        let shown = Value::Object(is.clone());
-        errors.push(FieldError::invalid(path, &shown, detail));
+        let bad_value = Value::Object(new_selector.clone());
+        errors.push(FieldError::invalid(path, &bad_value, detail));
     }
 }
 
-fn node_affinity(was: &Map, is: &Map, path: &Path, errors: &mut Errors) {
+fn validate_node_affinity_update(old_spec: &Map, new_spec: &Map, path: &Path, errors: &mut Errors) {
     let terms = |spec: &Map| -> Option<Vec<Value>> {
         let nodes = object(object(spec, "affinity")?, "nodeAffinity")?;
         let required = object(nodes, scheduling::REQUIRED)?;
         Some(list(required, "nodeSelectorTerms").to_vec())
     };
-    let (Some(before), now) = (terms(was), terms(is).unwrap_or_default()) else { return };
+    let (Some(old_terms), new_terms) = (terms(old_spec), terms(new_spec).unwrap_or_default()) else { return };
     let path = path.child(scheduling::REQUIRED).child("nodeSelectorTerms");
-    if before.len() != now.len() {
+    if old_terms.len() != new_terms.len() {
         let detail = "no additions/deletions to non-empty NodeSelectorTerms list are allowed";
-        return errors.push(FieldError::invalid(&path, &Value::Array(now), detail));
+        return errors.push(FieldError::invalid(&path, &Value::Array(new_terms), detail));
     }
-    for (index, (before, now)) in before.iter().zip(&now).enumerate() {
-        let grown = ["matchExpressions", "matchFields"].iter().all(|name| {
+    for (index, (old_term, new_term)) in old_terms.iter().zip(&new_terms).enumerate() {
+        let only_additions = ["matchExpressions", "matchFields"].iter().all(|name| {
             let list = |term: &Value| term.get(name).and_then(Value::as_array).unwrap_or_default().to_vec();
-            list(now).starts_with(&list(before))
+            list(new_term).starts_with(&list(old_term))
         });
-        let nothing = before
+        let was_empty = old_term
             .as_object()
             .is_none_or(|term| term.iter().all(|(_, list)| list.as_array().is_none_or(<[_]>::is_empty)));
-        if !grown || nothing && before != now {
+        if !only_additions || was_empty && old_term != new_term {
             let detail = "only additions are allowed (no mutations or deletions)";
-            errors.push(FieldError::invalid(&path.index(index), now, detail));
+            errors.push(FieldError::invalid(&path.index(index), new_term, detail));
         }
     }
 }
 
-/// A spec without what may change.
-fn fixed(spec: &Map, gated: bool, was: &Map) -> Map {
-    let mut fixed = spec.clone();
+/// Returns a copy of `spec` without the fields that an update can change.
+fn immutable_fields(spec: &Map, gated: bool, old_spec: &Map) -> Map {
+    let mut stripped = spec.clone();
     for name in ["activeDeadlineSeconds", "tolerations", "schedulingGates"] {
-        fixed.remove(name);
+        stripped.remove(name);
     }
     for name in ["containers", "initContainers"] {
-        items_mut(&mut fixed, name).for_each(|container| {
+        items_mut(&mut stripped, name).for_each(|container| {
             container.remove("image");
         });
     }
-    let (before, now) = (int(was, "terminationGracePeriodSeconds"), int(spec, "terminationGracePeriodSeconds"));
-    if before.is_some_and(|seconds| seconds < 0) && (now == Some(1) || now == before) {
-        fixed.remove("terminationGracePeriodSeconds");
+    let (old_grace, new_grace) =
+        (int(old_spec, "terminationGracePeriodSeconds"), int(spec, "terminationGracePeriodSeconds"));
+    if old_grace.is_some_and(|seconds| seconds < 0) && (new_grace == Some(1) || new_grace == old_grace) {
+        stripped.remove("terminationGracePeriodSeconds");
     }
     if gated {
-        fixed.remove("nodeSelector");
-        if let Some(Value::Object(affinity)) = fixed.get_mut("affinity") {
+        stripped.remove("nodeSelector");
+        if let Some(Value::Object(affinity)) = stripped.get_mut("affinity") {
             affinity.remove("nodeAffinity");
             if affinity.is_empty() {
-                fixed.remove("affinity");
+                stripped.remove("affinity");
             }
         }
     }
-    fixed
+    stripped
 }
 
-/// What a pod's status has to be, beside what it was.
 pub(crate) fn validate_status(old: &Map, new: &Map, errors: &mut Errors) {
     validate_annotations(old, new, errors);
     let empty = Map::new();
-    let (was, is) = (object(old, "status").unwrap_or(&empty), object(new, "status").unwrap_or(&empty));
+    let (old_status, new_status) = (object(old, "status").unwrap_or(&empty), object(new, "status").unwrap_or(&empty));
     let path = Path::new("status");
-    conditions(is, &path.child("conditions"), errors);
-    let (nominated, at) = (text(is, "nominatedNodeName"), path.child("nominatedNodeName"));
-    if nominated != text(was, "nominatedNodeName") && !nominated.is_empty() {
-        faults(&at, nominated, names::dns1123_subdomain(nominated), errors);
-        if object(old, "spec").is_some_and(|spec| !text(spec, "nodeName").is_empty()) {
+    validate_conditions(new_status, &path.child("conditions"), errors);
+    let (nominated, field_path) = (string(new_status, "nominatedNodeName"), path.child("nominatedNodeName"));
+    if nominated != string(old_status, "nominatedNodeName") && !nominated.is_empty() {
+        report_invalid(&field_path, nominated, names::dns1123_subdomain(nominated), errors);
+        if object(old, "spec").is_some_and(|spec| !string(spec, "nodeName").is_empty()) {
             let detail = "may not be set on pods that are already bound to a node";
-            errors.push(FieldError::forbidden(&at, detail));
+            errors.push(FieldError::forbidden(&field_path, detail));
         }
     }
-    not_before_the_first(is, &path, errors);
-    immutable(was, is, &["qosClass"], &path, errors);
+    validate_observed_generation(new_status, &path, errors);
+    validate_immutable(old_status, new_status, &["qosClass"], &path, errors);
     if let Some(spec) = object(old, "spec") {
-        for (statuses, of) in [
+        for (statuses, container_list) in [
             ("containerStatuses", "containers"),
             ("initContainerStatuses", "initContainers"),
             ("ephemeralContainerStatuses", ""),
         ] {
-            restarts::validate_states(spec, of, list(was, statuses), list(is, statuses), &path.child(statuses), errors);
+            restarts::validate_state_transitions(
+                spec,
+                container_list,
+                list(old_status, statuses),
+                list(new_status, statuses),
+                &path.child(statuses),
+                errors,
+            );
         }
     }
-    addresses(was, is, "podIPs", &path, errors);
-    if let Some((_, first)) = items(is, "hostIPs").next().filter(|(_, first)| text(first, "ip") != text(is, "hostIP")) {
-        let at = path.child("hostIPs").index(0).child("ip");
-        errors.push(FieldError::invalid(&at, text(first, "ip"), "must be equal to `hostIP`"));
+    validate_ips(old_status, new_status, "podIPs", &path, errors);
+    if let Some((_, first)) =
+        items(new_status, "hostIPs").next().filter(|(_, first)| string(first, "ip") != string(new_status, "hostIP"))
+    {
+        let field_path = path.child("hostIPs").index(0).child("ip");
+        errors.push(FieldError::invalid(&field_path, string(first, "ip"), "must be equal to `hostIP`"));
     }
-    addresses(was, is, "hostIPs", &path, errors);
+    validate_ips(old_status, new_status, "hostIPs", &path, errors);
 }
 
-fn not_before_the_first(owner: &Map, path: &Path, errors: &mut Errors) {
+fn validate_observed_generation(owner: &Map, path: &Path, errors: &mut Errors) {
     if let Some(generation) = int(owner, "observedGeneration").filter(|generation| *generation < 0) {
         let detail = "must be a non-negative integer";
         errors.push(FieldError::invalid(&path.child("observedGeneration"), generation, detail));
     }
 }
 
-fn conditions(status: &Map, path: &Path, errors: &mut Errors) {
+fn validate_conditions(status: &Map, path: &Path, errors: &mut Errors) {
     for (index, condition) in items(status, "conditions") {
-        let (path, kind) = (path.index(index), text(condition, "type"));
-        not_before_the_first(condition, &path, errors);
+        let (path, kind) = (path.index(index), string(condition, "type"));
+        validate_observed_generation(condition, &path, errors);
         if !matches!(kind, "PodScheduled" | "Ready" | "Initialized") {
-            faults(&path.child("Type"), kind, names::qualified_name(kind), errors);
+            report_invalid(&path.child("Type"), kind, names::qualified_name(kind), errors);
         }
     }
 }
 
-/// One address of each family; those that were there may stay, whatever they are.
-fn addresses(was: &Map, is: &Map, name: &str, path: &Path, errors: &mut Errors) {
+/// Allows at most one IP per family. Only new IPs are checked for syntax.
+fn validate_ips(old_status: &Map, new_status: &Map, name: &str, path: &Path, errors: &mut Errors) {
     let path = path.child(name);
-    let before: BTreeSet<&str> = items(was, name).map(|(_, address)| text(address, "ip")).collect();
-    let now: Vec<&str> = items(is, name).map(|(_, address)| text(address, "ip")).collect();
-    for (index, ip) in now.iter().enumerate().filter(|(_, ip)| !before.contains(*ip)) {
-        address(ip, &path.index(index), errors);
+    let old_ips: BTreeSet<&str> = items(old_status, name).map(|(_, address)| string(address, "ip")).collect();
+    let new_ips: Vec<&str> = items(new_status, name).map(|(_, address)| string(address, "ip")).collect();
+    for (index, ip) in new_ips.iter().enumerate().filter(|(_, ip)| !old_ips.contains(*ip)) {
+        validate_ip(ip, &path.index(index), errors);
     }
-    if now.len() < 2 {
+    if new_ips.len() < 2 {
         return;
     }
-    let parsed: Vec<Option<IpAddr>> = now.iter().map(|ip| ip.parse().ok()).collect();
+    let parsed: Vec<Option<IpAddr>> = new_ips.iter().map(|ip| ip.parse().ok()).collect();
     if let Some(index) = parsed.iter().position(Option::is_none) {
-        let detail = format!("failed to check for dual stack with error:failed to parse IP {index}: {}", now[index]);
+        let detail =
+            format!("failed to check for dual stack with error:failed to parse IP {index}: {}", new_ips[index]);
         errors.push(FieldError::internal(&path, detail));
     }
     let families: BTreeSet<bool> = parsed.iter().flatten().map(IpAddr::is_ipv4).collect();
     let dual = families.len() == 2 && parsed.iter().all(Option::is_some);
-    if !dual || now.len() > 2 {
-        let shown: Vec<Value> = now.iter().map(|ip| allotment_machinery::json!({"IP": (*ip)})).collect();
+    if !dual || new_ips.len() > 2 {
+        let bad_value: Vec<Value> = new_ips.iter().map(|ip| allotment_machinery::json!({"IP": (*ip)})).collect();
         let detail = "may specify no more than one IP for each IP family";
-        errors.push(FieldError::invalid(&path, &Value::Array(shown), detail));
+        errors.push(FieldError::invalid(&path, &Value::Array(bad_value), detail));
     }
 }
 
-/// What a write of a pod's status leaves as it was: who owns the pod, and what the writer does not know.
-pub(crate) fn keep_of_status(old: &Map, new: &mut Map) {
+/// Restores the owner references on a status update. Also preserves `qosClass` and `observedGeneration` values that the
+/// client omitted.
+pub(crate) fn prepare_status(old: &Map, new: &mut Map) {
     let owners = object(old, "metadata").and_then(|metadata| metadata.get("ownerReferences")).cloned();
     if let Some(metadata) = new.object_mut("metadata") {
         match owners {
@@ -256,28 +268,28 @@ pub(crate) fn keep_of_status(old: &Map, new: &mut Map) {
             None => metadata.remove("ownerReferences"),
         };
     }
-    let Some(was) = object(old, "status") else { return };
+    let Some(old_status) = object(old, "status") else { return };
     let Some(status) = new.object_mut("status") else { return };
-    if text(status, "qosClass").is_empty()
-        && let Some(class) = was.get("qosClass")
+    if string(status, "qosClass").is_empty()
+        && let Some(class) = old_status.get("qosClass")
     {
         status.insert("qosClass", class.clone());
     }
-    let fill = |owner: &mut Map, known: Option<i64>| {
-        let known = known.filter(|known| *known != 0);
-        if let Some(known) = known.filter(|_| int(owner, "observedGeneration").unwrap_or_default() == 0) {
-            owner.insert("observedGeneration", known);
+    let restore_generation = |owner: &mut Map, previous: Option<i64>| {
+        let previous = previous.filter(|previous| *previous != 0);
+        if let Some(previous) = previous.filter(|_| int(owner, "observedGeneration").unwrap_or_default() == 0) {
+            owner.insert("observedGeneration", previous);
         }
     };
-    fill(status, int(was, "observedGeneration"));
-    // Several conditions of one type are told apart by their order.
-    let mut known: BTreeMap<&str, VecDeque<Option<i64>>> = BTreeMap::new();
-    for (_, condition) in items(was, "conditions") {
-        known.entry(text(condition, "type")).or_default().push_back(int(condition, "observedGeneration"));
+    restore_generation(status, int(old_status, "observedGeneration"));
+    // Conditions of the same type are matched by position.
+    let mut previous: BTreeMap<&str, VecDeque<Option<i64>>> = BTreeMap::new();
+    for (_, condition) in items(old_status, "conditions") {
+        previous.entry(string(condition, "type")).or_default().push_back(int(condition, "observedGeneration"));
     }
     for condition in items_mut(status, "conditions") {
-        if let Some(generation) = known.get_mut(text(condition, "type")).and_then(VecDeque::pop_front) {
-            fill(condition, generation);
+        if let Some(generation) = previous.get_mut(string(condition, "type")).and_then(VecDeque::pop_front) {
+            restore_generation(condition, generation);
         }
     }
 }

@@ -1,44 +1,44 @@
-//! Pods of Windows, and pods that say which system they are for
-//! (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! Validation of Windows options and of `spec.os` (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{flag, is_given, list, object, text};
-use crate::builtin::rules::checks::faults;
+use crate::builtin::rules::accessors::{flag, is_set, list, object, string};
+use crate::builtin::rules::checks::report_invalid;
 
-use super::containers::visit;
+use super::containers::all_containers;
 
-const LONGEST_CREDENTIAL_KIB: usize = 64;
-const LONGEST_DOMAIN: usize = 256;
-const LONGEST_USER: usize = 104;
+const MAX_CREDENTIAL_KIB: usize = 64;
+const MAX_DOMAIN_LENGTH: usize = 256;
+const MAX_USER_LENGTH: usize = 104;
 
-/// The options of a security context.
-pub(crate) fn options(options: &Map, path: &Path, errors: &mut Errors) {
-    if is_given(options, "gmsaCredentialSpecName") {
-        let name = text(options, "gmsaCredentialSpecName");
-        faults(&path.child("gmsaCredentialSpecName"), name, names::dns1123_subdomain(name), errors);
+/// Validates the `windowsOptions` of a security context.
+pub(crate) fn validate_options(options: &Map, path: &Path, errors: &mut Errors) {
+    if is_set(options, "gmsaCredentialSpecName") {
+        let name = string(options, "gmsaCredentialSpecName");
+        report_invalid(&path.child("gmsaCredentialSpecName"), name, names::dns1123_subdomain(name), errors);
     }
-    if is_given(options, "gmsaCredentialSpec") {
-        let (at, credential) = (path.child("gmsaCredentialSpec"), text(options, "gmsaCredentialSpec"));
+    if is_set(options, "gmsaCredentialSpec") {
+        let (field_path, credential) = (path.child("gmsaCredentialSpec"), string(options, "gmsaCredentialSpec"));
         if credential.is_empty() {
-            errors.push(FieldError::invalid(&at, credential, "gmsaCredentialSpec cannot be an empty string"));
-        } else if credential.len() > LONGEST_CREDENTIAL_KIB * 1024 {
-            let detail = format!("gmsaCredentialSpec size must be under {LONGEST_CREDENTIAL_KIB} KiB");
-            errors.push(FieldError::invalid(&at, credential, detail));
+            errors.push(FieldError::invalid(&field_path, credential, "gmsaCredentialSpec cannot be an empty string"));
+        } else if credential.len() > MAX_CREDENTIAL_KIB * 1024 {
+            let detail = format!("gmsaCredentialSpec size must be under {MAX_CREDENTIAL_KIB} KiB");
+            errors.push(FieldError::invalid(&field_path, credential, detail));
         }
     }
-    if is_given(options, "runAsUserName") {
-        let name = text(options, "runAsUserName");
-        let at = path.child("runAsUserName");
-        errors.extend(user_faults(name).into_iter().map(|fault| FieldError::invalid(&at, name, fault)));
+    if is_set(options, "runAsUserName") {
+        let name = string(options, "runAsUserName");
+        let field_path = path.child("runAsUserName");
+        errors
+            .extend(user_name_errors(name).into_iter().map(|message| FieldError::invalid(&field_path, name, message)));
     }
 }
 
-/// What is wrong with a name such as `DOMAIN\user`.
-fn user_faults(name: &str) -> Vec<String> {
+/// Returns the errors in a user name such as `DOMAIN\user`.
+fn user_name_errors(name: &str) -> Vec<String> {
     if name.is_empty() {
         return vec!["runAsUserName cannot be an empty string".to_owned()];
     }
@@ -51,67 +51,67 @@ fn user_faults(name: &str) -> Vec<String> {
         [domain, user] => (Some(domain), user),
         _ => return vec!["runAsUserName cannot contain more than one backslash".to_owned()],
     };
-    let mut faults = Vec::new();
-    if domain.is_some_and(|domain| domain.len() >= LONGEST_DOMAIN) {
-        faults.push(format!("runAsUserName's Domain length must be under {LONGEST_DOMAIN} characters"));
+    let mut messages = Vec::new();
+    if domain.is_some_and(|domain| domain.len() >= MAX_DOMAIN_LENGTH) {
+        messages.push(format!("runAsUserName's Domain length must be under {MAX_DOMAIN_LENGTH} characters"));
     }
     if domain.is_some_and(|domain| !is_net_bios(domain) && !is_dns(domain)) {
-        faults.push("runAsUserName's Domain doesn't match the NetBios nor the DNS format".to_owned());
+        messages.push("runAsUserName's Domain doesn't match the NetBios nor the DNS format".to_owned());
     }
     if user.is_empty() {
-        faults.push("runAsUserName's User cannot be empty".to_owned());
-    } else if user.len() > LONGEST_USER {
-        faults.push(format!("runAsUserName's User length must not be longer than {LONGEST_USER} characters"));
+        messages.push("runAsUserName's User cannot be empty".to_owned());
+    } else if user.len() > MAX_USER_LENGTH {
+        messages.push(format!("runAsUserName's User length must not be longer than {MAX_USER_LENGTH} characters"));
     }
     if !user.is_empty() && user.bytes().all(|byte| matches!(byte, b'.' | b' ')) {
-        faults.push("runAsUserName's User cannot contain only periods or spaces".to_owned());
+        messages.push("runAsUserName's User cannot contain only periods or spaces".to_owned());
     }
     if user.contains(['"', '/', '\\', ':', ';', '|', '=', ',', '+', '*', '?', '<', '>', '@', '[', ']']) {
         let detail = "runAsUserName's User cannot contain the following characters: \"/\\:;|=,+*?<>@[]";
-        faults.push(detail.to_owned());
+        messages.push(detail.to_owned());
     }
-    faults
+    messages
 }
 
 fn is_net_bios(domain: &str) -> bool {
-    const LONGEST: usize = 15;
-    let fits = !domain.contains(['\\', '/', ':', '*', '?', '"', '<', '>', '|']);
-    fits && !domain.starts_with('.') && (1..=LONGEST).contains(&domain.chars().count())
+    const MAX_LENGTH: usize = 15;
+    let valid = !domain.contains(['\\', '/', ':', '*', '?', '"', '<', '>', '|']);
+    valid && !domain.starts_with('.') && (1..=MAX_LENGTH).contains(&domain.chars().count())
 }
 
 fn is_dns(domain: &str) -> bool {
-    const LONGEST_LABEL: usize = 63;
-    let plain = |byte: u8| byte.is_ascii_alphanumeric();
+    const MAX_LABEL_LENGTH: usize = 63;
+    let is_alnum = |byte: u8| byte.is_ascii_alphanumeric();
     domain.split('.').all(|label| {
-        let ends = label.bytes().next().is_some_and(plain) && label.bytes().next_back().is_some_and(plain);
-        ends && label.len() <= LONGEST_LABEL && label.bytes().all(|byte| plain(byte) || byte == b'-')
+        let valid_ends = label.bytes().next().is_some_and(is_alnum) && label.bytes().next_back().is_some_and(is_alnum);
+        valid_ends && label.len() <= MAX_LABEL_LENGTH && label.bytes().all(|byte| is_alnum(byte) || byte == b'-')
     })
 }
 
-/// Processes of the host are all of a pod's or none.
-pub(crate) fn host_processes(spec: &Map, path: &Path, errors: &mut Errors) {
+/// Checks that either all containers or none are HostProcess containers, and that they use the host network.
+pub(crate) fn validate_host_processes(spec: &Map, path: &Path, errors: &mut Errors) {
     let host_process = |owner: &Map| {
         let options = object(owner, "securityContext").and_then(|context| object(context, "windowsOptions"))?;
         options.get("hostProcess").and_then(Value::as_bool)
     };
-    let of_pod = host_process(spec);
-    let (mut all, mut hosts) = (0, 0);
-    for (at, container) in visit(spec, path) {
-        all += 1;
-        let own = host_process(container);
-        if let (Some(pod), Some(own)) = (of_pod, own)
-            && pod != own
+    let pod_value = host_process(spec);
+    let (mut container_count, mut host_process_count) = (0, 0);
+    for (field_path, container) in all_containers(spec, path) {
+        container_count += 1;
+        let container_value = host_process(container);
+        if let (Some(pod), Some(container_value)) = (pod_value, container_value)
+            && pod != container_value
         {
-            let at = at.child("securityContext").child("windowsOptions").child("hostProcess");
+            let field_path = field_path.child("securityContext").child("windowsOptions").child("hostProcess");
             let detail = format!("pod hostProcess value must be identical if both are specified, was {pod}");
-            errors.push(FieldError::invalid(&at, ShownValue::raw(own.to_string()), detail));
+            errors.push(FieldError::invalid(&field_path, ShownValue::raw(container_value.to_string()), detail));
         }
-        hosts += usize::from(own.or(of_pod) == Some(true));
+        host_process_count += usize::from(container_value.or(pod_value) == Some(true));
     }
-    if hosts == 0 {
+    if host_process_count == 0 {
         return;
     }
-    if hosts != all {
+    if host_process_count != container_count {
         let detail = "If pod contains any hostProcess containers then all containers must be HostProcess containers";
         errors.push(FieldError::invalid(path, "", detail));
     }
@@ -121,30 +121,30 @@ pub(crate) fn host_processes(spec: &Map, path: &Path, errors: &mut Errors) {
     }
 }
 
-/// Which system a pod is for, and what that system does not have.
-pub(crate) fn system(spec: &Map, path: &Path, errors: &mut Errors) {
+/// Validates `spec.os` and rejects fields that the operating system does not support.
+pub(crate) fn validate_os(spec: &Map, path: &Path, errors: &mut Errors) {
     let Some(os) = object(spec, "os") else { return };
-    match text(os, "name") {
+    match string(os, "name") {
         "" => errors.push(FieldError::required(&path.child("os").child("name"), "")),
-        "linux" => not_on_linux(spec, path, errors),
-        "windows" => not_on_windows(spec, path, errors),
+        "linux" => validate_linux(spec, path, errors),
+        "windows" => validate_windows(spec, path, errors),
         other => errors.push(FieldError::not_supported(&path.child("os"), other, &["linux", "windows"])),
     }
 }
 
-fn not_on_linux(spec: &Map, path: &Path, errors: &mut Errors) {
-    let contexts = std::iter::once((path.clone(), spec)).chain(visit(spec, path));
-    for (at, owner) in contexts {
+fn validate_linux(spec: &Map, path: &Path, errors: &mut Errors) {
+    let contexts = std::iter::once((path.clone(), spec)).chain(all_containers(spec, path));
+    for (field_path, owner) in contexts {
         let context = object(owner, "securityContext");
-        if context.is_some_and(|context| is_given(context, "windowsOptions")) {
-            let at = at.child("securityContext").child("windowsOptions");
-            errors.push(FieldError::forbidden(&at, "windows options cannot be set for a linux pod"));
+        if context.is_some_and(|context| is_set(context, "windowsOptions")) {
+            let field_path = field_path.child("securityContext").child("windowsOptions");
+            errors.push(FieldError::forbidden(&field_path, "windows options cannot be set for a linux pod"));
         }
     }
 }
 
-fn not_on_windows(spec: &Map, path: &Path, errors: &mut Errors) {
-    const OF_CONTEXT: [&str; 11] = [
+fn validate_windows(spec: &Map, path: &Path, errors: &mut Errors) {
+    const LINUX_POD_FIELDS: [&str; 11] = [
         "appArmorProfile",
         "seLinuxOptions",
         "seccompProfile",
@@ -157,7 +157,7 @@ fn not_on_windows(spec: &Map, path: &Path, errors: &mut Errors) {
         "supplementalGroupsPolicy",
         "seLinuxChangePolicy",
     ];
-    const OF_CONTAINERS: [&str; 10] = [
+    const LINUX_CONTAINER_FIELDS: [&str; 10] = [
         "appArmorProfile",
         "seLinuxOptions",
         "seccompProfile",
@@ -170,23 +170,23 @@ fn not_on_windows(spec: &Map, path: &Path, errors: &mut Errors) {
         "runAsGroup",
     ];
     let detail = "cannot be set for a windows pod";
-    let mut refuse = |path: Path| errors.push(FieldError::forbidden(&path, detail));
-    for name in ["hostUsers", "shareProcessNamespace"].into_iter().filter(|name| is_given(spec, name)) {
-        refuse(path.child(name));
+    let mut reject = |path: Path| errors.push(FieldError::forbidden(&path, detail));
+    for name in ["hostUsers", "shareProcessNamespace"].into_iter().filter(|name| is_set(spec, name)) {
+        reject(path.child(name));
     }
     for name in ["hostPID", "hostIPC"].into_iter().filter(|name| flag(spec, name)) {
-        refuse(path.child(name));
+        reject(path.child(name));
     }
     if let Some(context) = object(spec, "securityContext") {
-        let given = |name: &&str| is_given(context, name) && (*name != "sysctls" || !list(context, name).is_empty());
-        for name in OF_CONTEXT.into_iter().filter(given) {
-            refuse(path.child("securityContext").child(name));
+        let present = |name: &&str| is_set(context, name) && (*name != "sysctls" || !list(context, name).is_empty());
+        for name in LINUX_POD_FIELDS.into_iter().filter(present) {
+            reject(path.child("securityContext").child(name));
         }
     }
-    for (at, container) in visit(spec, path) {
+    for (field_path, container) in all_containers(spec, path) {
         let Some(context) = object(container, "securityContext") else { continue };
-        for name in OF_CONTAINERS.into_iter().filter(|name| is_given(context, name)) {
-            refuse(at.child("securityContext").child(name));
+        for name in LINUX_CONTAINER_FIELDS.into_iter().filter(|name| is_set(context, name)) {
+            reject(field_path.child("securityContext").child(name));
         }
     }
 }
@@ -196,8 +196,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_of_windows_have_a_domain_and_a_name() {
-        for (name, faults) in [
+    fn validates_user_names() {
+        for (name, error_count) in [
             ("user", 0),
             ("DOMAIN\\user", 0),
             ("a.example\\user", 0),
@@ -209,7 +209,7 @@ mod tests {
             ("a\\", 1),
             ("a*b", 1),
         ] {
-            assert_eq!(user_faults(name).len(), faults, "{name}: {:?}", user_faults(name));
+            assert_eq!(user_name_errors(name).len(), error_count, "{name}: {:?}", user_name_errors(name));
         }
     }
 }

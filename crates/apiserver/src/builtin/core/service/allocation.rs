@@ -1,8 +1,6 @@
-//! Which cluster addresses and node ports a Service needs, and which it gets: families and policy, addresses
-//! and ports that are asked for, and others from a stock (`k8s.io/kubernetes/pkg/registry/core/service`).
+//! Allocation of IP families, cluster IPs and node ports to Services (`k8s.io/kubernetes/pkg/registry/core/service`).
 //!
-//! Pure. What is taken, and that nobody else takes it meanwhile, is left to [`crate::server`]. A cluster has
-//! addresses of IPv4 only.
+//! This module is pure. [`crate::server`] tracks the existing allocations and prevents races. Only IPv4 is supported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,142 +9,143 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use super::validation;
-use super::{HEADLESS, is_headless, needs_address, needs_health_port, needs_node_port};
+use super::{HEADLESS, is_headless, needs_cluster_ip, needs_health_check_port, needs_node_port};
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{flag, int, is_given, items, items_mut, list, object, text, texts};
+use crate::builtin::rules::accessors::{flag, int, is_set, items, items_mut, list, object, string, strings};
 
-/// Addresses of Services: 10.0.0.0/16.
+/// The base address of the Service CIDR, 10.0.0.0/16.
 const BASE: u32 = u32::from_be_bytes([10, 0, 0, 0]);
 const OTHER_NETWORK: &str = "the provided network does not match the current range";
-/// The last of the range is its broadcast address and not given.
-const LAST: u32 = 0xfffe;
-/// The first is that of `kubernetes` in `default`, and never given to another.
-const FIRST: u32 = 2;
-/// Ports of nodes, as in Kubernetes.
-const PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
+/// Offset of the last allocatable IP. The next one is the broadcast address.
+const LAST_OFFSET: u32 = 0xfffe;
+/// Offset of the first allocatable IP. Offset 1 is reserved for the `default/kubernetes` Service.
+const FIRST_OFFSET: u32 = 2;
+/// The default node port range of Kubernetes.
+const NODE_PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
 
-/// What a Service alone may have in its cluster.
+/// A cluster IP or node port, which only one Service in a cluster can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Claim {
-    /// An address.
+    /// A cluster IP.
     Address(Ipv4Addr),
-    /// A port of every node.
+    /// A node port.
     Port(u16),
 }
 
-/// What there is to be given.
+/// The pool that cluster IPs and node ports are allocated from.
 pub(crate) struct Stock<'a> {
-    /// Whether another Service has it.
+    /// Returns whether another Service holds the IP or port.
     pub(crate) is_taken: &'a dyn Fn(Claim) -> bool,
-    /// A random number below the one given.
+    /// Returns a random number that is less than the argument.
     pub(crate) below: &'a dyn Fn(u32) -> u32,
 }
 
-/// Why a Service cannot have what it needs.
+/// An allocation failure.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// What it asks for is wrong or taken (422).
+    /// A requested value is invalid or already allocated (422).
     Invalid(Vec<FieldError>),
-    /// There is no more of it (500).
+    /// The range is exhausted (500).
     Full(String),
 }
 
-/// What a Service has.
+/// Returns the cluster IPs and node ports that a Service holds.
 pub(crate) fn claims(service: &Map) -> BTreeSet<Claim> {
     let Some(spec) = object(service, "spec") else { return BTreeSet::new() };
-    let addresses = texts(spec, "clusterIPs").filter_map(|ip| ip.parse().ok()).map(Claim::Address);
+    let addresses = strings(spec, "clusterIPs").filter_map(|ip| ip.parse().ok()).map(Claim::Address);
     let ports = items(spec, "ports").filter_map(|(_, port)| int(port, "nodePort"));
     let ports = ports.chain(int(spec, "healthCheckNodePort")).filter_map(|port| u16::try_from(port).ok());
     addresses.chain(ports.filter(|port| *port != 0).map(Claim::Port)).collect()
 }
 
-/// Gives a new or changed Service what it needs; what it had it keeps.
-pub(crate) fn allocate(old: Option<&Map>, service: &mut Map, stock: &Stock<'_>) -> Result<(), Refusal> {
-    let was = old.and_then(|old| object(old, "spec"));
+/// Allocates the IPs and ports that a new or updated Service needs, preserving its existing allocations.
+pub(crate) fn allocate(old: Option<&Map>, service: &mut Map, pool: &Stock<'_>) -> Result<(), Refusal> {
+    let old_spec = old.and_then(|old| object(old, "spec"));
     let Some(Value::Object(spec)) = service.get_mut("spec") else { return Ok(()) };
-    if let Some(was) = was {
-        keep(was, spec);
+    if let Some(old_spec) = old_spec {
+        preserve_allocated_values(old_spec, spec);
     }
-    same_addresses(was, spec);
-    families(was, spec)?;
-    let mut taker = Taker { stock, own: BTreeSet::new() };
-    addresses(was, spec, &mut taker)?;
+    normalize_cluster_ips(old_spec, spec);
+    init_ip_families(old_spec, spec)?;
+    let mut allocator = Allocator { pool, allocated: BTreeSet::new() };
+    allocate_cluster_ip(old_spec, spec, &mut allocator)?;
     if needs_node_port(spec) {
-        node_ports(was, spec, &mut taker)?;
+        allocate_node_ports(old_spec, spec, &mut allocator)?;
     }
-    if needs_health_port(spec) && int(spec, "healthCheckNodePort").unwrap_or_default() == 0 {
-        let port = taker.next_port("health check node port")?;
+    if needs_health_check_port(spec) && int(spec, "healthCheckNodePort").unwrap_or_default() == 0 {
+        let port = allocator.next_port("health check node port")?;
         spec.insert("healthCheckNodePort", i64::from(port));
-    } else if needs_health_port(spec) && !was.is_some_and(needs_health_port) {
+    } else if needs_health_check_port(spec) && !old_spec.is_some_and(needs_health_check_port) {
         let port = int(spec, "healthCheckNodePort").unwrap_or_default();
-        taker.port(port, &Path::new("spec").child("healthCheckNodePort"))?;
+        allocator.allocate_port(port, &Path::new("spec").child("healthCheckNodePort"))?;
     }
     Ok(())
 }
 
-/// Writers that leave out what was given do not mean to give it back.
-fn keep(was: &Map, is: &mut Map) {
-    if needs_address(was) && needs_address(is) {
+/// Restores allocated values that an update omits. Omitting a value does not release it.
+fn preserve_allocated_values(old_spec: &Map, new_spec: &mut Map) {
+    if needs_cluster_ip(old_spec) && needs_cluster_ip(new_spec) {
         for name in ["clusterIP", "clusterIPs"] {
-            if let Some(have) = was.get(name).filter(|_| !is_given(is, name)) {
-                is.insert(name, have.clone());
+            if let Some(value) = old_spec.get(name).filter(|_| !is_set(new_spec, name)) {
+                new_spec.insert(name, value.clone());
             }
         }
     }
-    if needs_node_port(was) && needs_node_port(is) {
+    if needs_node_port(old_spec) && needs_node_port(new_spec) {
         let used =
             |spec: &Map| items(spec, "ports").filter_map(|(_, port)| int(port, "nodePort")).collect::<BTreeSet<_>>();
-        let both: BTreeSet<i64> = used(was).intersection(&used(is)).copied().collect();
-        let mut named: BTreeMap<&str, Option<i64>> = BTreeMap::new();
-        for (_, old) in items(was, "ports") {
-            named.entry(text(old, "name")).or_insert_with(|| int(old, "nodePort"));
+        let still_used: BTreeSet<i64> = used(old_spec).intersection(&used(new_spec)).copied().collect();
+        let mut by_name: BTreeMap<&str, Option<i64>> = BTreeMap::new();
+        for (_, old) in items(old_spec, "ports") {
+            by_name.entry(string(old, "name")).or_insert_with(|| int(old, "nodePort"));
         }
-        for port in items_mut(is, "ports").filter(|port| int(port, "nodePort").unwrap_or_default() == 0) {
-            let before = named.get(text(port, "name")).copied().flatten();
-            if let Some(before) = before.filter(|before| *before != 0 && !both.contains(before)) {
-                port.insert("nodePort", before);
+        for port in items_mut(new_spec, "ports").filter(|port| int(port, "nodePort").unwrap_or_default() == 0) {
+            let previous = by_name.get(string(port, "name")).copied().flatten();
+            if let Some(previous) = previous.filter(|previous| *previous != 0 && !still_used.contains(previous)) {
+                port.insert("nodePort", previous);
             }
         }
     }
-    if needs_health_port(was)
-        && needs_health_port(is)
-        && int(is, "healthCheckNodePort").unwrap_or_default() == 0
-        && let Some(before) = was.get("healthCheckNodePort")
+    if needs_health_check_port(old_spec)
+        && needs_health_check_port(new_spec)
+        && int(new_spec, "healthCheckNodePort").unwrap_or_default() == 0
+        && let Some(previous) = old_spec.get("healthCheckNodePort")
     {
-        is.insert("healthCheckNodePort", before.clone());
+        new_spec.insert("healthCheckNodePort", previous.clone());
     }
 }
 
-/// `clusterIP` and the first of `clusterIPs` are one; whoever writes one of them means both.
-fn same_addresses(was: Option<&Map>, is: &mut Map) {
-    let first = text(is, "clusterIP").to_owned();
-    let Some(was) = was else {
-        if !first.is_empty() && list(is, "clusterIPs").is_empty() {
-            is.insert("clusterIPs", vec![Value::from(first)]);
+/// Updates `clusterIPs` to match `clusterIP` if the client set or changed only the latter.
+fn normalize_cluster_ips(old_spec: Option<&Map>, new_spec: &mut Map) {
+    let first = string(new_spec, "clusterIP").to_owned();
+    let Some(old_spec) = old_spec else {
+        if !first.is_empty() && list(new_spec, "clusterIPs").is_empty() {
+            new_spec.insert("clusterIPs", vec![Value::from(first)]);
         }
         return;
     };
-    if text(was, "clusterIP") == first || was.get("clusterIPs") != is.get("clusterIPs") {
+    if string(old_spec, "clusterIP") == first || old_spec.get("clusterIPs") != new_spec.get("clusterIPs") {
         return;
     }
     if first.is_empty() {
-        is.remove("clusterIPs");
+        new_spec.remove("clusterIPs");
     } else {
-        is.insert("clusterIPs", vec![Value::from(first)]);
+        new_spec.insert("clusterIPs", vec![Value::from(first)]);
     }
 }
 
-/// Sets families and their policy where they are not given, and refuses those that this cluster has not.
-fn families(was: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
-    if text(spec, "type") == "ExternalName" {
+/// Defaults `ipFamilies` and `ipFamilyPolicy`, and rejects values that the cluster does not support.
+fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
+    if string(spec, "type") == "ExternalName" {
         return Ok(());
     }
-    let alone = text(spec, "clusterIP") == HEADLESS && object(spec, "selector").is_none_or(Map::is_empty);
-    if !is_given(spec, "ipFamilyPolicy") {
-        let before = was.and_then(|was| was.get("ipFamilyPolicy")).filter(|policy| !policy.is_null());
-        let policy = match before {
-            Some(before) => before.clone(),
-            None => Value::from(if alone { "RequireDualStack" } else { "SingleStack" }),
+    let selectorless_headless =
+        string(spec, "clusterIP") == HEADLESS && object(spec, "selector").is_none_or(Map::is_empty);
+    if !is_set(spec, "ipFamilyPolicy") {
+        let previous = old_spec.and_then(|old_spec| old_spec.get("ipFamilyPolicy")).filter(|policy| !policy.is_null());
+        let policy = match previous {
+            Some(previous) => previous.clone(),
+            None => Value::from(if selectorless_headless { "RequireDualStack" } else { "SingleStack" }),
         };
         spec.insert("ipFamilyPolicy", policy);
     }
@@ -156,29 +155,30 @@ fn families(was: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
         return Err(Refusal::Invalid(errors.into_vec()));
     }
     let path = Path::new("spec");
-    let policy = text(spec, "ipFamilyPolicy").to_owned();
+    let policy = string(spec, "ipFamilyPolicy").to_owned();
     if policy == "SingleStack" {
-        for (name, what) in [("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")] {
+        for (name, description) in [("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")] {
             if list(spec, name).len() == 2 {
-                let detail =
-                    format!("must be 'RequireDualStack' or 'PreferDualStack' when multiple {what} are specified");
+                let detail = format!(
+                    "must be 'RequireDualStack' or 'PreferDualStack' when multiple {description} are specified"
+                );
                 errors.push(FieldError::invalid(&path.child("ipFamilyPolicy"), &policy, detail));
             }
         }
     }
-    let mut families: Vec<String> = texts(spec, "ipFamilies").map(str::to_owned).collect();
-    for (index, ip) in texts(spec, "clusterIPs").enumerate().skip(families.len()) {
+    let mut families: Vec<String> = strings(spec, "ipFamilies").map(str::to_owned).collect();
+    for (index, ip) in strings(spec, "clusterIPs").enumerate().skip(families.len()) {
         match ip.parse::<IpAddr>() {
             Ok(IpAddr::V4(_)) => families.push("IPv4".to_owned()),
             Ok(IpAddr::V6(_)) => {
-                let shown = spec.get("clusterIPs").unwrap_or(&Value::Null);
+                let bad_value = spec.get("clusterIPs").unwrap_or(&Value::Null);
                 let path = path.child("clusterIPs").index(index);
-                errors.push(FieldError::invalid(&path, shown, "IPv6 is not configured on this cluster"));
+                errors.push(FieldError::invalid(&path, bad_value, "IPv6 is not configured on this cluster"));
             }
             Err(_) => {}
         }
     }
-    if errors.is_empty() && !alone {
+    if errors.is_empty() && !selectorless_headless {
         if policy == "RequireDualStack" {
             let detail = "this cluster is not configured for dual-stack services";
             errors.push(FieldError::invalid(&path.child("ipFamilyPolicy"), &policy, detail));
@@ -194,7 +194,7 @@ fn families(was: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
     if families.is_empty() {
         families.push("IPv4".to_owned());
     }
-    if alone && families.len() < 2 && policy != "SingleStack" {
+    if selectorless_headless && families.len() < 2 && policy != "SingleStack" {
         let other = if families[0] == "IPv4" { "IPv6" } else { "IPv4" };
         families.push(other.to_owned());
     }
@@ -202,136 +202,143 @@ fn families(was: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Takes from the stock, and remembers what.
-struct Taker<'a> {
-    stock: &'a Stock<'a>,
-    own: BTreeSet<Claim>,
+/// An allocator that records the values it takes from the pool for one Service.
+struct Allocator<'a> {
+    pool: &'a Stock<'a>,
+    allocated: BTreeSet<Claim>,
 }
 
-impl Taker<'_> {
-    fn take(&mut self, claim: Claim) -> bool {
-        !(self.stock.is_taken)(claim) && self.own.insert(claim)
+impl Allocator<'_> {
+    fn try_allocate(&mut self, claim: Claim) -> bool {
+        !(self.pool.is_taken)(claim) && self.allocated.insert(claim)
     }
 
-    fn next_address(&mut self) -> Result<Ipv4Addr, Refusal> {
-        let count = LAST - FIRST + 1;
-        let start = (self.stock.below)(count);
+    fn next_ip(&mut self) -> Result<Ipv4Addr, Refusal> {
+        let count = LAST_OFFSET - FIRST_OFFSET + 1;
+        let start = (self.pool.below)(count);
         (0..count)
-            .map(|step| Ipv4Addr::from(BASE + FIRST + (start + step) % count))
-            .find(|address| self.take(Claim::Address(*address)))
+            .map(|step| Ipv4Addr::from(BASE + FIRST_OFFSET + (start + step) % count))
+            .find(|address| self.try_allocate(Claim::Address(*address)))
             .ok_or_else(|| Refusal::Full("failed to allocate a serviceIP: range is full".to_owned()))
     }
 
-    fn next_port(&mut self, what: &str) -> Result<u16, Refusal> {
-        let count = PORTS.end() - PORTS.start() + 1;
-        let start = u16::try_from((self.stock.below)(u32::from(count))).unwrap_or_default();
+    fn next_port(&mut self, description: &str) -> Result<u16, Refusal> {
+        let count = NODE_PORTS.end() - NODE_PORTS.start() + 1;
+        let start = u16::try_from((self.pool.below)(u32::from(count))).unwrap_or_default();
         (0..count)
-            .map(|step| PORTS.start() + (start + step) % count)
-            .find(|port| self.take(Claim::Port(*port)))
-            .ok_or_else(|| Refusal::Full(format!("failed to allocate a {what}: range is full")))
+            .map(|step| NODE_PORTS.start() + (start + step) % count)
+            .find(|port| self.try_allocate(Claim::Port(*port)))
+            .ok_or_else(|| Refusal::Full(format!("failed to allocate a {description}: range is full")))
     }
 
-    /// A port that was asked for.
-    fn port(&mut self, port: i64, path: &Path) -> Result<(), Refusal> {
-        let refuse = |detail: String| Err(Refusal::Invalid(vec![FieldError::invalid(path, port, detail)]));
-        match u16::try_from(port).ok().filter(|port| PORTS.contains(port)) {
-            None => refuse(format!(
+    /// Allocates a specific node port.
+    fn allocate_port(&mut self, port: i64, path: &Path) -> Result<(), Refusal> {
+        let reject = |detail: String| Err(Refusal::Invalid(vec![FieldError::invalid(path, port, detail)]));
+        match u16::try_from(port).ok().filter(|port| NODE_PORTS.contains(port)) {
+            None => reject(format!(
                 "provided port is not in the valid range. The range of valid ports is {}-{}",
-                PORTS.start(),
-                PORTS.end()
+                NODE_PORTS.start(),
+                NODE_PORTS.end()
             )),
-            // A Service may have one number for several protocols.
-            Some(port) if self.own.contains(&Claim::Port(port)) || self.take(Claim::Port(port)) => Ok(()),
-            Some(_) => refuse("provided port is already allocated".to_owned()),
+            // A Service can use the same node port for several protocols.
+            Some(port) if self.allocated.contains(&Claim::Port(port)) || self.try_allocate(Claim::Port(port)) => Ok(()),
+            Some(_) => reject("provided port is already allocated".to_owned()),
         }
     }
 
-    /// An address that was asked for.
-    fn address(&mut self, text: &str, shown: &Value) -> Result<(), Refusal> {
-        let why = match text.parse::<Ipv4Addr>() {
-            Ok(address) if !(BASE + 1..=BASE + LAST).contains(&u32::from(address)) => OTHER_NETWORK.to_owned(),
-            Ok(address) if u32::from(address) < BASE + FIRST || !self.take(Claim::Address(address)) => {
+    /// Allocates a specific cluster IP.
+    fn allocate_ip(&mut self, text: &str, bad_value: &Value) -> Result<(), Refusal> {
+        let reason = match text.parse::<Ipv4Addr>() {
+            Ok(address) if !(BASE + 1..=BASE + LAST_OFFSET).contains(&u32::from(address)) => OTHER_NETWORK.to_owned(),
+            Ok(address) if u32::from(address) < BASE + FIRST_OFFSET || !self.try_allocate(Claim::Address(address)) => {
                 "provided IP is already allocated".to_owned()
             }
             Ok(_) => return Ok(()),
             Err(_) => OTHER_NETWORK.to_owned(),
         };
-        let detail = format!("failed to allocate IP {text}: {why}");
+        let detail = format!("failed to allocate IP {text}: {reason}");
         let path = Path::new("spec").child("clusterIPs");
-        Err(Refusal::Invalid(vec![FieldError::invalid(&path, shown, detail)]))
+        Err(Refusal::Invalid(vec![FieldError::invalid(&path, bad_value, detail)]))
     }
 }
 
-/// Addresses of a Service that had none, or asks for one.
-fn addresses(was: Option<&Map>, spec: &mut Map, taker: &mut Taker<'_>) -> Result<(), Refusal> {
-    // Kinds of Services that there are not are refused later; until then they are treated as others are.
-    if text(spec, "type") == "ExternalName" || is_headless(spec) || was.is_some_and(needs_address) {
+/// Allocates a cluster IP if the Service needs one and did not have one before.
+fn allocate_cluster_ip(old_spec: Option<&Map>, spec: &mut Map, allocator: &mut Allocator<'_>) -> Result<(), Refusal> {
+    // An unknown Service type also gets an IP here. Validation rejects it later.
+    if string(spec, "type") == "ExternalName" || is_headless(spec) || old_spec.is_some_and(needs_cluster_ip) {
         return Ok(());
     }
-    if let Some(asked) = texts(spec, "clusterIPs").next().filter(|asked| !asked.is_empty()) {
-        return taker.address(asked, spec.get("clusterIPs").unwrap_or(&Value::Null));
+    if let Some(requested) = strings(spec, "clusterIPs").next().filter(|requested| !requested.is_empty()) {
+        return allocator.allocate_ip(requested, spec.get("clusterIPs").unwrap_or(&Value::Null));
     }
-    let address = taker.next_address()?.to_string();
+    let address = allocator.next_ip()?.to_string();
     spec.insert("clusterIPs", vec![Value::from(address.as_str())]);
     spec.insert("clusterIP", address);
     Ok(())
 }
 
-/// Ports of nodes that the ports of a Service have.
+/// The node ports assigned to a Service's ports.
 #[derive(Default)]
-struct Given {
-    /// By number, each once and the first ones first. No more of them than there are to be given.
-    of_number: BTreeMap<i64, (Vec<i64>, BTreeSet<i64>)>,
-    /// Those that a protocol has.
-    of_protocol: BTreeSet<(String, i64)>,
+struct NodePorts {
+    /// The distinct node ports of each service port, in assignment order. The node port range limits their number.
+    by_service_port: BTreeMap<i64, (Vec<i64>, BTreeSet<i64>)>,
+    /// The pairs of protocol and node port that are in use.
+    in_use: BTreeSet<(String, i64)>,
 }
 
-impl Given {
-    fn add(&mut self, number: i64, protocol: &str, node: i64) {
-        let (nodes, seen) = self.of_number.entry(number).or_default();
-        if seen.insert(node) {
-            nodes.push(node);
+impl NodePorts {
+    fn add(&mut self, number: i64, protocol: &str, node_port: i64) {
+        let (ordered, seen) = self.by_service_port.entry(number).or_default();
+        if seen.insert(node_port) {
+            ordered.push(node_port);
         }
-        self.of_protocol.insert((protocol.to_owned(), node));
+        self.in_use.insert((protocol.to_owned(), node_port));
     }
 
-    /// The first that the number has for other protocols only.
+    /// Returns the first node port of service port `number` that `protocol` does not use yet.
     fn shared(&self, number: i64, protocol: &str) -> Option<i64> {
-        let mut of = (protocol.to_owned(), 0);
-        self.of_number.get(&number)?.0.iter().copied().find(|node| {
-            of.1 = *node;
-            !self.of_protocol.contains(&of)
+        let mut key = (protocol.to_owned(), 0);
+        self.by_service_port.get(&number)?.0.iter().copied().find(|node_port| {
+            key.1 = *node_port;
+            !self.in_use.contains(&key)
         })
     }
 }
 
-fn node_ports(was: Option<&Map>, spec: &mut Map, taker: &mut Taker<'_>) -> Result<(), Refusal> {
-    let had: BTreeSet<i64> =
-        was.into_iter().flat_map(|was| items(was, "ports")).filter_map(|(_, port)| int(port, "nodePort")).collect();
-    let allocates = text(spec, "type") == "NodePort" || flag(spec, "allocateLoadBalancerNodePorts");
+fn allocate_node_ports(old_spec: Option<&Map>, spec: &mut Map, allocator: &mut Allocator<'_>) -> Result<(), Refusal> {
+    let old_ports: BTreeSet<i64> = old_spec
+        .into_iter()
+        .flat_map(|old_spec| items(old_spec, "ports"))
+        .filter_map(|(_, port)| int(port, "nodePort"))
+        .collect();
+    let allocates = string(spec, "type") == "NodePort" || flag(spec, "allocateLoadBalancerNodePorts");
     for (index, port) in items(spec, "ports") {
-        if let Some(asked) = int(port, "nodePort").filter(|asked| *asked != 0 && !had.contains(asked)) {
-            taker.port(asked, &Path::new("spec").child("ports").index(index).child("nodePort"))?;
+        if let Some(requested) =
+            int(port, "nodePort").filter(|requested| *requested != 0 && !old_ports.contains(requested))
+        {
+            allocator.allocate_port(requested, &Path::new("spec").child("ports").index(index).child("nodePort"))?;
         }
     }
-    // One port of several protocols has one number at the nodes.
-    let mut given = Given::default();
+    // Service ports that differ only in protocol share a node port.
+    let mut assigned = NodePorts::default();
     for (_, port) in items(spec, "ports") {
-        if let (Some(number), Some(node)) = (int(port, "port"), int(port, "nodePort").filter(|node| *node != 0)) {
-            given.add(number, text(port, "protocol"), node);
+        if let (Some(number), Some(node_port)) =
+            (int(port, "port"), int(port, "nodePort").filter(|node_port| *node_port != 0))
+        {
+            assigned.add(number, string(port, "protocol"), node_port);
         }
     }
     for port in items_mut(spec, "ports").filter(|_| allocates) {
         if int(port, "nodePort").unwrap_or_default() != 0 {
             continue;
         }
-        let (number, protocol) = (int(port, "port").unwrap_or_default(), text(port, "protocol").to_owned());
-        let node = match given.shared(number, &protocol).filter(|_| was.is_none()) {
-            Some(node) => node,
-            None => i64::from(taker.next_port("nodePort")?),
+        let (number, protocol) = (int(port, "port").unwrap_or_default(), string(port, "protocol").to_owned());
+        let node_port = match assigned.shared(number, &protocol).filter(|_| old_spec.is_none()) {
+            Some(node_port) => node_port,
+            None => i64::from(allocator.next_port("nodePort")?),
         };
-        given.add(number, &protocol, node);
-        port.insert("nodePort", node);
+        assigned.add(number, &protocol, node_port);
+        port.insert("nodePort", node_port);
     }
     Ok(())
 }
@@ -342,68 +349,68 @@ mod tests {
 
     use super::*;
 
-    /// Gives from a stock in which `taken` is taken; the Service's spec, or what is wrong.
-    fn give(old: Option<&str>, new: &str, taken: &[Claim]) -> String {
+    /// Allocates with `taken` already in use. Returns the resulting spec or the error message.
+    fn run(old: Option<&str>, new: &str, taken: &[Claim]) -> String {
         let service = |spec: &str| -> Map {
             let text = format!(r#"{{"spec":{spec}}}"#);
             parse(text.as_bytes()).expect(spec).as_object().expect("an object").clone()
         };
         let (old, mut new) = (old.map(service), service(new));
-        let stock = Stock { is_taken: &|claim| taken.contains(&claim), below: &|_| 0 };
-        match allocate(old.as_ref(), &mut new, &stock) {
+        let pool = Stock { is_taken: &|claim| taken.contains(&claim), below: &|_| 0 };
+        match allocate(old.as_ref(), &mut new, &pool) {
             Ok(()) => new.get("spec").map(ToString::to_string).unwrap_or_default(),
             Err(Refusal::Invalid(errors)) => errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "),
-            Err(Refusal::Full(why)) => why,
+            Err(Refusal::Full(reason)) => reason,
         }
     }
 
     #[test]
-    fn a_service_gets_the_next_address_that_is_free() {
+    fn allocates_next_free_ip() {
         let taken = [Claim::Address(Ipv4Addr::new(10, 0, 0, 2))];
         assert_eq!(
-            give(None, r#"{"type":"ClusterIP"}"#, &taken),
+            run(None, r#"{"type":"ClusterIP"}"#, &taken),
             r#"{"clusterIP":"10.0.0.3","clusterIPs":["10.0.0.3"],"ipFamilies":["IPv4"],"ipFamilyPolicy":"SingleStack","type":"ClusterIP"}"#
         );
-        assert!(give(None, r#"{"type":"ClusterIP","clusterIP":"10.0.0.2"}"#, &taken).contains("already allocated"));
-        assert!(give(None, r#"{"type":"ClusterIP","clusterIP":"10.0.0.1"}"#, &[]).contains("already allocated"));
+        assert!(run(None, r#"{"type":"ClusterIP","clusterIP":"10.0.0.2"}"#, &taken).contains("already allocated"));
+        assert!(run(None, r#"{"type":"ClusterIP","clusterIP":"10.0.0.1"}"#, &[]).contains("already allocated"));
         for address in ["10.9.0.1", "10.0.0.0", "10.0.255.255"] {
             let spec = format!(r#"{{"type":"ClusterIP","clusterIP":"{address}"}}"#);
-            assert!(give(None, &spec, &[]).contains("does not match the current range"), "{address}");
+            assert!(run(None, &spec, &[]).contains("does not match the current range"), "{address}");
         }
         assert!(
-            give(None, r#"{"type":"ClusterIP","ipFamilies":["IPv6"]}"#, &[]).contains("not configured on this cluster")
+            run(None, r#"{"type":"ClusterIP","ipFamilies":["IPv6"]}"#, &[]).contains("not configured on this cluster")
         );
     }
 
     #[test]
-    fn a_headless_service_without_selector_has_both_families_and_no_address() {
+    fn headless_without_selector_is_dual_stack() {
         assert_eq!(
-            give(None, r#"{"type":"ClusterIP","clusterIP":"None"}"#, &[]),
+            run(None, r#"{"type":"ClusterIP","clusterIP":"None"}"#, &[]),
             r#"{"clusterIP":"None","clusterIPs":["None"],"ipFamilies":["IPv4","IPv6"],"ipFamilyPolicy":"RequireDualStack","type":"ClusterIP"}"#
         );
-        assert_eq!(give(None, r#"{"type":"ExternalName"}"#, &[]), r#"{"type":"ExternalName"}"#);
+        assert_eq!(run(None, r#"{"type":"ExternalName"}"#, &[]), r#"{"type":"ExternalName"}"#);
     }
 
     #[test]
-    fn ports_of_nodes_are_kept_given_and_shared_by_protocols() {
+    fn allocates_shares_and_preserves_node_ports() {
         let spec = r#"{"type":"NodePort","clusterIP":"None","ports":[{"port":1,"protocol":"TCP"},{"port":1,"protocol":"UDP"},{"port":2,"protocol":"TCP"}]}"#;
-        let given = give(None, spec, &[Claim::Port(30_000)]);
-        assert_eq!(given.matches(r#""nodePort":30001"#).count(), 2, "{given}");
-        assert_eq!(given.matches(r#""nodePort":30002"#).count(), 1, "{given}");
+        let assigned = run(None, spec, &[Claim::Port(30_000)]);
+        assert_eq!(assigned.matches(r#""nodePort":30001"#).count(), 2, "{assigned}");
+        assert_eq!(assigned.matches(r#""nodePort":30002"#).count(), 1, "{assigned}");
         let old = r#"{"type":"NodePort","clusterIP":"None","clusterIPs":["None"],"ports":[{"port":1,"protocol":"TCP","nodePort":30005}]}"#;
         let new = r#"{"type":"NodePort","ports":[{"port":2,"protocol":"TCP"}]}"#;
-        assert!(give(Some(old), new, &[]).contains(r#""nodePort":30005"#), "a writer that leaves it out keeps it");
-        let asks =
+        assert!(run(Some(old), new, &[]).contains(r#""nodePort":30005"#), "an omitted node port is preserved");
+        let with_node_port =
             |port: u16| format!(r#"{{"type":"NodePort","clusterIP":"None","ports":[{{"port":1,"nodePort":{port}}}]}}"#);
-        assert!(give(None, &asks(30_000), &[Claim::Port(30_000)]).contains("already allocated"));
-        assert!(give(None, &asks(80), &[]).contains("The range of valid ports is 30000-32767"));
+        assert!(run(None, &with_node_port(30_000), &[Claim::Port(30_000)]).contains("already allocated"));
+        assert!(run(None, &with_node_port(80), &[]).contains("The range of valid ports is 30000-32767"));
     }
 
     #[test]
-    fn an_empty_stock_is_told() {
-        let stock = Stock { is_taken: &|_| true, below: &|_| 5 };
+    fn reports_full_range() {
+        let pool = Stock { is_taken: &|_| true, below: &|_| 5 };
         let mut service =
-            parse(br#"{"spec":{"type":"ClusterIP"}}"#).expect("is JSON").as_object().expect("an object").clone();
-        assert!(matches!(allocate(None, &mut service, &stock), Err(Refusal::Full(_))));
+            parse(br#"{"spec":{"type":"ClusterIP"}}"#).expect("valid JSON").as_object().expect("an object").clone();
+        assert!(matches!(allocate(None, &mut service, &pool), Err(Refusal::Full(_))));
     }
 }
