@@ -4,10 +4,10 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::assets::{self, Assets};
-use crate::run::{cargo, root, run, say};
+use crate::run::{root, run, say};
 use crate::server::{Server, build};
 
 /// Which clients a script runs with.
@@ -40,6 +40,9 @@ type Client = (String, Vec<(&'static str, PathBuf)>);
 
 /// Runs every script with every client meant for it, each on a server of its own. `only` names scripts.
 pub(crate) fn check(only: &[String]) -> Result<()> {
+    for name in only {
+        ensure!(SCRIPTS.iter().any(|(script, _)| script == name), "--only {name}: no such script in tests/clients");
+    }
     let assets = assets::install()?;
     let binary = build()?;
     for (script, with) in SCRIPTS.iter().filter(|(script, _)| only.is_empty() || only.iter().any(|name| name == script))
@@ -56,22 +59,6 @@ pub(crate) fn check(only: &[String]) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Runs what every provider has to do with those that need more than Rust: the example in Python, clusters that are there
-/// already, and the program in kind's place.
-pub(crate) fn example_provider() -> Result<()> {
-    let assets = assets::install()?;
-    let programs = assets.python.parent().context("python lies nowhere")?.to_owned();
-    let others = std::env::var_os("PATH").unwrap_or_default();
-    let path = std::env::join_paths(std::iter::once(programs).chain(std::env::split_paths(&others)))?;
-    let suite = ["test", "--locked", "-p", "allot", "--test", "suite", "--", "--include-ignored"];
-    let programs = assets::kubernetes()?;
-    run(cargo()
-        .args(suite)
-        .args(["children::", "contract::", "outside::"])
-        .env("PATH", path)
-        .env("ALLOTMENT_KUBERNETES", programs))
 }
 
 impl With {

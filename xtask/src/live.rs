@@ -15,40 +15,6 @@ use crate::server::build;
 /// How many sequences a soak compares, and the seed that decides them.
 const SOAK: [&str; 4] = ["--seed", "2", "--count", "10000"];
 
-/// Cases of the suite of `allot` that run on both backends, and those that are about `allot controllers` alone.
-const CASES: [&str; 16] = [
-    "access::",
-    "admission::",
-    "beside::",
-    "catalog_admission::",
-    "catalog_applied::",
-    "contract::",
-    "credentials::",
-    "deletion::",
-    "existing::",
-    "oidc::",
-    "outside::",
-    "policy::",
-    "prefixes::",
-    "profiles::",
-    "requests::",
-    "trouble::",
-];
-/// Kubernetes' servers at once; each takes most of a core while it starts.
-const AT_ONCE: &str = "--test-threads=2";
-
-/// Runs the cases with `allot controllers` beside Kubernetes' own API server.
-pub(crate) fn cases() -> Result<()> {
-    let programs = assets::kubernetes()?;
-    let suite = ["test", "--locked", "-p", "allot", "--test", "suite", "--", "--include-ignored", AT_ONCE];
-    let mut command = cargo();
-    command.args(suite).args(CASES).env("ALLOTMENT_KUBERNETES", &programs).env("ALLOTMENT_BESIDE", "1");
-    run(&mut command)?;
-    // Replicas of this process, whose controllers a test breaks.
-    let own = ["test", "--locked", "-p", "allot", "--bin", "allot", "--", "--include-ignored", "platform::beside::"];
-    run(cargo().args(own).env("ALLOTMENT_KUBERNETES", programs))
-}
-
 /// Runs the commands of the documents about `allot controllers` and the catalog.
 pub(crate) fn document() -> Result<()> {
     let (assets, binary) = (assets::install()?, build()?);

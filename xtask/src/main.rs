@@ -2,6 +2,7 @@
 
 mod assets;
 mod clients;
+mod e2e;
 mod edges;
 mod generate;
 mod golden;
@@ -96,7 +97,7 @@ fn main() -> Result<()> {
         Task::Golden { update, .. } => golden::check(update),
         Task::Clients { only } => clients::check(&only),
         Task::Live { arguments } => live::run_live(arguments),
-        Task::Beside => live::cases().and_then(|()| live::document()),
+        Task::Beside => e2e::run_suite(e2e::Mode::External).and_then(|()| live::document()),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::run::{cargo, run, step};
-use crate::{assets, clients, edges, generate, golden, house, live, openapi};
+use crate::{assets, clients, e2e, edges, generate, golden, house, live, openapi};
 
 /// What needs nothing but Rust.
 pub(crate) fn quick() -> Result<()> {
@@ -28,17 +28,17 @@ pub(crate) fn full(soak: bool) -> Result<()> {
     step("recorded replies", || golden::check(false))?;
     step("OpenAPI", openapi::check)?;
     step("clients", || clients::check(&[]))?;
-    step("provider in Python", clients::example_provider)?;
-    step("cases beside kube-apiserver", live::cases)?;
+    step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded))?;
+    step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External))?;
     step("document beside kube-apiserver", live::document)?;
     if soak {
         step("small stacks", || {
             // Only optimised builds keep to it: see the tests' own constants.
-            let test = |package: &str, of: &[&str]| {
-                run(cargo().args(["test", "--release", "--locked", "-p", package, "--test"]).args(of))
+            let test = |package: &str, target: &str| {
+                run(cargo().args(["test", "--release", "--locked", "-p", package, "--test", target]))
             };
-            test("allotment-machinery", &["hostile"])?;
-            test("allotment-apiserver", &["api", "hostile::"])
+            test("allotment-machinery", "hostile")?;
+            test("allotment-apiserver", "api")
         })?;
         step("soak", || {
             let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
@@ -52,5 +52,9 @@ pub(crate) fn full(soak: bool) -> Result<()> {
 
 /// Formats, and writes generated files anew.
 pub(crate) fn fix() -> Result<()> {
-    step("format", || run(cargo().args(["fmt", "--all"])))
+    step("format", || run(cargo().args(["fmt", "--all"])))?;
+    step("CRDs and API references", || run(cargo().args(["run", "-p", "allotment-api", "--example", "generate"])))?;
+    step("CLI reference", || {
+        run(cargo().args(["test", "-p", "allot", "--bin", "allot"]).env("ALLOTMENT_UPDATE_GENERATED", "1"))
+    })
 }

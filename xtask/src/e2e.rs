@@ -1,0 +1,37 @@
+//! Runs the tests of `allot` that need real programs, such as kube-apiserver and Python.
+//!
+//! Tests are never selected by name, so adding or renaming a module cannot drop one. A test that applies to one mode
+//! only says so itself.
+
+use anyhow::{Context as _, Result};
+
+use crate::assets;
+use crate::run::{cargo, run};
+
+/// The API server that stores the platform's objects during the tests.
+#[derive(Clone, Copy)]
+pub(crate) enum Mode {
+    /// `allot up`.
+    Embedded,
+    /// `allot controllers` with a real kube-apiserver.
+    External,
+}
+
+/// Runs every test that plain `cargo test` does not already run in this mode.
+pub(crate) fn run_suite(mode: Mode) -> Result<()> {
+    let assets = assets::install()?;
+    let python_dir = assets.python.parent().context("the Python executable has no parent directory")?.to_owned();
+    let inherited = std::env::var_os("PATH").unwrap_or_default();
+    let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&inherited)))?;
+
+    let mut command = cargo();
+    command.env("PATH", path).env("ALLOTMENT_KUBERNETES", assets::kubernetes()?);
+    command.args(["test", "--locked", "--no-fail-fast", "-p", "allot", "--bin", "allot", "--test", "suite"]);
+    // A starting kube-apiserver uses most of a core.
+    command.args(["--", "--test-threads=2"]);
+    match mode {
+        Mode::Embedded => command.arg("--ignored").env_remove("ALLOTMENT_BESIDE"),
+        Mode::External => command.arg("--include-ignored").env("ALLOTMENT_BESIDE", "1"),
+    };
+    run(&mut command)
+}
