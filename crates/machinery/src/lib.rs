@@ -4,6 +4,7 @@
 pub mod apply;
 pub mod backoff;
 pub mod duration;
+pub mod env;
 pub mod field;
 pub mod gotext;
 pub mod json;
@@ -15,8 +16,10 @@ pub mod patch;
 pub mod quantity;
 pub mod rbac;
 pub mod schema;
-pub mod seams;
 pub mod selector;
 pub mod time;
 pub mod version;
 pub mod yaml;
+
+#[doc(hidden)]
+pub use self::env as seams;

@@ -1,5 +1,5 @@
 //! Points in time as `metav1.Time` and `metav1.MicroTime` print and parse them. Telling the time is
-//! [`crate::seams::Clock`]'s business, lengths of time are [`crate::duration`]'s.
+//! [`crate::env::Clock`]'s business, lengths of time are [`crate::duration`]'s.
 
 use jiff::Timestamp;
 use jiff::civil;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::bells::Bell;
 use crate::history::cost;
+use crate::notifier::Bell;
 use crate::shared::Shared;
 use crate::{Event, Revision, StoreError, Watch, WatchScope};
 

@@ -4,18 +4,18 @@
 //! Reads and watches see writes in that order. What objects mean is left to the API server: here they
 //! are bytes in the stored form of [`allotment_machinery::object`].
 
-mod bells;
 mod body;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 mod cursor;
 mod embedded;
+mod historical_list;
 mod history;
 mod key;
 mod memory;
 mod model;
+mod notifier;
 mod objects;
-mod past;
 mod shared;
 mod state;
 mod store;

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::bells::{Bell, Bells};
 use crate::cursor::Portion;
+use crate::historical_list::View;
 use crate::history::{Change, History, HistoryLimits, Seed, Trail, cost};
+use crate::notifier::{Bell, Bells};
 use crate::objects::{Objects, name_of};
-use crate::past::View;
 use crate::{Entry, Event, EventKind, Key, ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
 
 /// One collection of one tenant.

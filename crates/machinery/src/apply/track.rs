@@ -6,10 +6,10 @@
 use std::sync::LazyLock;
 
 use super::compare::Comparison;
-use super::found::fields_of;
 use super::managers::{Managed, ManagerId, Managers};
 use super::scalar;
 use super::set::FieldSet;
+use super::to_field_set::fields_of;
 use super::types::TypeRef;
 use super::update::{Conflict, Conflicts, UpdateError, Updater, Versions};
 use super::validate::{Duplicates, validate};

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use super::compare::Comparison;
 use super::element::{PathElement, show_path};
-use super::found::fields_of;
 use super::managers::{Managed, ManagerId, Managers};
 use super::merge::merge;
 use super::reconcile::reconcile;
 use super::remove::remove;
 use super::scalar;
 use super::set::FieldSet;
+use super::to_field_set::fields_of;
 use super::types::TypeRef;
 use super::validate::{Duplicates, validate};
 use crate::json::Map;

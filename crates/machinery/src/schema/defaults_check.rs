@@ -1,9 +1,9 @@
 //! Whether the defaults in a schema are values that the schema accepts.
 
 use super::embedded;
+use super::lazy_path::Trail;
 use super::node::Schema;
 use super::prune::{Unknown, prune_value};
-use super::trail::Trail;
 use super::validate::validate_value;
 use crate::field::{FieldError, Path};
 use crate::json::{Map, Value};

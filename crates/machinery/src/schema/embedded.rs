@@ -1,7 +1,7 @@
 //! Objects within objects: what their metadata may hold, and that they say what they are.
 
+use super::lazy_path::Trail;
 use super::node::Schema;
-use super::trail::Trail;
 use crate::field::{FieldError, Path, note};
 use crate::json::{Map, Value};
 use crate::metadata;

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use super::lazy_path::Trail;
 use super::node::{ListType, Schema};
-use super::trail::Trail;
 use crate::field::{FieldError, Path};
 use crate::json::{Map, Value};
 

@@ -17,6 +17,7 @@ mod embedded;
 mod format;
 mod intern;
 mod keywords;
+mod lazy_path;
 mod lists;
 mod node;
 mod numbers;
@@ -25,7 +26,6 @@ mod pattern;
 mod prune;
 mod raw;
 mod structural;
-mod trail;
 mod validate;
 
 #[cfg(test)]

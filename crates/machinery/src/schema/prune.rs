@@ -4,8 +4,8 @@
 //! itself is left to the caller, that of embedded resources is cut down to what object metadata has.
 
 use super::embedded;
+use super::lazy_path::Trail;
 use super::node::{Additional, Schema, Shape};
-use super::trail::Trail;
 use crate::field::note;
 use crate::json::{Map, Value};
 

@@ -3,8 +3,8 @@
 //! Texts, causes and quirks are those of `k8s.io/kube-openapi/pkg/validation` beneath
 //! `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`, since clients and their tests read them.
 
+use super::lazy_path::Trail;
 use super::node::{Junctors, ListType, Schema, Shape, ValueRules};
-use super::trail::Trail;
 use super::{embedded, format, lists};
 use crate::field::{FieldError, Path};
 use crate::gotext::go_quote;

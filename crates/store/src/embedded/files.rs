@@ -1,4 +1,4 @@
-//! What the durable engine needs of a folder, as traits; the real folder stands in [`super::folder`].
+//! What the durable engine needs of a folder, as traits; the real folder stands in [`super::directory`].
 //!
 //! A simulated folder forgets what was not synced, so that tests see what a power cut does.
 

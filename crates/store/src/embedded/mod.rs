@@ -5,8 +5,8 @@
 //! `snapshot-<revision>` is all there was at that revision. How objects lie in memory is left to
 //! [`crate::state`], when what is written to [`writer`].
 
+mod directory;
 mod files;
-mod folder;
 mod frame;
 mod record;
 mod recover;
@@ -255,7 +255,7 @@ fn existing(dir: &Path) -> Result<Arc<dyn Files>, OpenError> {
         let source = io::Error::from(io::ErrorKind::NotFound);
         return Err(OpenError::Io { action: "read", path: dir.display().to_string(), source });
     }
-    Ok(Arc::new(folder::Folder::open(dir)?))
+    Ok(Arc::new(directory::Folder::open(dir)?))
 }
 
 async fn lock(files: &dyn Files) -> Result<(), OpenError> {
@@ -284,7 +284,7 @@ impl Embedded {
     /// # Errors
     /// Every variant of [`OpenError`]; but for [`OpenError::Io`] the folder is then as it was.
     pub async fn open(dir: &Path, options: Options) -> Result<Self, OpenError> {
-        Self::open_on(Arc::new(folder::Folder::open(dir)?), options).await
+        Self::open_on(Arc::new(directory::Folder::open(dir)?), options).await
     }
 
     /// Opens a store on other files than a folder's.

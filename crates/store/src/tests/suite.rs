@@ -37,7 +37,7 @@ async fn embedded_conforms_on_a_simulated_disk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn embedded_conforms_on_a_real_folder() {
-    let folder = super::folder::Scratch::new("conforms");
+    let folder = super::directory::Scratch::new("conforms");
     let count = std::sync::atomic::AtomicU32::new(0);
     conformance::run(async |history| {
         let count = count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

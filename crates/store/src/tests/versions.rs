@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::folder::Scratch;
+use super::directory::Scratch;
 use crate::conformance::{begin, body, key, template};
 use crate::embedded::FORMAT_VERSION;
 use crate::embedded::simulated::{Disk, DiskFaults};

@@ -214,7 +214,7 @@ async fn kill(seed: u64, rounds: u64) {
         let about = format!("{SEED}={seed}, kill {round} after {lines} lines");
         let mut child = std::process::Command::new(std::env::current_exe().expect("knows itself"))
             .args(["--exact", "--nocapture"])
-            .arg("tests::folder::a_process_that_is_killed_under_load_has_lost_nothing_that_it_acknowledged")
+            .arg("tests::directory::a_process_that_is_killed_under_load_has_lost_nothing_that_it_acknowledged")
             .env(CHILD, scratch.path())
             .stdout(std::process::Stdio::piped())
             .spawn()
