@@ -1,16 +1,14 @@
-//! Server-side apply (KEP-555): who owns which field of an object, and what becomes of an object when
-//! somebody applies a configuration to it. Follows `sigs.k8s.io/structured-merge-diff` and
-//! `k8s.io/apimachinery/pkg/util/managedfields`; pure.
+//! Server-side apply (KEP-555): field ownership tracking and merging of applied configurations. This is a pure
+//! implementation that follows `sigs.k8s.io/structured-merge-diff` and `k8s.io/apimachinery/pkg/util/managedfields`.
 //!
-//! - A [`FieldSet`] is a set of fields, read from and written as `FieldsV1`; [`PathElement`] is one step.
-//! - A [`TypeRef`] says which parts of a value are owned one by one, read off a [`crate::schema::Schema`].
-//! - [`Managers`] is `metadata.managedFields`: sets of fields by manager.
-//! - [`Writer`] is a write: [`Writer::update`] for creates, updates and patches, [`Writer::apply`] for apply.
+//! - [`FieldSet`] is a set of field paths, serialized as `FieldsV1`. A path consists of [`PathElement`]s.
+//! - [`TypeRef`] describes which parts of a value are atomic or granular, based on a [`crate::schema::Schema`].
+//! - [`Managers`] is the decoded `metadata.managedFields`.
+//! - [`FieldManager::update`] handles creates, updates and patches, and [`FieldManager::apply`] handles apply.
 //!
-//! Versions of a kind come in through [`Versions`]; requests, answers and storage are left to the server.
+//! The API server supplies types and conversions through [`Versions`], and handles requests and storage.
 //!
-//! Invariant: walks recurse no deeper than the values they walk, or than the sets, which were values once;
-//! the JSON parser bounds both.
+//! Recursion never goes deeper than the input values and field sets, whose depth the JSON parser limits.
 
 mod compare;
 mod disown;
@@ -34,7 +32,7 @@ mod validate;
 
 pub use compare::Comparison;
 pub use disown::disown_absent;
-pub use element::{ElementError, PathElement, show_path};
+pub use element::{ElementError, PathElement, format_path};
 pub use fields::FieldsError;
 pub use managers::{Managed, ManagerId, ManagerOperation, Managers, ManagersError};
 pub use merge::merge;
@@ -43,7 +41,9 @@ pub use remove::remove;
 pub use scale::{ReplicasPaths, SCALE_VERSION};
 pub use set::FieldSet;
 pub use to_field_set::fields_of;
-pub use track::{Applied, Writer, set_managers, show_kind};
+pub use track::{Applied, FieldManager, format_gvk, set_managers};
 pub use types::TypeRef;
 pub use update::{Conflict, Conflicts, UpdateError, Versions};
 pub use validate::{Duplicates, TypeErrors, validate};
+
+pub use crate::deprecated::apply::*;

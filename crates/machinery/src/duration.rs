@@ -1,30 +1,28 @@
-//! Lengths of time as Go prints and parses them (`time.ParseDuration`, `metav1.Duration`): `5m`, `12h`,
-//! `1h30m`, `-1.5s`.
+//! Durations in the format of Go's `time.ParseDuration` and `metav1.Duration`, such as `5m`, `1h30m` or `-1.5s`.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A length of time in nanoseconds; may be negative.
+/// A signed duration with nanosecond precision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Duration {
     nanos: i64,
 }
 
-/// Why a text is no length of time, in Go's words.
+/// An error parsing a duration, with Go's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
-    /// It has another shape, or is too long.
+    /// The syntax is invalid or the value overflows.
     #[error("time: invalid duration {0:?}")]
     Invalid(String),
     /// A number without a unit.
     #[error("time: missing unit in duration {0:?}")]
     MissingUnit(String),
-    /// A number with a unit that there is not.
+    /// A number with an unknown unit.
     #[error("time: unknown unit {unit:?} in duration {text:?}")]
     UnknownUnit {
-        /// The unit.
         unit: String,
-        /// The whole text.
+        /// The full input.
         text: String,
     },
 }
@@ -32,32 +30,32 @@ pub enum DurationError {
 const SECOND: u64 = 1_000_000_000;
 
 impl Duration {
-    /// A length in nanoseconds.
+    /// Creates a duration from nanoseconds.
     pub const fn from_nanos(nanos: i64) -> Self {
         Duration { nanos }
     }
 
-    /// A length in seconds; the longest there is where it does not fit.
+    /// Creates a duration from seconds, saturating on overflow.
     pub const fn from_secs(seconds: i64) -> Self {
         Duration { nanos: seconds.saturating_mul(SECOND as i64) }
     }
 
-    /// In nanoseconds.
+    /// Returns the duration in nanoseconds.
     pub const fn as_nanos(self) -> i64 {
         self.nanos
     }
 
-    /// In whole seconds, towards zero.
+    /// Returns the duration in seconds, truncated toward zero.
     pub const fn as_secs(self) -> i64 {
         self.nanos / SECOND as i64
     }
 
-    /// Whether it goes backwards.
+    /// Returns whether the duration is less than zero.
     pub const fn is_negative(self) -> bool {
         self.nanos < 0
     }
 
-    /// As the standard library has it; `None` where it is negative.
+    /// Converts to a standard library duration. Returns `None` if it is negative.
     pub fn to_std(self) -> Option<std::time::Duration> {
         u64::try_from(self.nanos).ok().map(std::time::Duration::from_nanos)
     }
@@ -85,18 +83,18 @@ impl FromStr for Duration {
         let mut total = 0u64;
         let mut rest = unsigned;
         while !rest.is_empty() {
-            let (part, after) = element(text, rest)?;
+            let (part, after) = parse_component(text, rest)?;
             total = total.checked_add(part).filter(|sum| *sum <= 1 << 63).ok_or_else(invalid)?;
             rest = after;
         }
-        // The most negative number has no positive twin.
+        // The magnitude of `i64::MIN` does not fit in an `i64`.
         let nanos = if negative { 0i64.checked_sub_unsigned(total) } else { i64::try_from(total).ok() };
         nanos.map(Duration::from_nanos).ok_or_else(invalid)
     }
 }
 
-/// The nanoseconds of the number and unit at the start of `rest`, and what follows them.
-fn element<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationError> {
+/// Parses one number and unit from the start of `rest`. Returns the nanoseconds and the remaining input.
+fn parse_component<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let end = |text: &str, stop: fn(char) -> bool| text.find(stop).unwrap_or(text.len());
     let (whole, after) = rest.split_at(end(rest, |character| !character.is_ascii_digit()));
@@ -123,11 +121,11 @@ fn element<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationErro
     Ok((nanos.checked_add(fraction_of(size, fraction)).ok_or_else(invalid)?, after))
 }
 
-/// `0.<digits>` of `size`, in the floating point arithmetic that Go does it in.
+/// Multiplies `size` by `0.<digits>`, with the same floating-point arithmetic as Go.
 fn fraction_of(size: u64, digits: &str) -> u64 {
     let (mut number, mut scale) = (0u64, 1.0f64);
     for digit in digits.bytes().map(|digit| u64::from(digit - b'0')) {
-        // Digits beyond what 63 bits hold are below a nanosecond.
+        // Digits that overflow 63 bits are below nanosecond precision.
         match number.checked_mul(10).and_then(|number| number.checked_add(digit)) {
             Some(next) if next <= 1 << 63 => (number, scale) = (next, scale * 10.0),
             _ => break,
@@ -145,8 +143,8 @@ impl fmt::Display for Duration {
         match nanos {
             0 => f.write_str("0s"),
             1..1_000 => write!(f, "{nanos}ns"),
-            1_000..1_000_000 => decimal(f, nanos, 1_000, "µs"),
-            1_000_000..SECOND => decimal(f, nanos, 1_000_000, "ms"),
+            1_000..1_000_000 => write_decimal(f, nanos, 1_000, "µs"),
+            1_000_000..SECOND => write_decimal(f, nanos, 1_000_000, "ms"),
             _ => {
                 let minutes = nanos / SECOND / 60;
                 if minutes >= 60 {
@@ -155,14 +153,14 @@ impl fmt::Display for Duration {
                 if minutes > 0 {
                     write!(f, "{}m", minutes % 60)?;
                 }
-                decimal(f, nanos % (60 * SECOND), SECOND, "s")
+                write_decimal(f, nanos % (60 * SECOND), SECOND, "s")
             }
         }
     }
 }
 
-/// `nanos` in units of `size`, with as many decimals as it takes.
-fn decimal(f: &mut fmt::Formatter<'_>, nanos: u64, size: u64, unit: &str) -> fmt::Result {
+/// Writes `nanos` in units of `size`, without trailing zeros in the fraction.
+fn write_decimal(f: &mut fmt::Formatter<'_>, nanos: u64, size: u64, unit: &str) -> fmt::Result {
     write!(f, "{}", nanos / size)?;
     if !nanos.is_multiple_of(size) {
         let width = size.ilog10() as usize;
@@ -184,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_read_and_print_as_in_go() {
+    fn parses_and_formats_like_go() {
         check("0", 0, "0s");
         check("5m", 300_000_000_000, "5m0s");
         check("12h", 43_200_000_000_000, "12h0m0s");
@@ -202,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_go_refuses_is_refused_in_its_words() {
+    fn errors_match_go() {
         for (input, message) in [
             ("", "time: invalid duration \"\""),
             ("-", "time: invalid duration \"-\""),
@@ -222,7 +220,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_duration_survives_printing(nanos: i64) {
+        fn durations_round_trip(nanos: i64) {
             let duration = Duration::from_nanos(nanos);
             prop_assert_eq!(duration.to_string().parse(), Ok(duration));
         }

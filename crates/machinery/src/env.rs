@@ -1,21 +1,20 @@
-//! What the outside world gives and a simulation replaces: time and randomness. Only traits stand here;
-//! the real ones are made by the binary, the seeded ones by the simulator.
+//! Injected dependencies for time and randomness. The binary provides the real implementations, and the simulation
+//! provides deterministic ones.
 
 use std::fmt::Debug;
 
-/// Tells the time. Wall clock, never going back within one process.
+/// A wall clock that never goes backward within a process.
 pub trait Clock: Debug + Send + Sync + 'static {
-    /// The time now.
+    /// Returns the current time.
     fn now(&self) -> jiff::Timestamp;
 }
 
-/// Gives random bytes; every name, UID and nonce comes from here. Keys of certificates and tokens do
-/// not: they come from the key source of `pki`.
+/// The random source for all generated names, UIDs and nonces. Private keys come from the `KeySource` in `pki` instead.
 pub trait Entropy: Debug + Send + Sync + 'static {
-    /// Fills `out`.
+    /// Fills `out` with random bytes.
     fn fill(&self, out: &mut [u8]);
 
-    /// A random (version 4) UUID in its usual text form.
+    /// Returns a random (version 4) UUID in hyphenated form.
     fn uid(&self) -> String {
         let mut bytes = [0; 16];
         self.fill(&mut bytes);
@@ -26,15 +25,15 @@ pub trait Entropy: Debug + Send + Sync + 'static {
             if matches!(index, 4 | 6 | 8 | 10) {
                 text.push('-');
             }
-            for half in [byte >> 4, byte & 0x0f] {
-                text.push(char::from(b"0123456789abcdef"[usize::from(half)]));
+            for nibble in [byte >> 4, byte & 0x0f] {
+                text.push(char::from(b"0123456789abcdef"[usize::from(nibble)]));
             }
         }
         text
     }
 
-    /// `length` characters of the alphabet that Kubernetes takes for generated names: no vowels, so no
-    /// words, and nothing easily mistaken.
+    /// Returns `length` random characters from the Kubernetes `generateName` alphabet, which excludes vowels and easily
+    /// confused characters.
     fn suffix(&self, length: usize) -> String {
         const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
         let mut bytes = vec![0; length];

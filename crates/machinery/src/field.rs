@@ -1,35 +1,36 @@
-//! Paths to fields and what can be wrong with one, with the texts that Kubernetes' API machinery uses
-//! (`k8s.io/apimachinery/pkg/util/validation/field`).
+//! Field paths and validation errors, with the messages of `k8s.io/apimachinery/pkg/util/validation/field`.
 
 use std::fmt;
 
 use crate::gotext::go_quote;
 use crate::json::Value;
 
-/// The most faults of one request that are told: who has that many mends the first ones first. A body
-/// made of faults alone must not grow into a far larger answer.
+pub use crate::deprecated::field::*;
+
+/// Maximum number of errors to report for one request. It prevents an invalid body from producing a much larger
+/// response.
 pub const MAX_ERRORS: usize = 100;
 
-/// The longest value or text that a message shows, in bytes; of longer ones the beginning.
-const MAX_SHOWN_BYTES: usize = 64 * 1024;
+/// Length at which values and details in messages are truncated.
+const MAX_VALUE_BYTES: usize = 64 * 1024;
 
-/// The longest path, in bytes: those of real objects have some hundred.
+/// Length at which paths are truncated. Real paths are at most a few hundred bytes long.
 const MAX_PATH_BYTES: usize = 4 * 1024;
 
-/// At most about `most` bytes of a text.
-fn shortened(mut text: String, most: usize) -> String {
-    if text.len() > most {
-        text.truncate(text.floor_char_boundary(most));
+/// Truncates `text` to `max` bytes and appends an ellipsis if it was longer.
+fn truncate(mut text: String, max: usize) -> String {
+    if text.len() > max {
+        text.truncate(text.floor_char_boundary(max));
         text.push('…');
         text.shrink_to_fit();
     }
     text
 }
 
-/// Adds the path of a fault that is only told, not refused, as long as there is room for it.
-pub fn note(paths: &mut Vec<String>, path: impl FnOnce() -> String) {
+/// Records a field path for a warning, unless `paths` already has [`MAX_ERRORS`] entries.
+pub fn record_path(paths: &mut Vec<String>, path: impl FnOnce() -> String) {
     if paths.len() < MAX_ERRORS {
-        paths.push(shortened(path(), MAX_PATH_BYTES));
+        paths.push(truncate(path(), MAX_PATH_BYTES));
     }
 }
 
@@ -40,21 +41,21 @@ pub struct Path {
 }
 
 impl Path {
-    /// The path of the whole object; shown as `<nil>`, as Kubernetes does.
+    /// Returns the path of the object itself, which displays as `<nil>` like in Kubernetes.
     pub fn root() -> Self {
         Path::default()
     }
 
-    /// A path that begins with `name`.
+    /// Creates the path of the top-level field `name`.
     pub fn new(name: &str) -> Self {
-        Path::of(name.to_owned())
+        Path::from_string(name.to_owned())
     }
 
-    fn of(text: String) -> Self {
-        Path { text: shortened(text, MAX_PATH_BYTES) }
+    fn from_string(text: String) -> Self {
+        Path { text: truncate(text, MAX_PATH_BYTES) }
     }
 
-    /// The member `name` of this field.
+    /// Returns the path of the child field `name`.
     #[must_use]
     pub fn child(&self, name: &str) -> Self {
         if self.is_full() {
@@ -65,27 +66,27 @@ impl Path {
             text.push('.');
         }
         text.push_str(name);
-        Path::of(text)
+        Path::from_string(text)
     }
 
-    /// The element at `index` of this list.
+    /// Returns the path of the list item at `index`.
     #[must_use]
     pub fn index(&self, index: usize) -> Self {
-        if self.is_full() { self.clone() } else { Path::of(format!("{}[{index}]", self.text)) }
+        if self.is_full() { self.clone() } else { Path::from_string(format!("{}[{index}]", self.text)) }
     }
 
-    /// The value under `key` of this map.
+    /// Returns the path of the map entry `key`.
     #[must_use]
     pub fn key(&self, key: &str) -> Self {
-        if self.is_full() { self.clone() } else { Path::of(format!("{}[{key}]", self.text)) }
+        if self.is_full() { self.clone() } else { Path::from_string(format!("{}[{key}]", self.text)) }
     }
 
-    /// Whether nothing more fits in. Names come from clients, and a path is copied at every step.
+    /// Returns whether the path has reached its length limit. Clients control the names, and each step copies the path.
     fn is_full(&self) -> bool {
         self.text.len() > MAX_PATH_BYTES
     }
 
-    /// Whether this is [`Path::root`].
+    /// Returns whether this is [`Path::root`].
     pub fn is_root(&self) -> bool {
         self.text.is_empty()
     }
@@ -97,154 +98,152 @@ impl fmt::Display for Path {
     }
 }
 
-/// What is wrong with one field.
+/// A validation error for one field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldError {
-    /// Which field.
     pub path: Path,
-    /// What is wrong with it.
     pub kind: FieldErrorKind,
-    /// More words for a person; may be empty.
+    /// A human-readable explanation. May be empty.
     pub detail: String,
 }
 
-/// The kinds of field errors. Values are kept as the message shows them.
+/// The type of a field error, with the offending value where the message includes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FieldErrorKind {
-    /// The field has to be there.
+    /// A required field is missing.
     Required,
-    /// The value breaks a rule.
-    Invalid(ShownValue),
-    /// The value is none of those supported.
-    NotSupported(ShownValue),
-    /// The value is wrong, and the message does not show it.
+    /// The value is invalid.
+    Invalid(BadValue),
+    /// The value is not one of the supported values.
+    NotSupported(BadValue),
+    /// The value is invalid and is omitted from the message.
     InvalidOmitted,
-    /// The value stands elsewhere already.
-    Duplicate(ShownValue),
-    /// The field must not be there, or not be changed.
+    /// The value must be unique but is repeated.
+    Duplicate(BadValue),
+    /// The field must not be set or changed.
     Forbidden,
-    /// The value is too long; the message shows no value.
+    /// The value is too long and is omitted from the message.
     TooLong,
-    /// There are too many of them.
-    TooMany(ShownValue),
+    /// The list or map has too many items.
+    TooMany(BadValue),
     /// The value is of the wrong type.
-    TypeInvalid(ShownValue),
-    /// What the field refers to is not there.
-    NotFound(ShownValue),
-    /// The fault is ours.
+    TypeInvalid(BadValue),
+    /// The referenced value does not exist.
+    NotFound(BadValue),
+    /// An internal error that is unrelated to the input.
     Internal,
 }
 
-/// A value as Kubernetes' messages show it: strings quoted, objects and lists as JSON.
+/// The offending value, formatted for a message. Strings are quoted, and objects and lists are JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ShownValue(String);
+pub struct BadValue(String);
 
-impl From<&str> for ShownValue {
+impl From<&str> for BadValue {
     fn from(text: &str) -> Self {
-        ShownValue::raw(go_quote(text))
+        BadValue::raw(go_quote(text))
     }
 }
 
-impl From<&String> for ShownValue {
+impl From<&String> for BadValue {
     fn from(text: &String) -> Self {
-        ShownValue::from(text.as_str())
+        BadValue::from(text.as_str())
     }
 }
 
-impl From<i64> for ShownValue {
+impl From<i64> for BadValue {
     fn from(value: i64) -> Self {
-        ShownValue(value.to_string())
+        BadValue(value.to_string())
     }
 }
 
-impl From<&Value> for ShownValue {
+impl From<&Value> for BadValue {
     fn from(value: &Value) -> Self {
         match value {
-            Value::String(text) => ShownValue::from(text.as_str()),
-            other => ShownValue::raw(other.to_string()),
+            Value::String(text) => BadValue::from(text.as_str()),
+            other => BadValue::raw(other.to_string()),
         }
     }
 }
 
-impl ShownValue {
-    /// Text shown as it is, but for what is too long to be shown.
+impl BadValue {
+    /// Uses `text` without quoting, truncating it if it is too long.
     pub fn raw(text: impl Into<String>) -> Self {
-        ShownValue(shortened(text.into(), MAX_SHOWN_BYTES))
+        BadValue(truncate(text.into(), MAX_VALUE_BYTES))
     }
 }
 
 impl FieldError {
     fn new(path: &Path, kind: FieldErrorKind, detail: impl Into<String>) -> Self {
-        FieldError { path: path.clone(), kind, detail: shortened(detail.into(), MAX_SHOWN_BYTES) }
+        FieldError { path: path.clone(), kind, detail: truncate(detail.into(), MAX_VALUE_BYTES) }
     }
 
-    /// "Required value".
+    /// Creates a "Required value" error.
     pub fn required(path: &Path, detail: impl Into<String>) -> Self {
         FieldError::new(path, FieldErrorKind::Required, detail)
     }
 
-    /// "Invalid value".
-    pub fn invalid(path: &Path, value: impl Into<ShownValue>, detail: impl Into<String>) -> Self {
+    /// Creates an "Invalid value" error.
+    pub fn invalid(path: &Path, value: impl Into<BadValue>, detail: impl Into<String>) -> Self {
         FieldError::new(path, FieldErrorKind::Invalid(value.into()), detail)
     }
 
-    /// "Invalid value" that the message does not show.
+    /// Creates an "Invalid value" error that omits the value.
     pub fn invalid_omitted(path: &Path, detail: impl Into<String>) -> Self {
         FieldError::new(path, FieldErrorKind::InvalidOmitted, detail)
     }
 
-    /// "Unsupported value"; the detail lists what is supported, quoted and in the order given.
-    pub fn not_supported(path: &Path, value: impl Into<ShownValue>, supported: &[&str]) -> Self {
+    /// Creates an "Unsupported value" error that lists the `supported` values in the given order.
+    pub fn not_supported(path: &Path, value: impl Into<BadValue>, supported: &[&str]) -> Self {
         let list: Vec<String> = supported.iter().map(|text| go_quote(text)).collect();
         let detail = if list.is_empty() { String::new() } else { format!("supported values: {}", list.join(", ")) };
         FieldError::new(path, FieldErrorKind::NotSupported(value.into()), detail)
     }
 
-    /// "Duplicate value".
-    pub fn duplicate(path: &Path, value: impl Into<ShownValue>) -> Self {
+    /// Creates a "Duplicate value" error.
+    pub fn duplicate(path: &Path, value: impl Into<BadValue>) -> Self {
         FieldError::new(path, FieldErrorKind::Duplicate(value.into()), "")
     }
 
-    /// "Forbidden".
+    /// Creates a "Forbidden" error.
     pub fn forbidden(path: &Path, detail: impl Into<String>) -> Self {
         FieldError::new(path, FieldErrorKind::Forbidden, detail)
     }
 
-    /// "Too long"; `most` in bytes.
-    pub fn too_long(path: &Path, most: usize) -> Self {
-        let noun = if most == 1 { "byte" } else { "bytes" };
-        FieldError::new(path, FieldErrorKind::TooLong, format!("may not be more than {most} {noun}"))
+    /// Creates a "Too long" error for a limit of `max` bytes.
+    pub fn too_long(path: &Path, max: usize) -> Self {
+        let noun = if max == 1 { "byte" } else { "bytes" };
+        FieldError::new(path, FieldErrorKind::TooLong, format!("may not be more than {max} {noun}"))
     }
 
-    /// "Too many".
-    pub fn too_many(path: &Path, actual: usize, most: usize) -> Self {
-        let shown = ShownValue(actual.to_string());
-        let noun = if most == 1 { "item" } else { "items" };
-        FieldError::new(path, FieldErrorKind::TooMany(shown), format!("must have at most {most} {noun}"))
+    /// Creates a "Too many" error.
+    pub fn too_many(path: &Path, actual: usize, max: usize) -> Self {
+        let formatted = BadValue(actual.to_string());
+        let noun = if max == 1 { "item" } else { "items" };
+        FieldError::new(path, FieldErrorKind::TooMany(formatted), format!("must have at most {max} {noun}"))
     }
 
-    /// "Invalid value" of the wrong type.
-    pub fn type_invalid(path: &Path, value: impl Into<ShownValue>, detail: impl Into<String>) -> Self {
+    /// Creates an "Invalid value" error for a type mismatch.
+    pub fn type_invalid(path: &Path, value: impl Into<BadValue>, detail: impl Into<String>) -> Self {
         FieldError::new(path, FieldErrorKind::TypeInvalid(value.into()), detail)
     }
 
-    /// "Not found".
-    pub fn not_found(path: &Path, value: impl Into<ShownValue>) -> Self {
+    /// Creates a "Not found" error.
+    pub fn not_found(path: &Path, value: impl Into<BadValue>) -> Self {
         FieldError::new(path, FieldErrorKind::NotFound(value.into()), "")
     }
 
-    /// The same with words of its own.
+    /// Replaces the detail message.
     #[must_use]
     pub fn with_detail(self, detail: impl Into<String>) -> Self {
-        FieldError { detail: shortened(detail.into(), MAX_SHOWN_BYTES), ..self }
+        FieldError { detail: truncate(detail.into(), MAX_VALUE_BYTES), ..self }
     }
 
-    /// "Internal error".
+    /// Creates an "Internal error".
     pub fn internal(path: &Path, detail: impl Into<String>) -> Self {
         FieldError::new(path, FieldErrorKind::Internal, detail)
     }
 
-    /// The machine-readable reason of a `StatusCause`.
+    /// Returns the machine-readable reason for a `StatusCause`.
     pub fn reason(&self) -> &'static str {
         match self.kind {
             FieldErrorKind::Required => "FieldValueRequired",
@@ -260,7 +259,7 @@ impl FieldError {
         }
     }
 
-    /// The message without the path, as a `StatusCause` carries it.
+    /// Returns the message without the path, as used in a `StatusCause`.
     pub fn body(&self) -> String {
         let (title, value) = match &self.kind {
             FieldErrorKind::Required => ("Required value", None),
@@ -275,8 +274,8 @@ impl FieldError {
             FieldErrorKind::Internal => ("Internal error", None),
         };
         let mut text = title.to_owned();
-        if let Some(ShownValue(shown)) = value {
-            text.extend([": ", shown]);
+        if let Some(BadValue(formatted)) = value {
+            text.extend([": ", formatted]);
         }
         if !self.detail.is_empty() {
             text.extend([": ", &self.detail]);
@@ -296,32 +295,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_read_as_in_kubernetes() {
+    fn messages_match_kubernetes() {
         let path = Path::new("spec").child("names").index(2);
-        let shown = |error: FieldError| error.to_string();
-        assert_eq!(shown(FieldError::required(&path, "")), "spec.names[2]: Required value");
+        let message = |error: FieldError| error.to_string();
+        assert_eq!(message(FieldError::required(&path, "")), "spec.names[2]: Required value");
         assert_eq!(
-            shown(FieldError::invalid(&path, "a\"b", "must be x")),
+            message(FieldError::invalid(&path, "a\"b", "must be x")),
             "spec.names[2]: Invalid value: \"a\\\"b\": must be x"
         );
         assert_eq!(
-            shown(FieldError::not_supported(&path, "C", &["A", "B"])),
+            message(FieldError::not_supported(&path, "C", &["A", "B"])),
             "spec.names[2]: Unsupported value: \"C\": supported values: \"A\", \"B\""
         );
-        assert_eq!(shown(FieldError::too_many(&path, 3, 1)), "spec.names[2]: Too many: 3: must have at most 1 item");
+        assert_eq!(message(FieldError::too_many(&path, 3, 1)), "spec.names[2]: Too many: 3: must have at most 1 item");
         assert_eq!(Path::root().key("x").to_string(), "[x]");
         assert_eq!(Path::root().to_string(), "<nil>");
     }
 
     #[test]
-    fn what_clients_make_long_is_shown_in_part() {
+    fn truncates_long_paths_and_values() {
         let long = "é".repeat(1 << 20);
         let path = Path::new("data").key(&long).child(&long).index(1);
         assert!(path.to_string().len() < 5_000, "a path is {} bytes long", path.to_string().len());
         let error = FieldError::invalid(&path, long.as_str(), long.as_str()).to_string();
         assert!(error.len() < 150_000 && error.ends_with("é…"), "{} bytes", error.len());
         let mut paths = Vec::new();
-        (0..1000).for_each(|_| note(&mut paths, || long.clone()));
+        (0..1000).for_each(|_| record_path(&mut paths, || long.clone()));
         assert_eq!(paths.len(), MAX_ERRORS);
         assert!(paths.concat().len() < 500_000);
     }

@@ -1,12 +1,11 @@
-//! Values as Go writes them, and what it calls their types: messages of Kubernetes show both.
+//! Go's formatting of values and type names, for reproducing Kubernetes error messages.
 //!
-//! A number is an `int64` if it is written as an integer that fits, else a `float64`, as
-//! `k8s.io/apimachinery/pkg/util/json` decodes it. Which message shows what is left to those who say it.
+//! As in `k8s.io/apimachinery/pkg/util/json`, an integer literal that fits is an `int64`, and any other number is a
+//! `float64`.
 
 use crate::json::{Number, Value};
 
-/// A number as Go's `%v` writes it: integers plainly, floats in their shortest form, with an exponent below
-/// 1e-4 and from 1e6 on.
+/// Formats a number like Go's `%v`. Floats use their shortest form, with an exponent below 1e-4 and from 1e6 up.
 pub fn go_number(number: &Number) -> String {
     if let Some(value) = number.as_i64() {
         return value.to_string();
@@ -22,7 +21,7 @@ pub fn go_number(number: &Number) -> String {
     }
 }
 
-/// A text quoted as Go's `%q` does it.
+/// Quotes a string like Go's `%q`.
 pub fn go_quote(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
@@ -49,16 +48,16 @@ pub fn go_quote(text: &str) -> String {
     out
 }
 
-/// Whether Go's `unicode.IsPrint` holds: everything with a shape of its own, and the space.
+/// Returns whether the character is printable according to Go's `unicode.IsPrint`.
 pub(crate) fn is_printable(character: char) -> bool {
     if character.is_ascii() {
         return matches!(character, ' '..='~');
     }
-    // Behind a letter, so that a combining mark is not taken for one that lacks its base.
+    // Prefix a letter, because `escape_debug` escapes a combining mark at the start of a string.
     ["a", character.encode_utf8(&mut [0; 4])].concat().escape_debug().count() == 2
 }
 
-/// A value as Go's `%v` writes an `interface{}`: `map[a:1 b:x]`, `[1 2]`.
+/// Formats a value like Go's `%v`: `map[a:1 b:x]` or `[1 2]`.
 pub fn go_plain(value: &Value) -> String {
     match value {
         Value::Null => "<nil>".to_owned(),
@@ -67,13 +66,13 @@ pub fn go_plain(value: &Value) -> String {
         Value::String(text) => text.clone(),
         Value::Array(items) => format!("[{}]", items.iter().map(go_plain).collect::<Vec<_>>().join(" ")),
         Value::Object(map) => {
-            let members: Vec<String> = map.iter().map(|(key, value)| format!("{key}:{}", go_plain(value))).collect();
-            format!("map[{}]", members.join(" "))
+            let entries: Vec<String> = map.iter().map(|(key, value)| format!("{key}:{}", go_plain(value))).collect();
+            format!("map[{}]", entries.join(" "))
         }
     }
 }
 
-/// A value as Go's `%#v` writes an `interface{}`: `map[string]interface {}{"a":1}`.
+/// Formats a value like Go's `%#v`: `map[string]interface {}{"a":1}`.
 pub fn go_syntax(value: &Value) -> String {
     match value {
         Value::Null => "interface {}(nil)".to_owned(),
@@ -84,13 +83,13 @@ pub fn go_syntax(value: &Value) -> String {
             format!("[]interface {{}}{{{}}}", items.iter().map(go_syntax).collect::<Vec<_>>().join(", "))
         }
         Value::Object(map) => {
-            let member = |(key, value): (&str, &Value)| format!("{}:{}", go_quote(key), go_syntax(value));
-            format!("map[string]interface {{}}{{{}}}", map.iter().map(member).collect::<Vec<_>>().join(", "))
+            let entry = |(key, value): (&str, &Value)| format!("{}:{}", go_quote(key), go_syntax(value));
+            format!("map[string]interface {{}}{{{}}}", map.iter().map(entry).collect::<Vec<_>>().join(", "))
         }
     }
 }
 
-/// The Go type that a value decodes into where it is told none.
+/// Returns the Go type that the value has when decoded into an `interface{}`.
 pub fn go_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",
@@ -109,8 +108,8 @@ mod tests {
     use crate::json;
 
     #[test]
-    fn numbers_are_shown_as_go_shows_them() {
-        let shown = |text: &str| go_number(&Number::parse(text).expect(text));
+    fn formats_numbers_like_go() {
+        let formatted = |text: &str| go_number(&Number::parse(text).expect(text));
         for (input, expect) in [
             ("3000000", "3000000"),
             ("3000000.0", "3e+06"),
@@ -123,12 +122,12 @@ mod tests {
             ("-0.0", "-0"),
             ("1234567.5", "1.2345675e+06"),
         ] {
-            assert_eq!(shown(input), expect, "{input}");
+            assert_eq!(formatted(input), expect, "{input}");
         }
     }
 
     #[test]
-    fn values_are_written_as_go_writes_them() {
+    fn formats_values_like_go() {
         let value = json!({"a": [1, "x", null], "b": {"c": true}});
         assert_eq!(go_plain(&value), "map[a:[1 x <nil>] b:map[c:true]]");
         assert_eq!(
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_quoted_as_go_quotes_them() {
+    fn quotes_strings_like_go() {
         for (input, expect) in [
             ("plain ä e\u{301} 漢 🦀", "plain ä e\u{301} 漢 🦀"),
             ("\u{301}", "\u{301}"),
@@ -155,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_that_do_not_fit_are_floats() {
+    fn overflowing_integers_are_floats() {
         for (text, expect) in [
             ("9223372036854775807", "int64"),
             ("9223372036854775808", "float64"),

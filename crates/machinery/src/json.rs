@@ -1,8 +1,7 @@
-//! JSON values whose numbers keep their text, a parser with a depth limit, and a compact writer.
+//! JSON values that preserve number literals, with a depth-limited parser and a compact serializer.
 //!
-//! Kubernetes tells `1` from `1.0`, must not lose digits of large integers, and reports duplicate keys
-//! in strict decoding; general-purpose value types lose all three. What an object *means* is left to
-//! the modules above.
+//! Kubernetes distinguishes `1` from `1.0`, preserves large integers, and reports duplicate keys in strict decoding.
+//! General-purpose JSON types lose this information.
 
 mod map;
 mod number;
@@ -22,7 +21,7 @@ pub enum Value {
     Null,
     /// `true` or `false`
     Bool(bool),
-    /// A number, as it was written.
+    /// A number with its original literal.
     Number(Number),
     /// A string, unescaped.
     String(String),
@@ -33,7 +32,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// The object behind this value, if it is one.
+    /// Returns the map if this is an object.
     pub fn as_object(&self) -> Option<&Map> {
         match self {
             Value::Object(map) => Some(map),
@@ -41,7 +40,7 @@ impl Value {
         }
     }
 
-    /// The object behind this value, if it is one, to change.
+    /// Returns the mutable map if this is an object.
     pub fn as_object_mut(&mut self) -> Option<&mut Map> {
         match self {
             Value::Object(map) => Some(map),
@@ -49,7 +48,7 @@ impl Value {
         }
     }
 
-    /// The elements of this value, if it is an array.
+    /// Returns the items if this is an array.
     pub fn as_array(&self) -> Option<&[Value]> {
         match self {
             Value::Array(items) => Some(items),
@@ -57,7 +56,7 @@ impl Value {
         }
     }
 
-    /// The elements of this value, if it is an array, to change.
+    /// Returns the mutable items if this is an array.
     pub fn as_array_mut(&mut self) -> Option<&mut Vec<Value>> {
         match self {
             Value::Array(items) => Some(items),
@@ -65,7 +64,7 @@ impl Value {
         }
     }
 
-    /// The text of this value, if it is a string.
+    /// Returns the contents if this is a string.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Value::String(text) => Some(text),
@@ -73,7 +72,7 @@ impl Value {
         }
     }
 
-    /// The truth value, if this is one.
+    /// Returns the value if this is a boolean.
     pub fn as_bool(&self) -> Option<bool> {
         match self {
             Value::Bool(value) => Some(*value),
@@ -81,7 +80,7 @@ impl Value {
         }
     }
 
-    /// The value as an integer, if it is a number written without fraction or exponent that fits.
+    /// Returns the value if this is an integer literal that fits in an `i64`.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Value::Number(number) => number.as_i64(),
@@ -89,27 +88,27 @@ impl Value {
         }
     }
 
-    /// Whether this is `null`.
+    /// Returns whether this is `null`.
     pub fn is_null(&self) -> bool {
         matches!(self, Value::Null)
     }
 
-    /// The member `key`, if this is an object that has it.
+    /// Returns the field `key` if this is an object that has it.
     pub fn get(&self, key: &str) -> Option<&Value> {
         self.as_object()?.get(key)
     }
 
-    /// The member `key` to change, if this is an object that has it.
+    /// Returns the mutable field `key` if this is an object that has it.
     pub fn get_mut(&mut self, key: &str) -> Option<&mut Value> {
         self.as_object_mut()?.get_mut(key)
     }
 
-    /// Follows member names down from here: `value.at(&["metadata", "name"])`.
+    /// Returns a nested field, as in `value.at(&["metadata", "name"])`.
     pub fn at(&self, path: &[&str]) -> Option<&Value> {
         path.iter().try_fold(self, |value, key| value.get(key))
     }
 
-    /// What kind of value this is, as Kubernetes' messages call it.
+    /// Returns the OpenAPI type name, as used in Kubernetes messages.
     pub fn type_name(&self) -> &'static str {
         match self {
             Value::Null => "null",
@@ -122,7 +121,7 @@ impl Value {
         }
     }
 
-    /// What kind of value this is, as the errors of Go's JSON decoder call it.
+    /// Returns the type name that Go's JSON decoder uses in errors.
     pub fn go_kind(&self) -> &'static str {
         match self {
             Value::Null => "null",
@@ -134,7 +133,7 @@ impl Value {
         }
     }
 
-    /// The value as compact JSON.
+    /// Serializes the value as compact JSON.
     pub fn to_vec(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
         write_compact(self, &mut out);
@@ -198,8 +197,8 @@ macro_rules! json {
     ($leaf:expr) => { $crate::json::Value::from($leaf) };
 }
 
-/// How many bytes of a text come before the first that stands escaped in a JSON string, or ends one. Looked at in
-/// blocks, which the compiler makes one comparison of.
+/// Returns the number of bytes before the first quote, backslash or control character. It scans 16-byte blocks so that
+/// the compiler can vectorize the comparison.
 fn plain_length(text: &[u8]) -> usize {
     let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..=0x1f);
     let (blocks, _) = text.as_chunks::<16>();
@@ -213,15 +212,15 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn round(input: &str, expect: &str) {
+    fn assert_round_trip(input: &str, expect: &str) {
         let value = parse(input.as_bytes()).expect(input);
         assert_eq!(value.to_string(), expect);
         assert_eq!(parse(expect.as_bytes()).expect(expect), value);
     }
 
     #[test]
-    fn numbers_keep_their_text() {
-        round(
+    fn preserves_number_literals() {
+        assert_round_trip(
             r#"{"a":1,"b":1.0,"c":1e3,"d":-0,"e":123456789012345678901234567890}"#,
             r#"{"a":1,"b":1.0,"c":1e3,"d":-0,"e":123456789012345678901234567890}"#,
         );
@@ -229,11 +228,11 @@ mod tests {
 
     #[test]
     fn keys_are_sorted_and_the_last_duplicate_wins() {
-        round(r#"{ "b" : 1, "a" : 2, "b" : 3 }"#, r#"{"a":2,"b":3}"#);
+        assert_round_trip(r#"{ "b" : 1, "a" : 2, "b" : 3 }"#, r#"{"a":2,"b":3}"#);
         let parsed = parse_with_duplicates(br#"{"x":{"b":1,"b":2},"y":[{"c":1,"c":1}]}"#).expect("parses");
         assert_eq!(parsed.duplicates, ["x.b", "y[0].c"]);
-        let members: Vec<String> = (0..50_000).map(|n| format!("\"a{n}\":1,\"a{n}\":1")).collect();
-        let bomb = format!("{{\"{}\":{{{}}}}}", "k".repeat(1 << 20), members.join(","));
+        let fields: Vec<String> = (0..50_000).map(|n| format!("\"a{n}\":1,\"a{n}\":1")).collect();
+        let bomb = format!("{{\"{}\":{{{}}}}}", "k".repeat(1 << 20), fields.join(","));
         let parsed = parse_with_duplicates(bomb.as_bytes()).expect("parses");
         let size: usize = parsed.duplicates.iter().map(String::len).sum();
         assert!(size < 1 << 20, "duplicates take {size} bytes");
@@ -241,12 +240,15 @@ mod tests {
 
     #[test]
     fn strings_are_unescaped_and_escaped_again() {
-        round(r#"["\u0041\n\t\"\\\/","\ud83d\ude00","\u0001","é"]"#, "[\"A\\n\\t\\\"\\\\/\",\"😀\",\"\\u0001\",\"é\"]");
+        assert_round_trip(
+            r#"["\u0041\n\t\"\\\/","\ud83d\ude00","\u0001","é"]"#,
+            "[\"A\\n\\t\\\"\\\\/\",\"😀\",\"\\u0001\",\"é\"]",
+        );
         assert_eq!(parse(br#""\ud800""#).expect("a lone surrogate is replaced"), Value::from("\u{fffd}"));
     }
 
     #[test]
-    fn what_is_plain_ends_before_the_first_special_byte_wherever_it_is() {
+    fn finds_special_bytes_at_any_offset() {
         for special in [b'"', b'\\', 0, b'\n', 0x1f] {
             for (before, after) in (0..40).flat_map(|before| [0, 1, 15, 16, 40].map(|after| (before, after))) {
                 let text = [vec![b' '; before], vec![special], vec![0xff; after]].concat();
@@ -257,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn depth_is_bounded() {
+    fn limits_depth() {
         let deep = [b"[".repeat(MAX_DEPTH), b"]".repeat(MAX_DEPTH)].concat();
         assert!(parse(&deep).is_ok());
         let deeper = b"[".repeat(10_000);
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_input_is_refused_with_its_place() {
+    fn reports_offset_of_syntax_errors() {
         for (input, offset) in [
             ("", 0),
             ("{", 1),

@@ -1,9 +1,9 @@
-//! The part of JSONPath that printer columns, scale and selectable fields use
-//! (`k8s.io/client-go/util/jsonpath`): `.spec.a.b`, `.status.conditions[?(@.type=="Ready")].status`,
-//! `[0]`, `[-1]`, `[1:3]`, `[*]`, `['x']`, `.a\.b`.
+//! The subset of JSONPath (`k8s.io/client-go/util/jsonpath`) used by printer columns, the `scale` subresource and
+//! selectable fields. Examples: `.spec.a.b`, `.status.conditions[?(@.type=="Ready")].status`, `[0]`, `[-1]`, `[1:3]`,
+//! `[*]`, `['x']`, `.a\.b`.
 //!
-//! Left out are recursive descent, unions and nested filters: what remains takes a time linear in path
-//! and object, and no result is found twice.
+//! Recursive descent, unions and nested filters are not supported. Evaluation is therefore linear in the size of the
+//! path and the object, and never returns a value twice.
 
 mod parse;
 
@@ -13,49 +13,47 @@ use std::str::FromStr;
 
 use crate::json::{Map, Value};
 
-/// The longest path, in bytes.
+/// Maximum length of a path in bytes.
 pub const MAX_LENGTH: usize = 4096;
-/// The most steps of a path.
+/// Maximum number of steps in a path.
 pub const MAX_STEPS: usize = 64;
 
-/// A path to parts of a value.
+/// A parsed JSONPath expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JsonPath {
     text: String,
     steps: Vec<Step>,
 }
 
-/// Why a text is no path.
+/// An error parsing a JSONPath expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not a JSONPath as fields are named by: {problem} at byte {offset}")]
+#[error("{text:?} is not a valid JSONPath: {problem} at byte {offset}")]
 pub struct JsonPathError {
-    /// The text.
+    /// The full input.
     pub text: String,
-    /// Where it goes wrong.
+    /// The byte offset of the error.
     pub offset: usize,
-    /// What is wrong.
     pub problem: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    /// A member.
     Field(String),
-    /// An element; from the end where negative.
+    /// A list index. Negative values count from the end.
     Index(i64),
-    /// Elements from one to before another.
+    /// A half-open range of list items.
     Slice(Option<i64>, Option<i64>),
-    /// All members or elements.
+    /// All fields or items.
     Wildcard,
-    /// The elements for which something holds.
+    /// The items that match a filter.
     Filter(Filter),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Filter {
-    /// From the element.
+    /// A path relative to the item.
     left: Vec<Step>,
-    /// What has to hold; nothing means that something is there.
+    /// The comparison, or `None` to test for existence.
     test: Option<(Comparison, Operand)>,
 }
 
@@ -76,17 +74,17 @@ enum Operand {
 }
 
 impl JsonPath {
-    /// What the path finds in `value`, in its order.
+    /// Returns all matches in `value`, in order.
     pub fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
         find(&self.steps, value)
     }
 
-    /// The first thing that the path finds.
+    /// Returns the first match in `value`.
     pub fn first<'a>(&self, value: &'a Value) -> Option<&'a Value> {
         self.find(value).into_iter().next()
     }
 
-    /// The names of members, if the path consists of such alone.
+    /// Returns the field names if the path consists only of fields.
     pub fn fields(&self) -> Option<Vec<&str>> {
         let name = |step: &Step| match step {
             Step::Field(_) => true,
@@ -101,8 +99,8 @@ impl JsonPath {
         })
     }
 
-    /// Sets the member that a path of members names, making objects on the way; false where something
-    /// else is in the way, or the path has other steps.
+    /// Sets the field at this path, creating parent objects as needed. Returns `false` if a parent is not an object or
+    /// the path has steps other than fields.
     pub fn set(&self, object: &mut Map, value: Value) -> bool {
         let Some(fields) = self.fields() else { return false };
         let Some((last, parents)) = fields.split_last() else { return false };
@@ -114,7 +112,7 @@ impl JsonPath {
 impl FromStr for JsonPath {
     type Err = JsonPathError;
 
-    /// Reads a path that begins with a dot or a bracket; braces around it are dropped.
+    /// Parses a path that starts with a dot or bracket, optionally enclosed in braces.
     fn from_str(text: &str) -> Result<Self, JsonPathError> {
         let steps = parse::steps(text)?;
         Ok(JsonPath { text: text.to_owned(), steps })
@@ -132,14 +130,14 @@ fn find<'a>(steps: &[Step], value: &'a Value) -> Vec<&'a Value> {
     for step in steps {
         let mut next = Vec::new();
         for value in found {
-            follow(step, value, &mut next);
+            evaluate_step(step, value, &mut next);
         }
         found = next;
     }
     found
 }
 
-fn follow<'a>(step: &Step, value: &'a Value, out: &mut Vec<&'a Value>) {
+fn evaluate_step<'a>(step: &Step, value: &'a Value, out: &mut Vec<&'a Value>) {
     match (step, value) {
         (Step::Field(name), Value::Object(map)) => out.extend(map.get(name)),
         (Step::Wildcard, Value::Object(map)) => out.extend(map.iter().map(|(_, value)| value)),
@@ -149,23 +147,23 @@ fn follow<'a>(step: &Step, value: &'a Value, out: &mut Vec<&'a Value>) {
             out.extend(index.and_then(|index| usize::try_from(index).ok()).and_then(|index| items.get(index)));
         }
         (Step::Slice(from, to), Value::Array(items)) => {
-            let place = |index: i64| {
+            let clamp_index = |index: i64| {
                 let index = if index < 0 { index.saturating_add_unsigned(items.len() as u64) } else { index };
                 usize::try_from(index.max(0)).unwrap_or(usize::MAX).min(items.len())
             };
-            let (from, to) = (from.map_or(0, place), to.map_or(items.len(), place));
+            let (from, to) = (from.map_or(0, clamp_index), to.map_or(items.len(), clamp_index));
             out.extend(items.get(from..to).unwrap_or_default());
         }
-        (Step::Filter(filter), Value::Array(items)) => out.extend(items.iter().filter(|item| filter.holds(item))),
+        (Step::Filter(filter), Value::Array(items)) => out.extend(items.iter().filter(|item| filter.matches(item))),
         (Step::Filter(filter), Value::Object(map)) => {
-            out.extend(map.iter().map(|(_, value)| value).filter(|value| filter.holds(value)));
+            out.extend(map.iter().map(|(_, value)| value).filter(|value| filter.matches(value)));
         }
         _ => {}
     }
 }
 
 impl Filter {
-    fn holds(&self, element: &Value) -> bool {
+    fn matches(&self, element: &Value) -> bool {
         let left = find(&self.left, element);
         let Some((comparison, operand)) = &self.test else { return !left.is_empty() };
         let right = match operand {
@@ -185,7 +183,7 @@ impl Filter {
     }
 }
 
-/// How two scalars of one type compare; `None` for all others.
+/// Compares two scalars of the same type. Returns `None` for any other pair.
 fn order(left: &Value, right: &Value) -> Option<Ordering> {
     match (left, right) {
         (Value::String(left), Value::String(right)) => Some(left.cmp(right)),
@@ -223,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_find_members_elements_and_what_a_filter_lets_through() {
+    fn evaluates_fields_indexes_and_filters() {
         for (path, expect) in [
             (".spec.replicas", &["3"][..]),
             ("{.spec.replicas}", &["3"]),
@@ -258,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_path_is_refused_with_its_place() {
+    fn reports_offset_of_syntax_errors() {
         for (path, offset) in [
             ("", 0),
             ("spec", 0),
@@ -288,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_of_members_can_be_written_to() {
+    fn sets_values_at_field_paths() {
         let path: JsonPath = ".spec.size.replicas".parse().expect("a path");
         assert_eq!(path.fields(), Some(vec!["spec", "size", "replicas"]));
         let mut object = Map::new();
@@ -302,7 +300,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(path in "[.@a?()\\[\\]'0-9:*=\\\\ -]{0,24}") {
+        fn arbitrary_input_does_not_panic(path in "[.@a?()\\[\\]'0-9:*=\\\\ -]{0,24}") {
             if let Ok(path) = path.parse::<JsonPath>() {
                 path.find(&json!({"a": [1, {"a": "a"}]}));
             }

@@ -1,8 +1,11 @@
-//! What Kubernetes objects are, pure: values, field paths and errors, names, selectors, quantities,
-//! versions, patches, server-side apply, structural schemas, the algebra of RBAC rules. No I/O, no clock, no kinds of ours.
+//! Kubernetes API machinery: JSON and YAML values, field errors, name validation, selectors, quantities, versions,
+//! patches, server-side apply, structural schemas and RBAC rules.
+//!
+//! This crate performs no I/O, reads no clock, and does not depend on Allotment's API types.
 
 pub mod apply;
 pub mod backoff;
+mod deprecated;
 pub mod duration;
 pub mod env;
 pub mod field;

@@ -1,151 +1,150 @@
-//! The rules of `metadata` that hold for every kind (`k8s.io/apimachinery/pkg/api/validation`).
+//! ObjectMeta validation for all kinds, following `k8s.io/apimachinery/pkg/api/validation`.
 //!
-//! Runs on every write: reads the JSON as it is and allocates only when something is wrong. That members
-//! have the right JSON types is the decoder's business; a member of another type counts as absent here,
-//! as `null` does. Which writes run the rules, and what a server sets itself, is left to the registry.
+//! This runs on every write, so it reads the JSON in place and allocates only on errors. The decoder checks types, so a
+//! null or mistyped field counts as absent here. The registry chooses which writes to validate and sets the
+//! server-managed fields.
 
 use std::collections::BTreeSet;
 
-use crate::field::{FieldError, MAX_ERRORS, Path, ShownValue};
+use crate::field::{BadValue, FieldError, MAX_ERRORS, Path};
 use crate::gotext::{go_quote, is_printable};
 use crate::json::{Map, Value, write_string};
 use crate::names::{self, NameRule};
 use crate::time;
 
-/// The most bytes that the keys and values of all annotations of an object may have together.
+/// Maximum total size of an object's annotation keys and values, in bytes.
 pub const TOTAL_ANNOTATION_SIZE_LIMIT: usize = 256 * 1024;
-/// The longest name of a field manager, in bytes.
+/// Maximum length of a field manager name, in bytes.
 pub const FIELD_MANAGER_MAX_LENGTH: usize = 128;
-/// The longest name of a subresource in `managedFields`, in bytes.
+/// Maximum length of a subresource name in `managedFields`, in bytes.
 pub const SUBRESOURCE_MAX_LENGTH: usize = 256;
-/// The finalizer by which deletion leaves dependents without an owner.
+/// The finalizer that orphans dependents on deletion.
 pub const FINALIZER_ORPHAN: &str = "orphan";
-/// The finalizer by which deletion waits for dependents.
+/// The finalizer that makes deletion wait for dependents.
 pub const FINALIZER_FOREGROUND: &str = "foregroundDeletion";
 
 const IMMUTABLE: &str = "field is immutable";
 
-/// What is wrong with the metadata of an object to be created, names being generated already.
+/// Validates metadata on create. Call it after resolving `generateName`.
 pub fn validate_create(metadata: &Map, namespaced: bool, rule: NameRule) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let generate_name = text(metadata, "generateName");
     if !generate_name.is_empty() {
-        invalid(&mut errors, rule.check_generate_name(generate_name), generate_name, || at("generateName"));
+        invalid(&mut errors, rule.check_generate_name(generate_name), generate_name, || field_path("generateName"));
     }
     let name = text(metadata, "name");
     if name.is_empty() {
-        errors.push(FieldError::required(&at("name"), "name or generateName is required"));
+        errors.push(FieldError::required(&field_path("name"), "name or generateName is required"));
     } else {
-        invalid(&mut errors, rule.check(name), name, || at("name"));
+        invalid(&mut errors, rule.check(name), name, || field_path("name"));
     }
     let namespace = text(metadata, "namespace");
     if namespaced && namespace.is_empty() {
-        errors.push(FieldError::required(&at("namespace"), ""));
+        errors.push(FieldError::required(&field_path("namespace"), ""));
     } else if namespaced {
-        invalid(&mut errors, names::dns1123_label(namespace), namespace, || at("namespace"));
+        invalid(&mut errors, names::dns1123_label(namespace), namespace, || field_path("namespace"));
     } else if !namespace.is_empty() {
-        errors.push(FieldError::forbidden(&at("namespace"), "not allowed on this type"));
+        errors.push(FieldError::forbidden(&field_path("namespace"), "not allowed on this type"));
     }
     let generation = integer(metadata, "generation");
     if generation < 0 {
-        errors.push(FieldError::invalid(&at("generation"), generation, "must be greater than or equal to 0"));
+        errors.push(FieldError::invalid(&field_path("generation"), generation, "must be greater than or equal to 0"));
     }
-    common(metadata, &mut errors);
+    check_common(metadata, &mut errors);
     if let Some(finalizers) = list(metadata, "finalizers") {
         check_finalizers(finalizers, &mut errors);
     }
-    managed_fields(metadata, &mut errors);
+    check_managed_fields(metadata, &mut errors);
     errors
 }
 
-/// What is wrong with the metadata of an object that is to take the place of `old`. Fields that the
-/// server keeps of its own accord have to be set from `old` before.
+/// Validates metadata on update. The caller must first copy the server-managed fields from `old`.
 pub fn validate_update(new: &Map, old: &Map) -> Vec<FieldError> {
     let mut errors = Vec::new();
     if is_set(old, "deletionTimestamp") {
-        no_new_finalizers(new, old, &mut errors);
+        check_no_new_finalizers(new, old, &mut errors);
     }
     if text(new, "resourceVersion").is_empty() {
-        errors.push(FieldError::invalid(&at("resourceVersion"), "", "must be specified for an update"));
+        errors.push(FieldError::invalid(&field_path("resourceVersion"), "", "must be specified for an update"));
     }
     let generation = integer(new, "generation");
     if generation < integer(old, "generation") {
-        errors.push(FieldError::invalid(&at("generation"), generation, "must not be decremented"));
+        errors.push(FieldError::invalid(&field_path("generation"), generation, "must not be decremented"));
     }
     for field in ["name", "namespace", "uid"] {
         if text(new, field) != text(old, field) {
-            errors.push(FieldError::invalid(&at(field), text(new, field), IMMUTABLE));
+            errors.push(FieldError::invalid(&field_path(field), text(new, field), IMMUTABLE));
         }
     }
     for field in ["creationTimestamp", "deletionTimestamp"] {
         if !same_instant(present(new, field), present(old, field)) {
-            errors.push(FieldError::invalid(&at(field), shown_or_null(present(new, field)), IMMUTABLE));
+            errors.push(FieldError::invalid(&field_path(field), bad_value_or_null(present(new, field)), IMMUTABLE));
         }
     }
     let field = "deletionGracePeriodSeconds";
     if present(new, field) != present(old, field) {
-        errors.push(FieldError::invalid(&at(field), shown_or_null(present(new, field)), IMMUTABLE));
+        errors.push(FieldError::invalid(&field_path(field), bad_value_or_null(present(new, field)), IMMUTABLE));
     }
-    common(new, &mut errors);
-    managed_fields(new, &mut errors);
+    check_common(new, &mut errors);
+    check_managed_fields(new, &mut errors);
     errors
 }
 
-/// What is wrong with metadata whatever it was before: labels, annotations, owners, finalizers, managers.
+/// Validates the fields that do not depend on the old object: labels, annotations, owner references, finalizers and
+/// managed fields.
 pub fn validate_always(metadata: &Map) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    common(metadata, &mut errors);
+    check_common(metadata, &mut errors);
     if let Some(finalizers) = list(metadata, "finalizers") {
         check_finalizers(finalizers, &mut errors);
     }
-    managed_fields(metadata, &mut errors);
+    check_managed_fields(metadata, &mut errors);
     errors
 }
 
-/// What the kinds of the core group ask of finalizers beyond the common rules: a name without a domain
-/// has to be a standard one.
+/// Validates the core group's additional rule that an unqualified finalizer must be a standard one.
 pub fn validate_core_finalizers(metadata: &Map) -> Vec<FieldError> {
     const STANDARD: [&str; 3] = ["kubernetes", FINALIZER_ORPHAN, FINALIZER_FOREGROUND];
     let finalizers = list(metadata, "finalizers").unwrap_or_default();
-    let bare = |(_, name): &(usize, &str)| !name.contains('/') && !STANDARD.contains(name);
+    let is_unqualified = |(_, name): &(usize, &str)| !name.contains('/') && !STANDARD.contains(name);
     let names = finalizers.iter().enumerate().map(|(index, value)| (index, value.as_str().unwrap_or_default()));
     names
-        .filter(bare)
+        .filter(is_unqualified)
         .map(|(index, name)| {
             let detail = "name is neither a standard finalizer name nor is it fully qualified";
-            FieldError::invalid(&at("finalizers").index(index), name, detail)
+            FieldError::invalid(&field_path("finalizers").index(index), name, detail)
         })
         .collect()
 }
 
-/// What is wrong with a map of labels at `path`.
+/// Validates the labels at `path`.
 pub fn validate_labels(labels: &Map, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
     check_labels(labels, &mut errors, || path.clone());
     errors
 }
 
-/// What is wrong with a map of annotations at `path`.
+/// Validates the annotations at `path`.
 pub fn validate_annotations(annotations: &Map, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
     check_annotations(annotations, &mut errors, || path.clone());
     errors
 }
 
-/// What is wrong with the name of a field manager at `path`, be it in `managedFields` or in a request.
+/// Validates a field manager name from `managedFields` or from request options.
 pub fn validate_field_manager(manager: &str, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
     check_field_manager(manager, &mut errors, || path.clone());
     errors
 }
 
-/// The rules that creating and updating have in common, but for finalizers and managed fields.
-fn common(metadata: &Map, errors: &mut Vec<FieldError>) {
+/// Validates labels, annotations and owner references.
+fn check_common(metadata: &Map, errors: &mut Vec<FieldError>) {
     if let Some(labels) = metadata.get("labels").and_then(Value::as_object) {
-        check_labels(labels, errors, || at("labels"));
+        check_labels(labels, errors, || field_path("labels"));
     }
     if let Some(annotations) = metadata.get("annotations").and_then(Value::as_object) {
-        check_annotations(annotations, errors, || at("annotations"));
+        check_annotations(annotations, errors, || field_path("annotations"));
     }
     if let Some(owners) = list(metadata, "ownerReferences") {
         check_owners(owners, errors);
@@ -173,10 +172,10 @@ fn check_annotations(annotations: &Map, errors: &mut Vec<FieldError>, path: impl
 
 fn check_owners(owners: &[Value], errors: &mut Vec<FieldError>) {
     let mut controller: Option<&Map> = None;
-    let most = errors.len() + MAX_ERRORS;
+    let max = errors.len() + MAX_ERRORS;
     for owner in owners.iter().filter_map(Value::as_object) {
-        // Each of these errors shows all owners: many of both would be their product.
-        if errors.len() >= most {
+        // Each controller error lists all owners, so the output would be quadratic without a limit.
+        if errors.len() >= max {
             return;
         }
         check_owner(owner, errors);
@@ -193,9 +192,9 @@ fn check_owners(owners: &[Value], errors: &mut Vec<FieldError>) {
             named(first),
             named(owner)
         );
-        let all: Vec<String> = owners.iter().filter_map(Value::as_object).map(shown_owner).collect();
-        let shown = ShownValue::raw(format!("[{}]", all.join(",")));
-        errors.push(FieldError::invalid(&at("ownerReferences"), shown, detail));
+        let all: Vec<String> = owners.iter().filter_map(Value::as_object).map(format_owner).collect();
+        let bad_value = BadValue::raw(format!("[{}]", all.join(",")));
+        errors.push(FieldError::invalid(&field_path("ownerReferences"), bad_value, detail));
     }
 }
 
@@ -207,24 +206,24 @@ fn check_owner(owner: &Map, errors: &mut Vec<FieldError>) {
         Some(both) => both,
     };
     if version.is_empty() {
-        let path = at("ownerReferences").child("apiVersion");
+        let path = field_path("ownerReferences").child("apiVersion");
         errors.push(FieldError::invalid(&path, api_version, "version must not be empty"));
     }
     for field in ["kind", "name", "uid"] {
         if text(owner, field).is_empty() {
-            errors.push(FieldError::invalid(&at("ownerReferences").child(field), "", "must not be empty"));
+            errors.push(FieldError::invalid(&field_path("ownerReferences").child(field), "", "must not be empty"));
         }
     }
-    // Events are many and short-lived; nothing may hang on one.
+    // Events are numerous and short-lived, so they cannot be owners.
     if (group, version, text(owner, "kind")) == ("", "v1", "Event") {
-        let shown = ShownValue::raw(shown_owner(owner));
+        let bad_value = BadValue::raw(format_owner(owner));
         let detail = "/v1, Kind=Event is disallowed from being an owner";
-        errors.push(FieldError::invalid(&at("ownerReferences"), shown, detail));
+        errors.push(FieldError::invalid(&field_path("ownerReferences"), bad_value, detail));
     }
 }
 
-/// An owner reference as JSON with its members in the order in which Kubernetes writes them.
-fn shown_owner(owner: &Map) -> String {
+/// Formats an owner reference as JSON, in the field order that Kubernetes uses.
+fn format_owner(owner: &Map) -> String {
     let mut out = b"{".to_vec();
     for (field, always) in [
         ("apiVersion", true),
@@ -252,44 +251,44 @@ fn shown_owner(owner: &Map) -> String {
 }
 
 fn check_finalizers(finalizers: &[Value], errors: &mut Vec<FieldError>) {
-    let has = |wanted: &str| finalizers.iter().any(|name| name.as_str() == Some(wanted));
+    let has = |finalizer: &str| finalizers.iter().any(|name| name.as_str() == Some(finalizer));
     for name in finalizers.iter().map(|name| name.as_str().unwrap_or_default()) {
-        invalid(errors, names::qualified_name(name), name, || at("finalizers"));
+        invalid(errors, names::qualified_name(name), name, || field_path("finalizers"));
     }
     if has(FINALIZER_ORPHAN) && has(FINALIZER_FOREGROUND) {
-        let shown = ShownValue::from(&Value::Array(finalizers.to_vec()));
+        let bad_value = BadValue::from(&Value::Array(finalizers.to_vec()));
         let detail = "finalizer orphan and foregroundDeletion cannot be both set";
-        errors.push(FieldError::invalid(&at("finalizers"), shown, detail));
+        errors.push(FieldError::invalid(&field_path("finalizers"), bad_value, detail));
     }
 }
 
-fn no_new_finalizers(new: &Map, old: &Map, errors: &mut Vec<FieldError>) {
+fn check_no_new_finalizers(new: &Map, old: &Map, errors: &mut Vec<FieldError>) {
     let names = |metadata: &'_ Map| -> BTreeSet<String> {
         let names = list(metadata, "finalizers").unwrap_or_default().iter().filter_map(Value::as_str);
         names.map(str::to_owned).collect()
     };
-    let held = names(old);
-    let wanted = names(new);
-    let added: Vec<&String> = wanted.difference(&held).collect();
+    let old_names = names(old);
+    let new_names = names(new);
+    let added: Vec<&String> = new_names.difference(&old_names).collect();
     if !added.is_empty() {
         let quoted: Vec<String> = added.into_iter().map(|name| go_quote(name)).collect();
         let detail = format!(
             "no new finalizers can be added if the object is being deleted, found new finalizers []string{{{}}}",
             quoted.join(", ")
         );
-        errors.push(FieldError::forbidden(&at("finalizers"), detail));
+        errors.push(FieldError::forbidden(&field_path("finalizers"), detail));
     }
 }
 
-fn managed_fields(metadata: &Map, errors: &mut Vec<FieldError>) {
+fn check_managed_fields(metadata: &Map, errors: &mut Vec<FieldError>) {
     let entries = list(metadata, "managedFields").unwrap_or_default();
     for (index, entry) in entries.iter().enumerate() {
         let Some(entry) = entry.as_object() else { continue };
-        // Each may show its manager many times over.
+        // One entry can produce many errors that each repeat the manager name.
         if errors.len() >= MAX_ERRORS {
             return;
         }
-        let path = || at("managedFields").index(index);
+        let path = || field_path("managedFields").index(index);
         let operation = text(entry, "operation");
         if !matches!(operation, "Apply" | "Update") {
             errors.push(FieldError::invalid(&path().child("operation"), operation, "must be `Apply` or `Update`"));
@@ -329,16 +328,16 @@ fn same_instant(left: Option<&Value>, right: Option<&Value>) -> bool {
     }
 }
 
-fn at(field: &str) -> Path {
+fn field_path(field: &str) -> Path {
     Path::new("metadata").child(field)
 }
 
-fn invalid(errors: &mut Vec<FieldError>, faults: names::Faults, value: &str, path: impl Fn() -> Path) {
-    errors.extend(faults.into_iter().map(|fault| FieldError::invalid(&path(), value, fault)));
+fn invalid(errors: &mut Vec<FieldError>, messages: names::ErrorMessages, value: &str, path: impl Fn() -> Path) {
+    errors.extend(messages.into_iter().map(|message| FieldError::invalid(&path(), value, message)));
 }
 
-fn shown_or_null(value: Option<&Value>) -> ShownValue {
-    ShownValue::from(value.unwrap_or(&Value::Null))
+fn bad_value_or_null(value: Option<&Value>) -> BadValue {
+    BadValue::from(value.unwrap_or(&Value::Null))
 }
 
 fn present<'a>(map: &'a Map, field: &str) -> Option<&'a Value> {

@@ -1,30 +1,32 @@
-//! How names, label keys and label values have to look, with the texts of
-//! `k8s.io/apimachinery/pkg/util/validation` and `pkg/api/validate/content`.
+//! Validation of names, label keys and label values, with the messages of `k8s.io/apimachinery/pkg/util/validation` and
+//! `pkg/api/validate/content`.
 //!
-//! Every check returns what is wrong, nothing when all is well, and allocates only in the former case.
-//! Which field a text belongs to is said by the callers ([`crate::metadata`], [`crate::selector`]).
+//! Each function returns a list of messages and does not allocate for valid input. Callers such as [`crate::metadata`]
+//! and [`crate::selector`] add the field path.
 
-/// Longest DNS label, label value and name part of a label key, in bytes.
+pub use crate::deprecated::names::*;
+
+/// Maximum length of a DNS label, a label value, or the name part of a label key, in bytes.
 pub const LABEL_MAX_LENGTH: usize = 63;
-/// Longest DNS subdomain, in bytes.
+/// Maximum length of a DNS subdomain, in bytes.
 pub const SUBDOMAIN_MAX_LENGTH: usize = 253;
-/// How many random characters follow a `generateName`.
+/// Number of random characters appended to a `generateName`.
 pub const GENERATED_SUFFIX_LENGTH: usize = 5;
-/// How much of a `generateName` is kept, in bytes, so that the suffix fits a label.
-pub const GENERATE_NAME_KEPT: usize = LABEL_MAX_LENGTH - GENERATED_SUFFIX_LENGTH;
+/// Length in bytes to which a `generateName` is truncated, so that the generated name fits in a DNS label.
+pub const MAX_GENERATE_NAME_LENGTH: usize = LABEL_MAX_LENGTH - GENERATED_SUFFIX_LENGTH;
 
 const LABEL_TOO_LONG: &str = "must be no more than 63 characters";
 const SUBDOMAIN_TOO_LONG: &str = "must be no more than 253 characters";
 const NO_DOTS: &str = "must not contain dots";
-const LABEL_TEXT: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must \
+const LABEL_MESSAGE: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must \
     start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is \
     '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
-const DNS1035_TEXT: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an \
+const DNS1035_MESSAGE: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an \
     alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for \
     validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
 
-/// The text on subdomains, alone and as part of a label key.
-macro_rules! subdomain_text {
+/// Builds the message for an invalid subdomain or label key prefix.
+macro_rules! subdomain_message {
     ($prefix:literal) => {
         concat!(
             $prefix,
@@ -35,8 +37,8 @@ macro_rules! subdomain_text {
     };
 }
 
-/// The text on names of label keys, for names alone and for keys with too many slashes.
-macro_rules! label_key_text {
+/// Builds the message for an invalid label name or a key with too many slashes.
+macro_rules! label_key_message {
     ($subject:literal, $end:literal) => {
         concat!(
             $subject,
@@ -48,14 +50,14 @@ macro_rules! label_key_text {
     };
 }
 
-const LABEL_VALUE_TEXT: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or \
+const LABEL_VALUE_MESSAGE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or \
     '.', and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used \
     for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
 
-/// What is wrong with a text; empty when nothing is.
-pub type Faults = Vec<&'static str>;
+/// Validation messages. The list is empty if the value is valid.
+pub type ErrorMessages = Vec<&'static str>;
 
-/// How the names of a kind have to look.
+/// The format that a kind requires for object names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameRule {
     /// A DNS-1123 subdomain: most kinds.
@@ -64,13 +66,13 @@ pub enum NameRule {
     Label,
     /// A DNS-1035 label.
     Dns1035Label,
-    /// What can be a path segment: RBAC kinds.
+    /// A URL path segment: RBAC kinds.
     PathSegment,
 }
 
 impl NameRule {
-    /// What is wrong with `name`.
-    pub fn check(self, name: &str) -> Faults {
+    /// Validates an object name.
+    pub fn check(self, name: &str) -> ErrorMessages {
         match self {
             NameRule::Subdomain => dns1123_subdomain(name),
             NameRule::Label => dns1123_label(name),
@@ -79,15 +81,14 @@ impl NameRule {
         }
     }
 
-    /// What is wrong with `generate_name`, to which a suffix will be put. As in Kubernetes, one dash at
-    /// its end is no fault.
-    pub fn check_generate_name(self, generate_name: &str) -> Faults {
+    /// Validates a `generateName` prefix. As in Kubernetes, it may end with a dash.
+    pub fn check_generate_name(self, generate_name: &str) -> ErrorMessages {
         if self == NameRule::PathSegment {
             return path_segment_prefix(generate_name);
         }
         match generate_name.strip_suffix('-') {
-            // Kubernetes drops the character before the dash and puts an `a` there; what is left of a
-            // name of two characters is that `a`. A fault in the dropped character shows in the name.
+            // Kubernetes replaces the dash and the character before it with `a`. If that character is invalid,
+            // validation of the generated name rejects it.
             Some(base) if !base.is_empty() => {
                 let cut = base.char_indices().next_back().map_or(0, |(index, _)| index);
                 self.check(&[&base[..cut], "a"].concat())
@@ -97,53 +98,53 @@ impl NameRule {
     }
 }
 
-/// The name that `generate_name` and a random suffix make; cut so that it is a label in length.
+/// Appends `suffix` to `generate_name`, truncating the prefix so that the result fits in a DNS label.
 pub fn generated(generate_name: &str, suffix: &str) -> String {
-    let mut end = generate_name.len().min(GENERATE_NAME_KEPT);
+    let mut end = generate_name.len().min(MAX_GENERATE_NAME_LENGTH);
     while !generate_name.is_char_boundary(end) {
         end -= 1;
     }
     [&generate_name[..end], suffix].concat()
 }
 
-/// A DNS-1123 label: `my-name`, `123-abc`.
-pub fn dns1123_label(value: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Validates a DNS-1123 label, such as `my-name` or `123-abc`.
+pub fn dns1123_label(value: &str) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     if value.len() > LABEL_MAX_LENGTH {
-        faults.push(LABEL_TOO_LONG);
+        errors.push(LABEL_TOO_LONG);
     }
     if !is_lower_label(value) {
-        faults.push(if is_lower_subdomain(value) { NO_DOTS } else { LABEL_TEXT });
+        errors.push(if is_lower_subdomain(value) { NO_DOTS } else { LABEL_MESSAGE });
     }
-    faults
+    errors
 }
 
-/// A DNS-1123 subdomain: `example.com`.
-pub fn dns1123_subdomain(value: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Validates a DNS-1123 subdomain, such as `example.com`.
+pub fn dns1123_subdomain(value: &str) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     if value.len() > SUBDOMAIN_MAX_LENGTH {
-        faults.push(SUBDOMAIN_TOO_LONG);
+        errors.push(SUBDOMAIN_TOO_LONG);
     }
     if !is_lower_subdomain(value) {
-        faults.push(subdomain_text!(""));
+        errors.push(subdomain_message!(""));
     }
-    faults
+    errors
 }
 
-/// A DNS-1035 label: as a DNS-1123 label, beginning with a letter.
-pub fn dns1035_label(value: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Validates a DNS-1035 label, which is a DNS-1123 label that starts with a letter.
+pub fn dns1035_label(value: &str) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     if value.len() > LABEL_MAX_LENGTH {
-        faults.push(LABEL_TOO_LONG);
+        errors.push(LABEL_TOO_LONG);
     }
     if !(is_lower_label(value) && value.starts_with(|first: char| first.is_ascii_lowercase())) {
-        faults.push(DNS1035_TEXT);
+        errors.push(DNS1035_MESSAGE);
     }
-    faults
+    errors
 }
 
-/// A name that can stand in a path. Emptiness and length are left to others.
-pub fn path_segment(value: &str) -> Faults {
+/// Validates a name for use as a URL path segment. Does not check its length or reject an empty name.
+pub fn path_segment(value: &str) -> ErrorMessages {
     match value {
         "." => vec!["may not be '.'"],
         ".." => vec!["may not be '..'"],
@@ -151,105 +152,106 @@ pub fn path_segment(value: &str) -> Faults {
     }
 }
 
-/// The beginning of a name that can stand in a path.
-pub fn path_segment_prefix(value: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Validates the prefix of a path segment name.
+pub fn path_segment_prefix(value: &str) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     if value.contains('/') {
-        faults.push("may not contain '/'");
+        errors.push("may not contain '/'");
     }
     if value.contains('%') {
-        faults.push("may not contain '%'");
+        errors.push("may not contain '%'");
     }
-    faults
+    errors
 }
 
-/// A qualified name, the form of label keys, finalizers and condition types: `name`, `example.com/name`.
-pub fn qualified_name(value: &str) -> Faults {
+/// Validates a qualified name, such as `name` or `example.com/name`. Label keys, finalizers and condition types use
+/// this format.
+pub fn qualified_name(value: &str) -> ErrorMessages {
     qualified(value, is_lower_subdomain)
 }
 
-/// The key of an annotation: a qualified name in which case does not matter.
-pub fn annotation_key(value: &str) -> Faults {
+/// Validates an annotation key, which is a case-insensitive qualified name.
+pub fn annotation_key(value: &str) -> ErrorMessages {
     qualified(value, is_subdomain_in_any_case)
 }
 
-fn qualified(value: &str, is_prefix: fn(&str) -> bool) -> Faults {
-    let mut faults = Faults::new();
+fn qualified(value: &str, is_prefix: fn(&str) -> bool) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     let name = match value.split_once('/') {
         None => value,
         Some((_, name)) if name.contains('/') => {
-            faults.push(label_key_text!(
+            errors.push(label_key_message!(
                 "a valid label key",
                 " with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
             ));
-            return faults;
+            return errors;
         }
         Some((prefix, name)) => {
             if prefix.is_empty() {
-                faults.push("prefix part must be non-empty");
+                errors.push("prefix part must be non-empty");
             } else {
                 if prefix.len() > SUBDOMAIN_MAX_LENGTH {
-                    faults.push("prefix part must be no more than 253 bytes");
+                    errors.push("prefix part must be no more than 253 bytes");
                 }
                 if !is_prefix(prefix) {
-                    faults.push(subdomain_text!("prefix part "));
+                    errors.push(subdomain_message!("prefix part "));
                 }
             }
             name
         }
     };
     if name.is_empty() {
-        faults.push("name part must be non-empty");
+        errors.push("name part must be non-empty");
     } else if name.len() > LABEL_MAX_LENGTH {
-        faults.push("name part must be no more than 63 bytes");
+        errors.push("name part must be no more than 63 bytes");
     }
     if !is_label_name(name) {
-        faults.push(label_key_text!("name part", ""));
+        errors.push(label_key_message!("name part", ""));
     }
-    faults
+    errors
 }
 
-/// The value of a label; may be empty.
-pub fn label_value(value: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Validates a label value, which may be empty.
+pub fn label_value(value: &str) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     if value.len() > LABEL_MAX_LENGTH {
-        faults.push("must be no more than 63 bytes");
+        errors.push("must be no more than 63 bytes");
     }
     if !(value.is_empty() || is_label_name(value)) {
-        faults.push(LABEL_VALUE_TEXT);
+        errors.push(LABEL_VALUE_MESSAGE);
     }
-    faults
+    errors
 }
 
-/// The key of a ConfigMap's or a Secret's data.
-pub fn config_map_key(value: &str) -> Faults {
-    let mut faults = Faults::new();
+/// Validates a data key of a ConfigMap or Secret.
+pub fn config_map_key(value: &str) -> ErrorMessages {
+    let mut errors = ErrorMessages::new();
     if value.len() > SUBDOMAIN_MAX_LENGTH {
-        faults.push(SUBDOMAIN_TOO_LONG);
+        errors.push(SUBDOMAIN_TOO_LONG);
     }
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
     if value.is_empty() || !value.bytes().all(plain) {
-        faults.push(
+        errors.push(
             "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or \
              'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')",
         );
     }
-    // Such keys become file names; those of the directory itself and above must not be among them.
+    // Keys become file names, so they must not refer to the current or parent directory.
     match value {
-        "." => faults.push("must not be '.'"),
-        ".." => faults.push("must not be '..'"),
-        _ if value.starts_with("..") => faults.push("must not start with '..'"),
+        "." => errors.push("must not be '.'"),
+        ".." => errors.push("must not be '..'"),
+        _ if value.starts_with("..") => errors.push("must not start with '..'"),
         _ => {}
     }
-    faults
+    errors
 }
 
-/// `[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?`
+/// Matches `[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?`.
 fn is_label_name(value: &str) -> bool {
     bounded_by(value, |byte| byte.is_ascii_alphanumeric(), |byte| matches!(byte, b'-' | b'_' | b'.'))
 }
 
-/// `[a-z0-9]([-a-z0-9]*[a-z0-9])?`
+/// Matches `[a-z0-9]([-a-z0-9]*[a-z0-9])?`.
 fn is_lower_label(value: &str) -> bool {
     bounded_by(value, |byte| byte.is_ascii_lowercase() || byte.is_ascii_digit(), |byte| byte == b'-')
 }
@@ -262,8 +264,8 @@ fn is_subdomain_in_any_case(value: &str) -> bool {
     value.split('.').all(|label| bounded_by(label, |byte| byte.is_ascii_alphanumeric(), |byte| byte == b'-'))
 }
 
-/// Whether a text is not empty, begins and ends with a byte that `edge` takes, and holds nothing that
-/// neither takes.
+/// Returns whether `value` is non-empty, starts and ends with an `edge` byte, and contains only `edge` and `inner`
+/// bytes.
 fn bounded_by(value: &str, edge: impl Fn(u8) -> bool, inner: impl Fn(u8) -> bool) -> bool {
     match value.as_bytes() {
         [] => false,
@@ -279,15 +281,15 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(rule: fn(&str) -> Faults, good: &[&str], bad: &[(&str, &[&str])]) {
+    fn check(rule: fn(&str) -> ErrorMessages, good: &[&str], bad: &[(&str, &[&str])]) {
         for value in good {
-            assert_eq!(rule(value), Faults::new(), "{value:?}");
+            assert_eq!(rule(value), ErrorMessages::new(), "{value:?}");
         }
-        for (value, beginnings) in bad {
-            let faults = rule(value);
-            assert_eq!(faults.len(), beginnings.len(), "{value:?}: {faults:?}");
-            for (fault, beginning) in faults.iter().zip(*beginnings) {
-                assert!(fault.starts_with(beginning), "{value:?}: {fault}");
+        for (value, prefixes) in bad {
+            let errors = rule(value);
+            assert_eq!(errors.len(), prefixes.len(), "{value:?}: {errors:?}");
+            for (error, prefix) in errors.iter().zip(*prefixes) {
+                assert!(error.starts_with(prefix), "{value:?}: {error}");
             }
         }
     }
@@ -334,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_on_subdomains_is_that_of_kubernetes() {
+    fn messages_match_kubernetes() {
         assert_eq!(
             dns1123_subdomain("BadName"),
             [
@@ -382,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn path_segments_take_all_but_what_paths_read() {
+    fn path_segments_reject_reserved_characters() {
         check(
             path_segment,
             &["System:Any_Thing", "...", "a b"],
@@ -393,7 +395,7 @@ mod tests {
                 ("a/%", &["may not contain '/'", "may not contain '%'"]),
             ],
         );
-        assert_eq!(NameRule::PathSegment.check_generate_name("."), Faults::new());
+        assert_eq!(NameRule::PathSegment.check_generate_name("."), ErrorMessages::new());
     }
 
     #[test]
@@ -412,15 +414,19 @@ mod tests {
     }
 
     #[test]
-    fn a_generated_name_fits_a_label() {
-        assert_eq!(NameRule::Subdomain.check_generate_name("gen-"), Faults::new());
-        assert_eq!(NameRule::Label.check_generate_name("a-"), Faults::new());
+    fn generated_names_fit_in_a_label() {
+        assert_eq!(NameRule::Subdomain.check_generate_name("gen-"), ErrorMessages::new());
+        assert_eq!(NameRule::Label.check_generate_name("a-"), ErrorMessages::new());
         assert_eq!(NameRule::Label.check_generate_name("-").len(), 1);
         assert_eq!(NameRule::Subdomain.check_generate_name("Bad_").len(), 1);
-        assert_eq!(NameRule::Label.check_generate_name("é-"), Faults::new(), "the name shows it");
+        assert_eq!(
+            NameRule::Label.check_generate_name("é-"),
+            ErrorMessages::new(),
+            "only the generated name is rejected"
+        );
         assert_eq!(generated("gen-", "abcde"), "gen-abcde");
         let long = generated(&"a".repeat(100), "bbbbb");
-        assert_eq!((long.len(), dns1123_label(&long)), (63, Faults::new()));
+        assert_eq!((long.len(), dns1123_label(&long)), (63, ErrorMessages::new()));
         assert_eq!(generated(&"é".repeat(40), "x"), format!("{}x", "é".repeat(29)));
     }
 }

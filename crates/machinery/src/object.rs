@@ -1,25 +1,26 @@
-//! An object as the store keeps it and the wire shows it.
+//! The storage encoding of objects.
 //!
-//! Stored form: JSON without `apiVersion` and `kind` (they follow from where the object lies and in which
-//! version it is asked for), `metadata` first, everything else sorted, and without
-//! `metadata.resourceVersion`, which is known only once a write has its revision. It is spliced in right
-//! before `metadata.uid`, so that the bytes are final then and are never written again: an item of a list
-//! is these bytes, an object is them with `apiVersion` and `kind` put behind the brace.
+//! An object is stored as JSON with `metadata` first and all other keys sorted. It omits `apiVersion` and `kind`, which
+//! follow from the key and the requested version. Once a write has a revision, `metadata.resourceVersion` is spliced in
+//! just before `metadata.uid`.
+//!
+//! The resulting bytes are never encoded again. A list item uses them unchanged, and a single object only needs
+//! `apiVersion` and `kind` inserted after the opening brace.
 
 use crate::json::{Map, Value, write_compact, write_string};
 
-/// An object in stored form, but for its resource version.
+/// An encoded object that has no `resourceVersion` yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encoded {
     /// JSON without `apiVersion`, `kind` and `metadata.resourceVersion`.
     pub bytes: Vec<u8>,
-    /// Where `"resourceVersion":"…",` goes.
+    /// The offset at which to insert `"resourceVersion":"…",`.
     pub splice: usize,
 }
 
 impl Encoded {
-    /// Encodes an object that has `metadata.uid`; `None` where it has none. `apiVersion`, `kind` and
-    /// `metadata.resourceVersion` are left out.
+    /// Encodes an object without `apiVersion`, `kind` and `metadata.resourceVersion`. Returns `None` if it has no
+    /// `metadata.uid`.
     pub fn of(object: &Map) -> Option<Encoded> {
         let metadata = object.get("metadata")?.as_object()?;
         let mut bytes = Vec::with_capacity(1024);
@@ -48,18 +49,18 @@ impl Encoded {
         Some(Encoded { bytes, splice: splice? })
     }
 
-    /// The final bytes of the object at `revision`.
+    /// Returns the final bytes, with `resourceVersion` set to `revision`.
     pub fn at_revision(&self, revision: u64) -> Vec<u8> {
-        let member = format!("\"resourceVersion\":\"{revision}\",");
-        let mut out = Vec::with_capacity(self.bytes.len() + member.len());
+        let field = format!("\"resourceVersion\":\"{revision}\",");
+        let mut out = Vec::with_capacity(self.bytes.len() + field.len());
         out.extend_from_slice(&self.bytes[..self.splice]);
-        out.extend_from_slice(member.as_bytes());
+        out.extend_from_slice(field.as_bytes());
         out.extend_from_slice(&self.bytes[self.splice..]);
         out
     }
 }
 
-/// What goes behind the opening brace of a stored object to make it whole:
+/// Returns the prefix that replaces a stored object's opening brace in a response, such as
 /// `{"apiVersion":"v1","kind":"ConfigMap",`.
 pub fn type_prefix(api_version: &str, kind: &str) -> Vec<u8> {
     let mut out = b"{\"apiVersion\":".to_vec();
@@ -70,17 +71,17 @@ pub fn type_prefix(api_version: &str, kind: &str) -> Vec<u8> {
     out
 }
 
-/// The text of the metadata of an object in stored form, which begins with them, so that what follows need not be read.
-/// `None` where the text is another one.
+/// Returns the `metadata` JSON of a stored object without scanning the rest. Returns `None` if `body` is not in the
+/// storage encoding.
 pub fn stored_metadata(body: &[u8]) -> Option<&[u8]> {
     let rest = body.strip_prefix(b"{\"metadata\":")?;
-    let (mut depth, mut in_text, mut escaped) = (0_usize, false, false);
+    let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
     for (at, byte) in rest.iter().enumerate() {
         match byte {
             _ if escaped => escaped = false,
-            b'\\' if in_text => escaped = true,
-            b'"' => in_text = !in_text,
-            _ if in_text => {}
+            b'\\' if in_string => escaped = true,
+            b'"' => in_string = !in_string,
+            _ if in_string => {}
             b'{' | b'[' => depth += 1,
             b'}' | b']' => {
                 depth = depth.checked_sub(1)?;
@@ -94,12 +95,12 @@ pub fn stored_metadata(body: &[u8]) -> Option<&[u8]> {
     None
 }
 
-/// `metadata.<field>` as text, if it is there.
+/// Returns `metadata.<field>` if it is a string.
 pub fn metadata_str<'a>(object: &'a Map, field: &str) -> Option<&'a str> {
     object.get("metadata")?.get(field)?.as_str()
 }
 
-/// The metadata of an object, made where it is absent; `None` where it is not an object.
+/// Returns the object's `metadata`, creating it if it is absent. Returns `None` if it is not an object.
 pub fn metadata_mut(object: &mut Map) -> Option<&mut Map> {
     match object.get_or_insert_with("metadata", || Value::Object(Map::new())) {
         Value::Object(map) => Some(map),
@@ -113,7 +114,7 @@ mod tests {
     use crate::json::parse;
 
     #[test]
-    fn stored_form_leaves_out_what_the_place_tells_and_takes_the_revision_last() {
+    fn omits_type_meta_and_splices_resource_version() {
         let object = parse(br#"{"kind":"K","apiVersion":"v1","data":{"b":"1"},"metadata":{"uid":"u","name":"n","resourceVersion":"7"}}"#)
             .expect("parses");
         let encoded = Encoded::of(object.as_object().expect("an object")).expect("has a uid");
@@ -122,12 +123,12 @@ mod tests {
             String::from_utf8_lossy(&bytes),
             r#"{"metadata":{"name":"n","resourceVersion":"42","uid":"u"},"data":{"b":"1"}}"#
         );
-        let whole = [type_prefix("v1", "K"), bytes[1..].to_vec()].concat();
-        assert_eq!(parse(&whole).expect("parses").at(&["metadata", "resourceVersion"]), Some(&Value::from("42")));
+        let full = [type_prefix("v1", "K"), bytes[1..].to_vec()].concat();
+        assert_eq!(parse(&full).expect("parses").at(&["metadata", "resourceVersion"]), Some(&Value::from("42")));
     }
 
     #[test]
-    fn metadata_are_found_without_reading_on() {
+    fn extracts_metadata_without_parsing_the_rest() {
         let metadata = r#"{"annotations":{"a":"}\"{\\"},"finalizers":["x"],"uid":"u"}"#;
         let check = |body: &str, expect: Option<&str>| {
             let found = stored_metadata(body.as_bytes()).map(String::from_utf8_lossy);
@@ -141,7 +142,7 @@ mod tests {
         let object = parse(format!(r#"{{"metadata":{metadata},"z":1}}"#).as_bytes()).expect("parses");
         let stored = Encoded::of(object.as_object().expect("an object")).expect("has a uid").at_revision(7);
         let found = stored_metadata(&stored).and_then(|text| parse(text).ok());
-        let whole = parse(&stored).expect("parses");
-        assert_eq!(found.as_ref(), whole.as_object().and_then(|object| object.get("metadata")));
+        let full = parse(&stored).expect("parses");
+        assert_eq!(found.as_ref(), full.as_object().and_then(|object| object.get("metadata")));
     }
 }

@@ -1,9 +1,8 @@
-//! The ways of changing an object by a patch: JSON merge patch (RFC 7386), JSON patch (RFC 6902) and
-//! strategic merge patch. All take the object as JSON and give it back; what the result has to obey,
-//! which kinds allow which patch, and server-side apply are left to others.
+//! JSON merge patch (RFC 7386), JSON patch (RFC 6902) and strategic merge patch. The caller validates the result and
+//! decides which patch types a kind supports. See [`crate::apply`] for server-side apply.
 //!
-//! Bounds: values are at most [`crate::json::MAX_DEPTH`] deep before and after; the time is linear in the
-//! sizes of object and patch, but for JSON patch, which has a budget.
+//! Inputs and results are at most [`crate::json::MAX_DEPTH`] levels deep. Merge patches take time linear in the size of
+//! the object and the patch. JSON patch has a work budget instead.
 
 pub mod json;
 pub mod merge;

@@ -6,25 +6,25 @@ use std::fmt;
 use std::str::FromStr;
 
 const NANO: i128 = 1_000_000_000;
-/// The largest amount with a binary suffix, in billionths: 2^63-1 units, as in Kubernetes.
-const LARGEST_BINARY: i128 = i64::MAX as i128 * NANO;
-/// The largest amount otherwise, in billionths. Kubernetes has no bound here; this one is what 128 bits
-/// hold, far above what anything is measured in.
-const LARGEST: i128 = 10i128.pow(38);
-/// Digits are read up to this number; further ones are below what can be told apart.
-const MOST_DIGITS: i128 = 10i128.pow(37);
-/// The longest text that is read as a quantity, in bytes. Nothing shorter is written by anyone.
+/// Maximum value with a binary suffix, in nano-units. It equals 2^63-1 units, as in Kubernetes.
+const MAX_BINARY_NANOS: i128 = i64::MAX as i128 * NANO;
+/// Maximum value in other formats, in nano-units. Kubernetes has no limit. This one fits in 128 bits and is far above
+/// any practical value.
+const MAX_NANOS: i128 = 10i128.pow(38);
+/// Mantissa at which further digits are beyond the representable precision.
+const MAX_MANTISSA: i128 = 10i128.pow(37);
+/// Maximum input length in bytes, far above that of any real quantity.
 const MAX_LENGTH: usize = 256;
 
-/// An amount, and the way in which it is written.
+/// A fixed-point number and its display format.
 #[derive(Clone, Copy, Debug)]
 pub struct Quantity {
-    /// The amount in billionths.
+    /// The value in nano-units (10^-9).
     nanos: i128,
     format: Format,
 }
 
-/// The family of suffixes that a quantity is written with.
+/// The suffix family of a quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// `Ki`, `Mi`, …
@@ -35,16 +35,16 @@ pub enum Format {
     DecimalExponent,
 }
 
-/// Why a text is no quantity, in the words of Kubernetes.
+/// An error parsing a quantity, with the same message as Kubernetes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuantityError {
-    /// Another shape.
+    /// The syntax is invalid.
     #[error("quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'")]
     Format,
-    /// No number.
+    /// The numeric part is missing.
     #[error("unable to parse numeric part of quantity")]
     Numeric,
-    /// A suffix that there is not.
+    /// The suffix is unknown.
     #[error("unable to parse quantity's suffix")]
     Suffix,
 }
@@ -54,55 +54,55 @@ const DECIMAL: [(&str, i32); 10] =
     [("n", -9), ("u", -6), ("m", -3), ("", 0), ("k", 3), ("M", 6), ("G", 9), ("T", 12), ("P", 15), ("E", 18)];
 
 impl Quantity {
-    /// A whole amount.
+    /// Creates a quantity from an integer.
     pub fn from_units(units: i64) -> Self {
         Quantity { nanos: i128::from(units) * NANO, format: Format::DecimalSi }
     }
 
-    /// The amount in billionths.
+    /// Returns the value in nano-units (10^-9).
     pub fn nanos(&self) -> i128 {
         self.nanos
     }
 
-    /// The amount in units, rounded up, away from zero.
+    /// Returns the value as an integer, rounded away from zero.
     pub fn units(&self) -> i64 {
         let units = self.nanos / NANO + (self.nanos % NANO).signum();
         i64::try_from(units).unwrap_or(if units < 0 { i64::MIN } else { i64::MAX })
     }
 
-    /// How it is written.
+    /// Returns the display format.
     pub fn format(&self) -> Format {
         self.format
     }
 
-    /// The sum, written as this one; at most the largest quantity.
+    /// Returns the saturating sum, in the format of `self`.
     #[must_use]
     pub fn plus(&self, other: &Quantity) -> Quantity {
-        Quantity { nanos: self.nanos.saturating_add(other.nanos).clamp(-LARGEST, LARGEST), format: self.format }
+        Quantity { nanos: self.nanos.saturating_add(other.nanos).clamp(-MAX_NANOS, MAX_NANOS), format: self.format }
     }
 
-    /// The difference, written as this one; at most the largest quantity.
+    /// Returns the saturating difference, in the format of `self`.
     #[must_use]
     pub fn minus(&self, other: &Quantity) -> Quantity {
-        Quantity { nanos: self.nanos.saturating_sub(other.nanos).clamp(-LARGEST, LARGEST), format: self.format }
+        Quantity { nanos: self.nanos.saturating_sub(other.nanos).clamp(-MAX_NANOS, MAX_NANOS), format: self.format }
     }
 
-    /// The nearest multiple of `step` billionths that is not nearer to zero, written as this one.
+    /// Rounds away from zero to a multiple of `step` nano-units, keeping the format.
     #[must_use]
     pub fn rounded_up(&self, step: i128) -> Quantity {
         let rest = self.nanos % step;
         let nanos = if rest == 0 { self.nanos } else { self.nanos - rest + step * rest.signum() };
-        Quantity { nanos: nanos.clamp(-LARGEST, LARGEST), format: self.format }
+        Quantity { nanos: nanos.clamp(-MAX_NANOS, MAX_NANOS), format: self.format }
     }
 
-    /// Whether it is below zero.
+    /// Returns whether the value is less than zero.
     pub fn is_negative(&self) -> bool {
         self.nanos < 0
     }
 }
 
 impl PartialEq for Quantity {
-    /// By amount: `8Gi` is `8192Mi`.
+    /// Compares by value, so `8Gi` equals `8192Mi`.
     fn eq(&self, other: &Self) -> bool {
         self.nanos == other.nanos
     }
@@ -125,7 +125,7 @@ impl PartialOrd for Quantity {
 impl FromStr for Quantity {
     type Err = QuantityError;
 
-    /// Fractions of a billionth are rounded up, away from zero; amounts beyond the largest are cut.
+    /// Parses a quantity, rounding away from zero to nano precision and saturating at the maximum.
     fn from_str(text: &str) -> Result<Self, QuantityError> {
         if text.is_empty() || text.len() > MAX_LENGTH {
             return Err(QuantityError::Format);
@@ -141,13 +141,13 @@ impl FromStr for Quantity {
             return Err(if suffix.is_empty() { QuantityError::Numeric } else { QuantityError::Format });
         }
         let (scale, format) = read_suffix(suffix)?;
-        let most = if format == Format::BinarySi { LARGEST_BINARY } else { LARGEST };
-        let nanos = amount(whole, fraction, scale).min(most);
+        let max = if format == Format::BinarySi { MAX_BINARY_NANOS } else { MAX_NANOS };
+        let nanos = to_nanos(whole, fraction, scale).min(max);
         Ok(Quantity { nanos: if text.starts_with('-') { -nanos } else { nanos }, format })
     }
 }
 
-/// What a number is multiplied by.
+/// The multiplier of a suffix, as a power of two or ten.
 #[derive(Clone, Copy)]
 enum Scale {
     Two(u32),
@@ -170,13 +170,13 @@ fn read_suffix(suffix: &str) -> Result<(Scale, Format), QuantityError> {
     Ok((Scale::Ten(power), Format::DecimalExponent))
 }
 
-/// The number in billionths, rounded up, and cut at the largest.
-fn amount(whole: &str, fraction: &str, scale: Scale) -> i128 {
+/// Converts the digits to nano-units, rounding up and saturating.
+fn to_nanos(whole: &str, fraction: &str, scale: Scale) -> i128 {
     let (power, factor) = match scale {
         Scale::Ten(power) => (i64::from(power), 1),
         Scale::Two(power) => (0, 1i128 << power),
     };
-    // The digits stand for themselves times ten to this.
+    // The value is `digits * 10^exponent`.
     let mut exponent = power + 9 - i64::try_from(fraction.len()).unwrap_or(i64::MAX);
     let digits = [whole, fraction].concat();
     let significant = digits.trim_start_matches('0').trim_end_matches('0');
@@ -186,8 +186,8 @@ fn amount(whole: &str, fraction: &str, scale: Scale) -> i128 {
     }
     let (mut value, mut dropped) = (0i128, false);
     for digit in significant.bytes() {
-        // More digits than this say nothing at the scale of the largest quantity in billionths.
-        if value >= MOST_DIGITS {
+        // Further digits only affect the exponent and the rounding.
+        if value >= MAX_MANTISSA {
             dropped |= digit != b'0';
             exponent += 1;
         } else {
@@ -197,14 +197,14 @@ fn amount(whole: &str, fraction: &str, scale: Scale) -> i128 {
     scaled(value, exponent, factor, dropped)
 }
 
-/// `value` times ten to `exponent` times `factor`, rounded up, cut at the largest.
+/// Computes `value * 10^exponent * factor`, rounding up and saturating.
 fn scaled(value: i128, exponent: i64, factor: i128, dropped: bool) -> i128 {
     if exponent >= 0 {
         let grown = (0..exponent.min(40)).try_fold(value, |value, _| value.checked_mul(10));
         let grown = grown.and_then(|value| value.checked_mul(factor));
-        return grown.map_or(LARGEST, |value| value.saturating_add(i128::from(dropped)).min(LARGEST));
+        return grown.map_or(MAX_NANOS, |value| value.saturating_add(i128::from(dropped)).min(MAX_NANOS));
     }
-    // Divide before multiplying where the product does not fit.
+    // Divide first if the product would overflow.
     let (mut value, mut rest, mut exponent) = (value, dropped, exponent);
     let mut product = value.checked_mul(factor);
     while product.is_none() && exponent < 0 {
@@ -213,17 +213,17 @@ fn scaled(value: i128, exponent: i64, factor: i128, dropped: bool) -> i128 {
         exponent += 1;
         product = value.checked_mul(factor);
     }
-    let Some(mut product) = product else { return LARGEST };
+    let Some(mut product) = product else { return MAX_NANOS };
     while exponent < 0 && product != 0 {
         rest |= product % 10 != 0;
         product /= 10;
         exponent += 1;
     }
-    product.saturating_add(i128::from(rest)).min(LARGEST)
+    product.saturating_add(i128::from(rest)).min(MAX_NANOS)
 }
 
 impl fmt::Display for Quantity {
-    /// The canonical form: the largest suffix with which the number is whole.
+    /// Writes the canonical form, which uses the largest suffix that leaves an integer.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.nanos == 0 {
             return f.write_str("0");
@@ -231,7 +231,7 @@ impl fmt::Display for Quantity {
         let sign = if self.nanos < 0 { "-" } else { "" };
         let nanos = self.nanos.unsigned_abs();
         let nano = NANO.unsigned_abs();
-        // Below 1024, and for fractions, binary suffixes are given up, as in Kubernetes.
+        // As in Kubernetes, fractions and values below 1024 use decimal suffixes.
         if self.format == Format::BinarySi && nanos >= 1024 * nano && nanos.is_multiple_of(nano) {
             let units = nanos / nano;
             let fits = BINARY.iter().rev().find(|(_, power)| units.is_multiple_of(1 << power));
@@ -248,7 +248,7 @@ impl fmt::Display for Quantity {
         if self.format == Format::DecimalExponent && power != 0 {
             return write!(f, "{sign}{number}e{power}");
         }
-        let suffix = DECIMAL.iter().find(|(_, have)| *have == power).map_or("", |(name, _)| name);
+        let suffix = DECIMAL.iter().find(|(_, exponent)| *exponent == power).map_or("", |(name, _)| name);
         write!(f, "{sign}{number}{suffix}")
     }
 }
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_quantity_is_refused() {
+    fn rejects_invalid_quantities() {
         for (input, error) in [
             ("", QuantityError::Format),
             ("-", QuantityError::Numeric),
@@ -355,25 +355,25 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_canonical_form_is_the_same_amount(text in "-?[0-9]{1,12}(\\.[0-9]{1,9})?(n|u|m|k|M|G|T|Ki|Mi|Gi|e[0-9]|)") {
+        fn canonical_form_round_trips(text in "-?[0-9]{1,12}(\\.[0-9]{1,9})?(n|u|m|k|M|G|T|Ki|Mi|Gi|e[0-9]|)") {
             let quantity: Quantity = text.parse().expect("a quantity");
             let canonical = quantity.to_string();
-            let again: Quantity = canonical.parse().expect("a quantity");
-            prop_assert_eq!(again, quantity);
-            prop_assert_eq!(again.to_string(), canonical);
+            let reparsed: Quantity = canonical.parse().expect("a quantity");
+            prop_assert_eq!(reparsed, quantity);
+            prop_assert_eq!(reparsed.to_string(), canonical);
         }
 
         #[test]
-        fn order_is_that_of_the_amounts(left in -1_000_000i64..1_000_000, right in -1_000_000i64..1_000_000) {
+        fn orders_by_value(left in -1_000_000i64..1_000_000, right in -1_000_000i64..1_000_000) {
             let read = |number: i64, suffix: &str| format!("{number}{suffix}").parse::<Quantity>().expect("a quantity");
             prop_assert_eq!(read(left, "m").cmp(&read(right, "m")), left.cmp(&right));
             prop_assert_eq!(read(left, "k").cmp(&read(right, "")), (i128::from(left) * 1000).cmp(&i128::from(right)));
         }
 
         #[test]
-        fn no_text_makes_it_panic(text in "[-+0-9.eEKMinum]{0,48}") {
+        fn arbitrary_input_does_not_panic(text in "[-+0-9.eEKMinum]{0,48}") {
             if let Ok(quantity) = text.parse::<Quantity>() {
-                prop_assert!(quantity.nanos().abs() <= LARGEST);
+                prop_assert!(quantity.nanos().abs() <= MAX_NANOS);
             }
         }
     }

@@ -1,6 +1,5 @@
-//! The algebra of RBAC rules: whether a rule allows a request, whether rules cover others, and how rules
-//! are shown (`k8s.io/component-helpers/auth/rbac/validation`). Who has which rules is left to the
-//! authorizer.
+//! RBAC rule matching, coverage and formatting, following `k8s.io/component-helpers/auth/rbac/validation`. The
+//! authorizer resolves which rules apply to a user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,45 +7,44 @@ use std::fmt;
 use crate::gotext::go_quote;
 use crate::json::{Map, Value};
 
-/// Stands for everything in a rule's lists.
+/// The wildcard in a rule's lists.
 pub const ALL: &str = "*";
 
-/// How many comparisons of single permissions with rules one [`uncovered`] makes. A rule with long lists
-/// stands for the product of their lengths; one that stands for more than this is taken as a whole.
+/// Comparison budget for one call to [`uncovered`]. A rule expands to the product of its list lengths, so a rule that
+/// would exceed the budget is not expanded.
 const MAX_COMPARISONS: usize = 20_000_000;
 
-/// What may be done: verbs on resources, or verbs on paths that are no resources.
+/// An RBAC rule that allows verbs on resources or non-resource URLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PolicyRule {
     /// `get`, `list`, …, or `*`.
     pub verbs: Vec<String>,
-    /// Empty text is the core group; `*` is every group.
+    /// The empty string is the core group, and `*` matches every group.
     pub api_groups: Vec<String>,
     /// `pods`, `pods/log`, `*/scale`, or `*`.
     pub resources: Vec<String>,
-    /// The only names that it is about; empty for all.
+    /// The object names that the rule applies to. Empty means all names.
     pub resource_names: Vec<String>,
-    /// Paths, or beginnings of paths that end in `*`.
+    /// Exact paths, or prefixes that end in `*`.
     pub non_resource_urls: Vec<String>,
 }
 
-/// A request on a resource.
+/// The authorization attributes of a resource request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResourceRequest<'a> {
-    /// What is to be done.
     pub verb: &'a str,
-    /// The group; empty for the core group.
+    /// Empty for the core group.
     pub api_group: &'a str,
     /// The resource without subresource.
     pub resource: &'a str,
-    /// The subresource; may be empty.
+    /// Empty for the main resource.
     pub subresource: &'a str,
-    /// The name; empty where the request is about no single object.
+    /// Empty if the request does not target a single object.
     pub name: &'a str,
 }
 
 impl PolicyRule {
-    /// A rule from its JSON; what is absent is empty.
+    /// Decodes a rule. Missing fields are empty.
     pub fn from_json(rule: &Value) -> Self {
         let list = |field: &str| {
             let items = rule.get(field).and_then(Value::as_array).unwrap_or_default();
@@ -61,12 +59,12 @@ impl PolicyRule {
         }
     }
 
-    /// The rules of a role: what is under `rules`.
+    /// Decodes the `rules` field of a role.
     pub fn list_from_json(rules: Option<&Value>) -> Vec<Self> {
         rules.and_then(Value::as_array).unwrap_or_default().iter().map(PolicyRule::from_json).collect()
     }
 
-    /// The rule as JSON; what is empty is left out, but for the verbs.
+    /// Encodes the rule, omitting empty fields other than `verbs`.
     pub fn to_json(&self) -> Value {
         let list = |items: &[String]| Value::Array(items.iter().map(|item| Value::from(item.as_str())).collect());
         let mut map = Map::from_iter([(String::from("verbs"), list(&self.verbs))]);
@@ -83,7 +81,7 @@ impl PolicyRule {
         map.into()
     }
 
-    /// Whether the rule allows a request on a resource.
+    /// Returns whether the rule allows a resource request.
     pub fn allows(&self, request: &ResourceRequest<'_>) -> bool {
         has_or_all(&self.verbs, request.verb)
             && has_or_all(&self.api_groups, request.api_group)
@@ -91,13 +89,12 @@ impl PolicyRule {
             && (self.resource_names.is_empty() || has(&self.resource_names, request.name))
     }
 
-    /// Whether the rule allows a request on a path that is no resource.
+    /// Returns whether the rule allows a non-resource request.
     pub fn allows_path(&self, verb: &str, path: &str) -> bool {
         has_or_all(&self.verbs, verb) && self.non_resource_urls.iter().any(|url| url_covers(url, path))
     }
 
-    /// Whether everything that `other` allows, this one allows. Looks at single rules: what several
-    /// allow together is [`uncovered`]'s business.
+    /// Returns whether this rule alone allows everything that `other` does. Use [`uncovered`] for sets of rules.
     pub fn covers(&self, other: &PolicyRule) -> bool {
         let names = if other.resource_names.is_empty() {
             self.resource_names.is_empty()
@@ -108,54 +105,57 @@ impl PolicyRule {
             && other.verbs.iter().all(|verb| has_or_all(&self.verbs, verb))
             && other.api_groups.iter().all(|group| has_or_all(&self.api_groups, group))
             && other.resources.iter().all(|resource| resource_covered(&self.resources, resource))
-            && other.non_resource_urls.iter().all(|url| self.non_resource_urls.iter().any(|own| url_covers(own, url)))
+            && other
+                .non_resource_urls
+                .iter()
+                .all(|url| self.non_resource_urls.iter().any(|held_entry| url_covers(held_entry, url)))
     }
 
-    /// How many single permissions the rule stands for.
+    /// Returns the number of individual permissions that the rule expands to.
     fn permissions(&self) -> usize {
-        let on_resources = self
+        let resource_rules = self
             .api_groups
             .len()
             .saturating_mul(self.resources.len())
             .saturating_mul(self.verbs.len())
             .saturating_mul(self.resource_names.len().max(1));
-        on_resources.saturating_add(self.non_resource_urls.len().saturating_mul(self.verbs.len()))
+        resource_rules.saturating_add(self.non_resource_urls.len().saturating_mul(self.verbs.len()))
     }
 
-    /// The same as rules with one verb, one group, one resource and at most one name each, or one verb
-    /// and one path.
+    /// Expands the rule into individual permissions. Each has one verb and either one URL, or one group, one resource
+    /// and at most one name.
     pub fn break_down(&self) -> impl Iterator<Item = PolicyRule> {
-        let one = |text: &str| vec![text.to_owned()];
+        let singleton = |text: &str| vec![text.to_owned()];
         let no_name = [None];
         let names: Vec<Option<&str>> = self.resource_names.iter().map(|name| Some(name.as_str())).collect();
         let names = if names.is_empty() { no_name.to_vec() } else { names };
-        let on_resources = self.api_groups.iter().flat_map(move |group| {
+        let resource_rules = self.api_groups.iter().flat_map(move |group| {
             let names = names.clone();
             self.resources.iter().flat_map(move |resource| {
                 let names = names.clone();
                 self.verbs.iter().flat_map(move |verb| {
                     names.clone().into_iter().map(move |name| PolicyRule {
-                        verbs: one(verb),
-                        api_groups: one(group),
-                        resources: one(resource),
-                        resource_names: name.map(one).unwrap_or_default(),
+                        verbs: singleton(verb),
+                        api_groups: singleton(group),
+                        resources: singleton(resource),
+                        resource_names: name.map(singleton).unwrap_or_default(),
                         non_resource_urls: Vec::new(),
                     })
                 })
             })
         });
-        let on_paths = self.non_resource_urls.iter().flat_map(move |url| {
+        let url_rules = self.non_resource_urls.iter().flat_map(move |url| {
             self.verbs.iter().map(move |verb| PolicyRule {
-                verbs: one(verb),
-                non_resource_urls: one(url),
+                verbs: singleton(verb),
+                non_resource_urls: singleton(url),
                 ..PolicyRule::default()
             })
         });
-        on_resources.chain(on_paths)
+        resource_rules.chain(url_rules)
     }
 
-    /// Group, resource and name, if the rule has one of each and nothing but verbs besides.
-    fn simple_subject(&self) -> Option<(&str, &str, Option<&str>)> {
+    /// Returns the group, resource and optional name if the rule targets exactly one such combination.
+    fn simple_resource(&self) -> Option<(&str, &str, Option<&str>)> {
         match (self.api_groups.as_slice(), self.resources.as_slice(), self.resource_names.as_slice()) {
             _ if !self.non_resource_urls.is_empty() => None,
             ([group], [resource], []) => Some((group, resource, None)),
@@ -165,7 +165,7 @@ impl PolicyRule {
     }
 }
 
-/// As messages show a rule: `{APIGroups:[""], Resources:["secrets"], Verbs:["get"]}`.
+/// Formats the rule for messages: `{APIGroups:[""], Resources:["secrets"], Verbs:["get"]}`.
 impl fmt::Display for PolicyRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
@@ -186,21 +186,22 @@ impl fmt::Display for PolicyRule {
     }
 }
 
-/// The single permissions of `wanted` that `held` does not cover. What one rule of `held` covers as a
-/// whole is not broken down; a rule that stands for too many permissions counts as not covered, whole.
-pub fn uncovered(held: &[PolicyRule], wanted: &[PolicyRule]) -> Vec<PolicyRule> {
-    let covered = |rule: &PolicyRule| held.iter().any(|own| own.covers(rule));
+/// Returns the individual permissions in `requested` that `held` does not cover.
+///
+/// A rule that is too large to expand is returned unchanged, unless a single held rule covers it.
+pub fn uncovered(held: &[PolicyRule], requested: &[PolicyRule]) -> Vec<PolicyRule> {
+    let covered = |rule: &PolicyRule| held.iter().any(|held_entry| held_entry.covers(rule));
     let mut missing = Vec::new();
-    let mut left = MAX_COMPARISONS;
-    for rule in wanted {
+    let mut budget = MAX_COMPARISONS;
+    for rule in requested {
         let permissions = rule.permissions();
-        // A rule that allows nothing asks for nothing; one that is covered whole needs no closer look.
+        // Empty and fully covered rules need no expansion.
         if permissions == 0 || covered(rule) {
             continue;
         }
-        match left.checked_sub(permissions.saturating_mul(held.len().max(1))) {
+        match budget.checked_sub(permissions.saturating_mul(held.len().max(1))) {
             Some(rest) => {
-                left = rest;
+                budget = rest;
                 missing.extend(rule.break_down().filter(|single| !covered(single)));
             }
             None => missing.push(rule.clone()),
@@ -209,17 +210,17 @@ pub fn uncovered(held: &[PolicyRule], wanted: &[PolicyRule]) -> Vec<PolicyRule> 
     missing
 }
 
-/// Rules on the same resource, and name if any, joined into one with all their verbs. The others stay.
+/// Merges the verbs of rules that target the same single resource and name. Other rules are unchanged.
 pub fn compact(rules: &[PolicyRule]) -> Vec<PolicyRule> {
     let mut joined: BTreeMap<(&str, &str, Option<&str>), PolicyRule> = BTreeMap::new();
     let mut out = Vec::new();
     for rule in rules {
-        match rule.simple_subject() {
+        match rule.simple_resource() {
             None => out.push(rule.clone()),
-            Some(subject) => match joined.get_mut(&subject) {
+            Some(target) => match joined.get_mut(&target) {
                 Some(known) => known.verbs.extend_from_slice(&rule.verbs),
                 None => {
-                    joined.insert(subject, rule.clone());
+                    joined.insert(target, rule.clone());
                 }
             },
         }
@@ -228,7 +229,7 @@ pub fn compact(rules: &[PolicyRule]) -> Vec<PolicyRule> {
     out
 }
 
-/// What someone is told who grants more than they have.
+/// Returns the error message for an attempted privilege escalation.
 pub fn escalation_message(user: &str, groups: &[String], missing: &[PolicyRule]) -> String {
     let lines: BTreeSet<String> = compact(missing).iter().map(ToString::to_string).collect();
     let lines: Vec<String> = lines.into_iter().collect();
@@ -245,15 +246,15 @@ fn quoted_list(items: &[String]) -> String {
     format!("[{}]", quoted.join(" "))
 }
 
-fn has(list: &[String], wanted: &str) -> bool {
-    list.iter().any(|item| item == wanted)
+fn has(list: &[String], requested: &str) -> bool {
+    list.iter().any(|item| item == requested)
 }
 
-fn has_or_all(list: &[String], wanted: &str) -> bool {
-    list.iter().any(|item| item == ALL || item == wanted)
+fn has_or_all(list: &[String], requested: &str) -> bool {
+    list.iter().any(|item| item == ALL || item == requested)
 }
 
-/// Whether an entry of a rule's resources is about what a request is about.
+/// Returns whether an entry in a rule's `resources` matches the request.
 fn resource_matches(entry: &str, request: &ResourceRequest<'_>) -> bool {
     if entry == ALL {
         return true;
@@ -268,18 +269,18 @@ fn resource_matches(entry: &str, request: &ResourceRequest<'_>) -> bool {
     }
 }
 
-/// Whether a rule's resources cover an entry of another rule's.
-fn resource_covered(own: &[String], entry: &str) -> bool {
-    let by_subresource = |own: &str| match (own.split_once('/'), entry.split_once('/')) {
-        (Some((ALL, own)), Some((_, subresource))) => own == subresource,
+/// Returns whether the `held` resources cover an entry from another rule.
+fn resource_covered(held: &[String], entry: &str) -> bool {
+    let by_subresource = |held: &str| match (held.split_once('/'), entry.split_once('/')) {
+        (Some((ALL, held)), Some((_, subresource))) => held == subresource,
         _ => false,
     };
-    own.iter().any(|own| own == ALL || own == entry || by_subresource(own))
+    held.iter().any(|held| held == ALL || held == entry || by_subresource(held))
 }
 
-/// Whether an entry of a rule's paths covers a path, or such an entry.
-fn url_covers(own: &str, path: &str) -> bool {
-    own == path || (own.ends_with('*') && path.starts_with(own.trim_end_matches('*')))
+/// Returns whether a `nonResourceURLs` entry covers a path or another entry.
+fn url_covers(held: &str, path: &str) -> bool {
+    held == path || (held.ends_with('*') && path.starts_with(held.trim_end_matches('*')))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Which objects a request or a rule is about: label selectors (`k8s.io/apimachinery/pkg/labels`) and
-//! field selectors (`pkg/fields`). Which fields a kind can be selected by is left to the registry.
+//! Label selectors (`k8s.io/apimachinery/pkg/labels`) and field selectors (`pkg/fields`). The registry defines which
+//! fields of a kind are selectable.
 
 mod field;
 mod label;

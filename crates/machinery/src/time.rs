@@ -1,5 +1,5 @@
-//! Points in time as `metav1.Time` and `metav1.MicroTime` print and parse them. Telling the time is
-//! [`crate::env::Clock`]'s business, lengths of time are [`crate::duration`]'s.
+//! Timestamps in the formats of `metav1.Time` and `metav1.MicroTime`. See [`crate::env::Clock`] for the current time
+//! and [`crate::duration`] for durations.
 
 use jiff::Timestamp;
 use jiff::civil;
@@ -10,42 +10,41 @@ use crate::gotext::go_quote;
 const SECONDS: &str = "2006-01-02T15:04:05Z07:00";
 const MICROS: &str = "2006-01-02T15:04:05.000000Z07:00";
 
-/// Why a text is no point in time, in the words of Go's `time` package.
+/// An error parsing a timestamp, with the message of Go's `time` package.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimeError {
-    /// Something else stands where a part should.
+    /// The input does not match the layout.
     #[error("parsing time {} as {}: cannot parse {} as {}", go_quote(.text), go_quote(.layout), go_quote(.rest), go_quote(.part))]
     Shape {
-        /// The text.
+        /// The full input.
         text: String,
-        /// The form that it should have, shown by the time that Go has for that.
+        /// The expected Go time layout.
         layout: &'static str,
-        /// What stands there, to the end.
+        /// The unparsed remainder of the input.
         rest: String,
-        /// The part of the form.
+        /// The layout element that failed to match.
         part: &'static str,
     },
-    /// It has the right form but is no time.
+    /// A component is out of range, or the input has trailing text.
     #[error("parsing time {}: {problem}", go_quote(.text))]
     Value {
-        /// The text.
+        /// The full input.
         text: String,
-        /// What is wrong.
         problem: String,
     },
 }
 
-/// A time as `metav1.Time` takes it: RFC 3339, with any offset and any fraction of a second.
+/// Parses a `metav1.Time`: RFC 3339 with any offset and optional fractional seconds.
 pub fn parse(text: &str) -> Result<Timestamp, TimeError> {
     Cursor { text, rest: text.as_bytes(), layout: SECONDS }.time(false)
 }
 
-/// A time as `metav1.MicroTime` takes it: RFC 3339 with exactly six digits of a second's fraction.
+/// Parses a `metav1.MicroTime`: RFC 3339 with exactly six fractional digits.
 pub fn parse_micro(text: &str) -> Result<Timestamp, TimeError> {
     Cursor { text, rest: text.as_bytes(), layout: MICROS }.time(true)
 }
 
-/// `2006-01-02T15:04:05Z`; fractions of a second are cut off.
+/// Formats a time as `2006-01-02T15:04:05Z`, truncated to seconds.
 pub fn format(time: Timestamp) -> String {
     let civil = Offset::UTC.to_datetime(time);
     let (date, clock) = (civil.date(), civil.time());
@@ -60,7 +59,7 @@ pub fn format(time: Timestamp) -> String {
     )
 }
 
-/// `2006-01-02T15:04:05.000000Z`; what is shorter than a microsecond is cut off.
+/// Formats a time as `2006-01-02T15:04:05.000000Z`, truncated to microseconds.
 pub fn format_micro(time: Timestamp) -> String {
     let mut text = format(time);
     text.pop();
@@ -68,7 +67,7 @@ pub fn format_micro(time: Timestamp) -> String {
     text + &format!(".{micros:06}Z")
 }
 
-/// Reads one part after another, as Go does, so that the errors are the same.
+/// A parser that consumes layout elements in the same order as Go, so that it reports the same errors.
 struct Cursor<'a> {
     text: &'a str,
     rest: &'a [u8],
@@ -79,16 +78,16 @@ impl Cursor<'_> {
     fn time(mut self, micros: bool) -> Result<Timestamp, TimeError> {
         let year = self.number(4, 4, "2006")?;
         self.literal("-")?;
-        let month = self.within(2, 1..=12, "01", "month")?;
+        let month = self.number_in_range(2, 1..=12, "01", "month")?;
         self.literal("-")?;
         let day = self.number(2, 2, "02")?;
         self.literal("T")?;
-        // Go takes an hour of one digit.
-        let hour = self.within(1, 0..=23, "15", "hour")?;
+        // Go accepts a single-digit hour.
+        let hour = self.number_in_range(1, 0..=23, "15", "hour")?;
         self.literal(":")?;
-        let minute = self.within(2, 0..=59, "04", "minute")?;
+        let minute = self.number_in_range(2, 0..=59, "04", "minute")?;
         self.literal(":")?;
-        let second = self.within(2, 0..=59, "05", "second")?;
+        let second = self.number_in_range(2, 0..=59, "05", "second")?;
         let nanos = if micros { self.micros()? } else { self.any_fraction() };
         let offset = self.offset()?;
         if !self.rest.is_empty() {
@@ -115,10 +114,10 @@ impl Cursor<'_> {
         Ok(())
     }
 
-    /// A number of `least` to `most` digits, at most four.
-    fn number(&mut self, least: usize, most: usize, part: &'static str) -> Result<i16, TimeError> {
-        let length = self.rest.iter().take(most).take_while(|byte| byte.is_ascii_digit()).count();
-        if length < least {
+    /// Parses a number of `min` to `max` digits. `max` must not exceed four.
+    fn number(&mut self, min: usize, max: usize, part: &'static str) -> Result<i16, TimeError> {
+        let length = self.rest.iter().take(max).take_while(|byte| byte.is_ascii_digit()).count();
+        if length < min {
             return Err(self.shape_error(part));
         }
         let (digits, rest) = self.rest.split_at(length);
@@ -126,19 +125,19 @@ impl Cursor<'_> {
         Ok(digits.iter().fold(0, |number, digit| number * 10 + i16::from(digit - b'0')))
     }
 
-    /// A number of at most two digits in a range.
-    fn within(
+    /// Parses a number of up to two digits and checks that it is in `range`.
+    fn number_in_range(
         &mut self,
-        least: usize,
+        min: usize,
         range: std::ops::RangeInclusive<i16>,
         part: &'static str,
         name: &str,
     ) -> Result<i16, TimeError> {
-        let number = self.number(least, 2, part)?;
+        let number = self.number(min, 2, part)?;
         if range.contains(&number) { Ok(number) } else { Err(self.value_error(&format!("{name} out of range"))) }
     }
 
-    /// Nanoseconds, if a point or a comma and digits stand here. What is below a nanosecond is dropped.
+    /// Parses optional fractional seconds after a period or comma, truncated to nanoseconds.
     fn any_fraction(&mut self) -> i32 {
         let [b'.' | b',', digits @ ..] = self.rest else { return 0 };
         let length = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -148,7 +147,7 @@ impl Cursor<'_> {
         nanos(&digits[..length])
     }
 
-    /// Nanoseconds from a point or a comma and six digits.
+    /// Parses a period or comma and exactly six digits. Returns nanoseconds.
     fn micros(&mut self) -> Result<i32, TimeError> {
         let Some(([b'.' | b',', digits @ ..], rest)) = self.rest.split_first_chunk::<7>() else {
             return Err(self.shape_error(".000000"));
@@ -186,9 +185,9 @@ impl Cursor<'_> {
     }
 }
 
-/// The first nine digits of a second's fraction in nanoseconds.
+/// Converts the first nine fractional digits to nanoseconds.
 fn nanos(digits: &[u8]) -> i32 {
-    (0..9).fold(0, |nanos, place| nanos * 10 + digits.get(place).map_or(0, |digit| i32::from(digit - b'0')))
+    (0..9).fold(0, |nanos, index| nanos * 10 + digits.get(index).map_or(0, |digit| i32::from(digit - b'0')))
 }
 
 #[cfg(test)]
@@ -203,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_printed_in_utc_to_the_second_or_microsecond() {
+    fn formats_in_utc() {
         check("2006-01-02T15:04:05Z", "2006-01-02T15:04:05Z", "2006-01-02T15:04:05.000000Z");
         check("2006-01-02T15:04:05+01:30", "2006-01-02T13:34:05Z", "2006-01-02T13:34:05.000000Z");
         check("2024-02-29T23:59:59.123456+00:00", "2024-02-29T23:59:59Z", "2024-02-29T23:59:59.123456Z");
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn only_rfc_3339_is_a_time() {
+    fn rejects_non_rfc_3339_input() {
         for input in [
             "",
             "2006-01-02",
@@ -237,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_read_as_in_go() {
+    fn errors_match_go() {
         for (input, message) in [
             ("nope", "parsing time \"nope\" as \"2006-01-02T15:04:05Z07:00\": cannot parse \"nope\" as \"2006\""),
             ("2006-01-02", "parsing time \"2006-01-02\" as \"2006-01-02T15:04:05Z07:00\": cannot parse \"\" as \"T\""),

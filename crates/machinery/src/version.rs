@@ -1,15 +1,14 @@
-//! Versions: of APIs (`v1`, `v2beta1`) in the order of their priority, and of releases (`1.30.2`) by their
-//! numeric components. Which versions are offered is left to others.
+//! Kubernetes API version priority (`v1`, `v2beta1`) and semantic versions (`1.30.2`).
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-/// The longest text that is read as a version, in bytes.
+/// Maximum length of a version string, in bytes.
 const MAX_LENGTH: usize = 256;
 
-/// Orders API versions by priority: stable before beta before alpha, higher numbers first, and behind
-/// them, by name, all that look otherwise (`CompareKubeAwareVersionStrings`).
+/// Orders API versions like `CompareKubeAwareVersionStrings`: stable, beta, then alpha, each with higher numbers first.
+/// Other strings sort last, alphabetically.
 pub fn by_priority(left: &str, right: &str) -> Ordering {
     match (api_version(left), api_version(right)) {
         (Some(left), Some(right)) => right.cmp(&left),
@@ -19,7 +18,7 @@ pub fn by_priority(left: &str, right: &str) -> Ordering {
     }
 }
 
-/// Whether an API version is stable: `v1`, not `v1beta1`.
+/// Returns whether an API version is stable, like `v1` and unlike `v1beta1`.
 pub fn is_stable(version: &str) -> bool {
     api_version(version).is_some_and(|(stability, ..)| stability == Stability::Stable)
 }
@@ -45,43 +44,40 @@ fn api_version(text: &str) -> Option<(Stability, u64, u64)> {
     Some((stability, major, component(minor)?))
 }
 
-/// Digits only; they may have leading zeros.
+/// Parses a string of digits, allowing leading zeros.
 fn component(text: &str) -> Option<u64> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
-/// Why a text is no version.
+/// An error parsing a version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not a version: it has to be {expected}")]
+#[error("{text:?} is not a valid version: must be {expected}")]
 pub struct VersionError {
-    /// The text.
+    /// The full input.
     pub text: String,
-    /// What it has to be.
+    /// A description of the expected format.
     pub expected: &'static str,
 }
 
-/// The version of a release, as semantic versioning has it: `1.30.2`, `1.31.0-rc.1+build`.
+/// A semantic version, such as `1.30.2` or `1.31.0-rc.1+build`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
-    /// First component.
     pub major: u64,
-    /// Second component.
     pub minor: u64,
-    /// Third component.
     pub patch: u64,
-    /// What follows a dash; empty for a release proper.
+    /// The part after `-`. Empty for a final release.
     pub pre_release: String,
-    /// What follows a plus; tells nothing about order.
+    /// The build metadata after `+`. It does not affect precedence.
     pub build: String,
 }
 
 impl Version {
-    /// A release proper.
+    /// Creates a version without pre-release or build metadata.
     pub const fn new(major: u64, minor: u64, patch: u64) -> Self {
         Version { major, minor, patch, pre_release: String::new(), build: String::new() }
     }
 
-    /// A version of which the second and third component may be absent, being 0 then: `15.4`.
+    /// Parses a version such as `15.4`, in which the minor and patch components default to 0.
     pub fn parse_short(text: &str) -> Result<Self, VersionError> {
         let error = || VersionError { text: text.to_owned(), expected: "one to three numbers such as 15.4 or 1.30.2" };
         let (numbers, pre_release, build) = split(text).ok_or_else(error)?;
@@ -90,13 +86,13 @@ impl Version {
         Ok(Version { major: number(0), minor: number(1), patch: number(2), pre_release, build })
     }
 
-    /// Whether it comes before the release proper.
+    /// Returns whether this is a pre-release.
     pub fn is_pre_release(&self) -> bool {
         !self.pre_release.is_empty()
     }
 }
 
-/// The numbers (one to three), what follows the dash, what follows the plus. A leading `v` is dropped.
+/// Splits a version into one to three numbers, the pre-release and the build metadata. Ignores a leading `v`.
 fn split(text: &str) -> Option<(Vec<u64>, &str, &str)> {
     if text.len() > MAX_LENGTH {
         return None;
@@ -123,7 +119,7 @@ fn split(text: &str) -> Option<(Vec<u64>, &str, &str)> {
 impl FromStr for Version {
     type Err = VersionError;
 
-    /// Reads three numbers and what may follow them; a leading `v` is dropped.
+    /// Parses a full semantic version with an optional leading `v`.
     fn from_str(text: &str) -> Result<Self, VersionError> {
         let error = || VersionError { text: text.to_owned(), expected: "three numbers such as 1.30.2" };
         let (numbers, pre_release, build) = split(text).ok_or_else(error)?;
@@ -146,8 +142,7 @@ impl fmt::Display for Version {
 }
 
 impl Ord for Version {
-    /// The precedence of semantic versioning; versions that differ in their build alone by that, so that
-    /// equal order means equal.
+    /// Compares by semantic version precedence. Build metadata breaks ties, to stay consistent with `Eq`.
     fn cmp(&self, other: &Self) -> Ordering {
         let numbers = |version: &Version| (version.major, version.minor, version.patch);
         numbers(self)
@@ -164,7 +159,7 @@ impl PartialOrd for Version {
 }
 
 fn pre_release_order(left: &str, right: &str) -> Ordering {
-    // None at all is the release proper, which comes last.
+    // A final release sorts after its pre-releases.
     match (left.is_empty(), right.is_empty()) {
         (true, true) => return Ordering::Equal,
         (true, false) => return Ordering::Greater,
@@ -185,7 +180,8 @@ fn pre_release_order(left: &str, right: &str) -> Ordering {
     }
 }
 
-/// Numbers by value and before words. Without leading zeros, the longer number is the larger.
+/// Orders numeric identifiers by value and before alphanumeric ones. Numbers have no leading zeros, so a longer one is
+/// larger.
 fn identifier_order(left: &str, right: &str) -> Ordering {
     let numeric = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     match (numeric(left), numeric(right)) {
@@ -196,8 +192,7 @@ fn identifier_order(left: &str, right: &str) -> Ordering {
     }
 }
 
-/// Which versions are asked for: all (an empty text), those that begin with some numbers (`1`, `1.30`),
-/// or one (`1.30.2`).
+/// A version constraint: any version (empty), a prefix (`1`, `1.30`) or an exact version (`1.30.2`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct VersionRequest {
     numbers: Vec<u64>,
@@ -205,17 +200,17 @@ pub struct VersionRequest {
 }
 
 impl VersionRequest {
-    /// Whether it asks for one version.
+    /// Returns whether the request names an exact version.
     pub fn is_full(&self) -> bool {
         self.numbers.len() == 3
     }
 
-    /// Whether it asks for nothing in particular.
+    /// Returns whether the request is unconstrained.
     pub fn is_any(&self) -> bool {
         self.numbers.is_empty()
     }
 
-    /// Whether `version` is asked for. Pre-releases are only if named in full.
+    /// Returns whether `version` satisfies the request. A pre-release matches only an exact request.
     pub fn matches(&self, version: &Version) -> bool {
         let numbers = [version.major, version.minor, version.patch];
         numbers.starts_with(&self.numbers) && version.pre_release == self.pre_release
@@ -296,8 +291,8 @@ mod tests {
     #[track_caller]
     fn matching(request: &str, expect: &[&str]) {
         let offered = ["1.3.7", "1.30.1", "1.30.2", "1.31.0-rc.1", "2.0.0"];
-        let wanted: VersionRequest = request.parse().expect(request);
-        let matched = offered.into_iter().filter(|text| wanted.matches(&text.parse().expect(text)));
+        let parsed: VersionRequest = request.parse().expect(request);
+        let matched = offered.into_iter().filter(|text| parsed.matches(&text.parse().expect(text)));
         assert_eq!(matched.collect::<Vec<_>>(), expect, "{request}");
     }
 
@@ -316,12 +311,12 @@ mod tests {
         let error = "1.30.x".parse::<VersionRequest>().expect_err("not a version").to_string();
         assert_eq!(
             error,
-            "\"1.30.x\" is not a version: it has to be empty or one to three numbers such as 1.30 or 1.30.2"
+            "\"1.30.x\" is not a valid version: must be empty or one to three numbers such as 1.30 or 1.30.2"
         );
     }
 
     #[test]
-    fn versions_are_ordered_as_semantic_versioning_says() {
+    fn orders_by_semver_precedence() {
         let ordered = [
             "1.0.0-alpha",
             "1.0.0-alpha.1",
@@ -351,7 +346,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn versions_and_requests_print_what_they_read(text in "v?[0-9]{1,3}(\\.[0-9]{1,3}){0,2}(-[a-z1.]{1,4})?") {
+        fn versions_and_requests_round_trip(text in "v?[0-9]{1,3}(\\.[0-9]{1,3}){0,2}(-[a-z1.]{1,4})?") {
             if let Ok(version) = text.parse::<Version>() {
                 prop_assert_eq!(version.to_string().parse::<Version>(), Ok(version.clone()));
                 prop_assert!(text.parse::<VersionRequest>().is_ok_and(|request| request.matches(&version)));
@@ -362,7 +357,7 @@ mod tests {
         }
 
         #[test]
-        fn priority_is_an_order(mut versions in proptest::collection::vec("v?[0-2]((alpha|beta)[0-2])?", 0..12)) {
+        fn priority_order_is_consistent(mut versions in proptest::collection::vec("v?[0-2]((alpha|beta)[0-2])?", 0..12)) {
             versions.sort_by(|left, right| by_priority(left, right));
             for pair in versions.windows(2) {
                 prop_assert_ne!(by_priority(&pair[1], &pair[0]), Ordering::Less);

@@ -1,7 +1,7 @@
-//! Whatever clients send: readers of JSON, YAML, patches, selectors and schemas take mutated and deep input on
-//! a small stack without a panic. Which input is right is tested where each reader is written.
+//! Fuzz tests for untrusted input. The JSON, YAML, patch, selector and schema parsers must handle mutated and deeply
+//! nested input on a small stack without panicking. Each parser's own tests cover correctness.
 //!
-//! `ALLOTMENT_SOAK` makes the long run that `cargo xtask verify --soak` asks for.
+//! `cargo xtask verify --soak` sets `ALLOTMENT_SOAK` for a longer run.
 
 use allotment_machinery::field::Path;
 use allotment_machinery::json::{self, Value};
@@ -12,20 +12,19 @@ use allotment_machinery::schema::{self, Schema, parse_structural};
 use allotment_machinery::selector::{FieldSelector, LabelSelector};
 use allotment_machinery::yaml;
 
-/// The stack that all of it has to do with, in bytes.
+/// Stack size of the test threads, in bytes.
 const STACK: usize = 256 * 1024;
-/// The stack for objects of the greatest depth: frames of builds that are not optimised are several times as
-/// large.
+/// Stack size for maximally nested values. Unoptimized builds use much larger stack frames.
 const DEEP_STACK: usize = if cfg!(debug_assertions) { 1 << 20 } else { STACK };
-/// Cases of each reader in an ordinary run.
+/// Number of cases per parser in a normal run.
 const CASES: u64 = 300;
-/// Cases in a soak.
+/// Number of cases per parser in a soak run.
 const SOAK_CASES: u64 = 100_000;
 
-/// SplitMix64: small, seeded, good enough to mutate texts.
-struct Dice(u64);
+/// A seeded SplitMix64 generator.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -35,7 +34,7 @@ impl Dice {
         usize::try_from(mixed % u64::try_from(bound.max(1)).expect("fits")).expect("fits")
     }
 
-    /// A text that was right once, changed in a few places.
+    /// Picks a valid input from `seeds` and applies a few random mutations.
     fn mutated(&mut self, seeds: &[&str], words: &[&str]) -> String {
         let mut bytes = seeds[self.below(seeds.len())].as_bytes().to_vec();
         for _ in 0..=self.below(5) {
@@ -58,16 +57,16 @@ impl Dice {
 
 fn on_stack(bytes: usize, body: impl FnOnce() + Send + 'static) {
     let thread = std::thread::Builder::new().stack_size(bytes).spawn(body).expect("a thread");
-    assert!(thread.join().is_ok(), "see above");
+    assert!(thread.join().is_ok(), "the test thread panicked");
 }
 
-fn run(seeds: &'static [&'static str], words: &'static [&'static str], case: fn(&str, &mut Dice)) {
+fn run(seeds: &'static [&'static str], words: &'static [&'static str], case: fn(&str, &mut Rng)) {
     let count = if std::env::var_os("ALLOTMENT_SOAK").is_some() { SOAK_CASES } else { CASES };
     on_stack(STACK, move || {
         for seed in 0..count {
-            let mut dice = Dice(seed);
-            let text = dice.mutated(seeds, words);
-            case(&text, &mut dice);
+            let mut rng = Rng(seed);
+            let text = rng.mutated(seeds, words);
+            case(&text, &mut rng);
         }
     });
 }
@@ -82,15 +81,15 @@ const WORDS: &[&str] = &[
 ];
 
 #[test]
-fn any_text_is_json_or_is_not() {
+fn fuzz_json() {
     run(OBJECTS, WORDS, |text, _| {
         let Ok(value) = json::parse(text.as_bytes()) else { return };
-        assert_eq!(json::parse(&value.to_vec()).as_ref(), Ok(&value), "what was read is read again as the same");
+        assert_eq!(json::parse(&value.to_vec()).as_ref(), Ok(&value), "parsed JSON must round-trip");
     });
 }
 
 #[test]
-fn any_text_is_yaml_or_is_not() {
+fn fuzz_yaml() {
     const SEEDS: &[&str] = &[
         "apiVersion: v1\nmetadata: {name: a, labels: {x: 'y'}}\ndata:\n  k: |\n    text\n  n: \"1\"\n",
         "a: &a [1, 2]\nb: *a\nc: !!str 5\n---\n- - - x\n  - ? y\n    : z\n",
@@ -99,15 +98,15 @@ fn any_text_is_yaml_or_is_not() {
 }
 
 #[test]
-fn any_patch_applies_or_does_not() {
+fn fuzz_patches() {
     const PATCHES: &[&str] = &[
         r#"[{"op":"add","path":"/data/x","value":{"a":[1]}},{"op":"copy","from":"/data","path":"/data/y"}]"#,
         r#"[{"op":"move","from":"/spec/l/0","path":"/spec/l/-"},{"op":"test","path":"","value":{}}]"#,
         r#"{"data":{"k":null,"$patch":"replace"},"spec":{"$retainKeys":["l"],"$setElementOrder/l":[{"k":"b"}]}}"#,
     ];
-    run(PATCHES, WORDS, |text, dice| {
+    run(PATCHES, WORDS, |text, rng| {
         let Ok(patch) = json::parse(text.as_bytes()) else { return };
-        let object = json::parse(OBJECTS[dice.below(OBJECTS.len())].as_bytes()).expect("right");
+        let object = json::parse(OBJECTS[rng.below(OBJECTS.len())].as_bytes()).expect("valid JSON");
         if let Ok(operations) = JsonPatch::decode(patch.clone()) {
             drop(operations.apply(object.clone()));
         }
@@ -119,27 +118,27 @@ fn any_patch_applies_or_does_not() {
 }
 
 #[test]
-fn any_selector_is_read_or_refused() {
+fn fuzz_selectors() {
     const SEEDS: &[&str] =
         &["a in (b,c),!d,e!=f,g>1", "metadata.name=a,spec.x!=b\\,c", ".spec.l[?(@.k==\"a\")].v[0:2]"];
     run(SEEDS, WORDS, |text, _| {
         drop(text.parse::<LabelSelector>());
         drop(text.parse::<FieldSelector>());
         if let Ok(path) = text.parse::<JsonPath>() {
-            let object = json::parse(OBJECTS[1].as_bytes()).expect("right");
+            let object = json::parse(OBJECTS[1].as_bytes()).expect("valid JSON");
             let _ = path.find(&object);
         }
     });
 }
 
 #[test]
-fn any_schema_is_structural_or_is_not() {
+fn fuzz_schemas() {
     const SCHEMAS: &[&str] = &[
         r#"{"type":"object","properties":{"spec":{"type":"object","properties":{"l":{"type":"array","items":{"type":"object","properties":{"k":{"type":"string","pattern":"^a+(b|c)*$"},"v":{"type":"number","default":1}}}}}}}}"#,
     ];
     run(SCHEMAS, WORDS, |text, _| {
-        let Ok(given) = json::parse(text.as_bytes()) else { return };
-        let Ok(structural) = parse_structural(&given, &Path::new("s")) else { return };
+        let Ok(input) = json::parse(text.as_bytes()) else { return };
+        let Ok(structural) = parse_structural(&input, &Path::new("s")) else { return };
         let Ok(Value::Object(mut object)) = json::parse(OBJECTS[1].as_bytes()) else { return };
         schema::prune(&structural, &mut object);
         schema::apply_defaults(&structural, &mut object);
@@ -148,7 +147,7 @@ fn any_schema_is_structural_or_is_not() {
 }
 
 #[test]
-fn the_deepest_objects_fit_a_small_stack() {
+fn maximum_depth_fits_a_small_stack() {
     on_stack(DEEP_STACK, || {
         for (open, close) in [("[", "]"), ("{\"a\":", "}")] {
             let text = |depth: usize| format!("{}1{}", open.repeat(depth), close.repeat(depth));

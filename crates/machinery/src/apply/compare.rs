@@ -1,4 +1,4 @@
-//! What differs between two values of a type.
+//! Schema-aware comparison of two objects.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +11,24 @@ use crate::json::{Map, Value};
 /// The fields in which two objects differ.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
-    /// Fields that only the first one has.
+    /// Fields present only in the old object.
     pub removed: FieldSet,
-    /// Fields that both have and that differ.
+    /// Fields present in both objects with different values.
     pub modified: FieldSet,
-    /// Fields that only the second one has.
+    /// Fields present only in the new object.
     pub added: FieldSet,
 }
 
 impl Comparison {
-    /// What differs between two objects of type `ty`.
+    /// Compares two objects of type `ty`.
     pub fn of(old: &Map, new: &Map, ty: TypeRef<'_>) -> Comparison {
         match ty.resolve().map {
-            Some(map) if !map.atomic => members(&map, Some(old), Some(new)),
+            Some(map) if !map.atomic => compare_maps(&map, Some(old), Some(new)),
             _ => Comparison::default(),
         }
     }
 
-    /// Leaves `fields`, and what lies within them, out of the comparison.
+    /// Excludes `fields` and their descendants from the comparison.
     #[must_use]
     pub fn excluding(self, fields: &FieldSet) -> Comparison {
         if fields.is_empty() {
@@ -41,13 +41,13 @@ impl Comparison {
         }
     }
 
-    /// Whether nothing differs.
+    /// Returns whether the objects are equal.
     pub fn is_same(&self) -> bool {
         self.removed.is_empty() && self.modified.is_empty() && self.added.is_empty()
     }
 
-    fn take(&mut self, element: PathElement, found: Found) {
-        if found.is_none() {
+    fn record(&mut self, element: PathElement, diff: ValueDiff) {
+        if diff.is_empty() {
             return;
         }
         let put = |set: &mut FieldSet, member: bool, children: FieldSet| {
@@ -55,9 +55,9 @@ impl Comparison {
                 set.push(Node { element: element.clone(), member, children });
             }
         };
-        put(&mut self.removed, found.itself == Some(Change::Removed), found.within.removed);
-        put(&mut self.modified, found.itself == Some(Change::Modified), found.within.modified);
-        put(&mut self.added, found.itself == Some(Change::Added), found.within.added);
+        put(&mut self.removed, diff.change == Some(Change::Removed), diff.children.removed);
+        put(&mut self.modified, diff.change == Some(Change::Modified), diff.children.modified);
+        put(&mut self.added, diff.change == Some(Change::Added), diff.children.added);
     }
 
     fn union(self, other: Comparison) -> Comparison {
@@ -79,67 +79,66 @@ enum Change {
     Added,
 }
 
-/// What happened to a value itself, and what to those within it.
+/// The change to a value itself and the changes to its descendants.
 #[derive(Default)]
-struct Found {
-    itself: Option<Change>,
-    within: Comparison,
+struct ValueDiff {
+    change: Option<Change>,
+    children: Comparison,
 }
 
-impl Found {
-    /// Whether nothing happened.
-    fn is_none(&self) -> bool {
-        self.itself.is_none() && self.within.is_same()
+impl ValueDiff {
+    fn is_empty(&self) -> bool {
+        self.change.is_none() && self.children.is_same()
     }
 }
 
-/// What a form of the type says of two values.
-enum Form {
-    /// They are one value each.
+/// The result of comparing two values as a scalar, list or map.
+enum AtomDiff {
+    /// The values must be compared atomically.
     Leaf,
-    /// What is within them differs so.
+    /// The values are granular, and their children differ as given.
     Inner(Comparison),
 }
 
-/// Compares two values of which at most one is absent.
-fn values(old: Option<&Value>, new: Option<&Value>, ty: TypeRef<'_>) -> Found {
-    // Equal values have equal fields; most are equal, and this is the cheapest way to see it.
+/// Compares two values, at least one of which is present.
+fn compare_values(old: Option<&Value>, new: Option<&Value>, ty: TypeRef<'_>) -> ValueDiff {
+    // Fast path: most values are unchanged.
     if let (Some(old), Some(new)) = (old, new)
         && old == new
     {
-        return Found::default();
+        return ValueDiff::default();
     }
     let atom = ty.resolve();
-    let (of_old, of_new) = (atom.deduced(old), atom.deduced(new));
-    let mut within = Comparison::default();
-    let mut itself = None;
-    let form = match (old, new) {
-        (_, None) => form(of_old, old, new),
-        (Some(_), Some(_)) if !of_old.is_same(&of_new) => {
-            // The value changed its form: first it is looked at as what it was, then as what it is.
-            match form(of_old, old, new) {
-                Form::Leaf => itself = leaf(old, new),
-                Form::Inner(inner) => within = inner,
+    let (old_atom, new_atom) = (atom.deduced(old), atom.deduced(new));
+    let mut children = Comparison::default();
+    let mut change = None;
+    let atom_diff = match (old, new) {
+        (_, None) => compare_atoms(old_atom, old, new),
+        (Some(_), Some(_)) if !old_atom.is_same(&new_atom) => {
+            // The value changed its type, so compare it under the old atom and then under the new one.
+            match compare_atoms(old_atom, old, new) {
+                AtomDiff::Leaf => change = compare_leaves(old, new),
+                AtomDiff::Inner(inner) => children = inner,
             }
-            form(of_new, old, new)
+            compare_atoms(new_atom, old, new)
         }
-        _ => form(of_new, old, new),
+        _ => compare_atoms(new_atom, old, new),
     };
-    match form {
-        Form::Leaf => itself = leaf(old, new).or(itself),
-        Form::Inner(inner) => {
-            within = within.union(inner);
-            itself = match (old, new) {
+    match atom_diff {
+        AtomDiff::Leaf => change = compare_leaves(old, new).or(change),
+        AtomDiff::Inner(inner) => {
+            children = children.union(inner);
+            change = match (old, new) {
                 (None, _) => Some(Change::Added),
                 (_, None) => Some(Change::Removed),
-                _ => itself,
+                _ => change,
             };
         }
     }
-    Found { itself, within }
+    ValueDiff { change, children }
 }
 
-fn leaf(old: Option<&Value>, new: Option<&Value>) -> Option<Change> {
+fn compare_leaves(old: Option<&Value>, new: Option<&Value>) -> Option<Change> {
     match (old, new) {
         (None, _) => Some(Change::Added),
         (_, None) => Some(Change::Removed),
@@ -147,28 +146,28 @@ fn leaf(old: Option<&Value>, new: Option<&Value>) -> Option<Change> {
     }
 }
 
-fn form(atom: super::types::Atom<'_>, old: Option<&Value>, new: Option<&Value>) -> Form {
+fn compare_atoms(atom: super::types::Atom<'_>, old: Option<&Value>, new: Option<&Value>) -> AtomDiff {
     if let Some(map) = atom.map {
         let (old, new) = (old.and_then(Value::as_object), new.and_then(Value::as_object));
         let empty = old.is_none_or(Map::is_empty) && new.is_none_or(Map::is_empty);
-        return if map.atomic || empty { Form::Leaf } else { Form::Inner(members(&map, old, new)) };
+        return if map.atomic || empty { AtomDiff::Leaf } else { AtomDiff::Inner(compare_maps(&map, old, new)) };
     }
     if atom.scalar.is_some() {
-        return Form::Leaf;
+        return AtomDiff::Leaf;
     }
     if let Some(list) = atom.list {
         let (old, new) = (old.and_then(Value::as_array), new.and_then(Value::as_array));
         let empty = old.is_none_or(<[Value]>::is_empty) && new.is_none_or(<[Value]>::is_empty);
         return if list.atomic || empty {
-            Form::Leaf
+            AtomDiff::Leaf
         } else {
-            Form::Inner(items(&list, old.unwrap_or_default(), new.unwrap_or_default()))
+            AtomDiff::Inner(compare_lists(&list, old.unwrap_or_default(), new.unwrap_or_default()))
         };
     }
-    Form::Inner(Comparison::default())
+    AtomDiff::Inner(Comparison::default())
 }
 
-fn members(map: &MapAtom<'_>, old: Option<&Map>, new: Option<&Map>) -> Comparison {
+fn compare_maps(map: &MapAtom<'_>, old: Option<&Map>, new: Option<&Map>) -> Comparison {
     let mut out = Comparison::default();
     let mut left = old.into_iter().flat_map(Map::iter).peekable();
     let mut right = new.into_iter().flat_map(Map::iter).peekable();
@@ -178,49 +177,49 @@ fn members(map: &MapAtom<'_>, old: Option<&Map>, new: Option<&Map>) -> Compariso
             (Some((name, _)), None) | (None, Some((name, _))) => *name,
             (Some((old, _)), Some((new, _))) => *old.min(new),
         };
-        let old = left.next_if(|(have, _)| *have == name).map(|(_, value)| value);
-        let new = right.next_if(|(have, _)| *have == name).map(|(_, value)| value);
-        let found = values(old, new, map.member(name));
-        if !found.is_none() {
-            out.take(PathElement::field(name), found);
+        let old = left.next_if(|(key, _)| *key == name).map(|(_, value)| value);
+        let new = right.next_if(|(key, _)| *key == name).map(|(_, value)| value);
+        let diff = compare_values(old, new, map.child_type(name));
+        if !diff.is_empty() {
+            out.record(PathElement::field(name), diff);
         }
     }
 }
 
-fn items(list: &ListAtom<'_>, old: &[Value], new: &[Value]) -> Comparison {
-    let mut by_step: BTreeMap<PathElement, (Vec<&Value>, Vec<&Value>)> = BTreeMap::new();
+fn compare_lists(list: &ListAtom<'_>, old: &[Value], new: &[Value]) -> Comparison {
+    let mut by_key: BTreeMap<PathElement, (Vec<&Value>, Vec<&Value>)> = BTreeMap::new();
     for item in old {
-        if let Ok(step) = list.path_element(item) {
-            by_step.entry(step).or_default().0.push(item);
+        if let Ok(key) = list.path_element(item) {
+            by_key.entry(key).or_default().0.push(item);
         }
     }
     for item in new {
-        if let Ok(step) = list.path_element(item) {
-            by_step.entry(step).or_default().1.push(item);
+        if let Ok(key) = list.path_element(item) {
+            by_key.entry(key).or_default().1.push(item);
         }
     }
     let element = list.element();
     let mut out = Comparison::default();
-    for (step, (old, new)) in by_step {
-        let found = match (old.as_slice(), new.as_slice()) {
-            ([] | [_], [] | [_]) => values(old.first().copied(), new.first().copied(), element),
-            // Elements with one key are one value together.
+    for (key, (old, new)) in by_key {
+        let diff = match (old.as_slice(), new.as_slice()) {
+            ([] | [_], [] | [_]) => compare_values(old.first().copied(), new.first().copied(), element),
+            // Items with duplicate keys are treated as one atomic value.
             ([_, _, ..], [_, _, ..]) => {
                 let same = old.len() == new.len() && old.iter().zip(&new).all(|(old, new)| scalar::equal(old, new));
-                Found { itself: (!same).then_some(Change::Modified), within: Comparison::default() }
+                ValueDiff { change: (!same).then_some(Change::Modified), children: Comparison::default() }
             }
             ([_, _, ..], _) => {
-                let single = new.first().map(|new| values(None, Some(new), element)).unwrap_or_default();
-                out.take(step.clone(), single);
-                Found { itself: Some(Change::Removed), within: Comparison::default() }
+                let single = new.first().map(|new| compare_values(None, Some(new), element)).unwrap_or_default();
+                out.record(key.clone(), single);
+                ValueDiff { change: Some(Change::Removed), children: Comparison::default() }
             }
             (_, _) => {
-                let single = old.first().map(|old| values(Some(old), None, element)).unwrap_or_default();
-                out.take(step.clone(), single);
-                Found { itself: Some(Change::Added), within: Comparison::default() }
+                let single = old.first().map(|old| compare_values(Some(old), None, element)).unwrap_or_default();
+                out.record(key.clone(), single);
+                ValueDiff { change: Some(Change::Added), children: Comparison::default() }
             }
         };
-        out.take(step, found);
+        out.record(key, diff);
     }
     out
 }

@@ -1,7 +1,7 @@
-//! Taking back what managers own of fields that are gone.
+//! Removes ownership of fields that an object no longer has.
 //!
-//! Who owns what is settled before admission. What admission then takes out of an object would stay owned by whoever
-//! sent it, and be a conflict for everybody else who applies it.
+//! Managed fields are computed before admission. A field that admission removes would otherwise stay owned by the
+//! sender and cause conflicts for other appliers.
 
 use super::element::PathElement;
 use super::managers::Managers;
@@ -9,17 +9,16 @@ use super::set::{FieldSet, Node};
 use super::track::set_managers;
 use crate::json::{Map, Value};
 
-/// Takes fields that the object does not have, at these places or within them, from those who own them. Owners that cannot
-/// be read stay as they are.
-pub fn disown_absent(object: &mut Map, places: &[&[&str]]) {
+/// Removes absent fields at or below `paths` from every manager. Leaves undecodable `managedFields` unchanged.
+pub fn disown_absent(object: &mut Map, paths: &[&[&str]]) {
     let entries = object.get("metadata").and_then(|metadata| metadata.get("managedFields"));
     let Ok(mut managers) = Managers::decode(entries) else { return };
     let mut changed = false;
-    for place in places {
+    for path in paths {
         managers.retain(|_, managed| {
-            let left = present_at(&managed.fields, place, object);
-            changed |= left != managed.fields;
-            managed.fields = left;
+            let retained = present_at(&managed.fields, path, object);
+            changed |= retained != managed.fields;
+            managed.fields = retained;
             !managed.fields.is_empty()
         });
     }
@@ -28,67 +27,67 @@ pub fn disown_absent(object: &mut Map, places: &[&[&str]]) {
     }
 }
 
-/// Of a set all that is not at that place, and of what is there the fields that there are.
-fn present_at(set: &FieldSet, place: &[&str], object: &Map) -> FieldSet {
-    let Some((name, rest)) = place.split_first() else { return present_in(set, object) };
-    let mut left = FieldSet::new();
+/// Returns `set` without the fields at or below `path` that `object` lacks.
+fn present_at(set: &FieldSet, path: &[&str], object: &Map) -> FieldSet {
+    let Some((name, rest)) = path.split_first() else { return present_in(set, object) };
+    let mut retained = FieldSet::new();
     for node in set.nodes() {
         if node.element.name() != Some(name) {
-            left.push(node.clone());
+            retained.push(node.clone());
             continue;
         }
         match object.get(name) {
             Some(Value::Object(inner)) if !rest.is_empty() => {
                 let children = present_at(&node.children, rest, inner);
-                left.push(Node { element: node.element.clone(), member: node.member, children });
+                retained.push(Node { element: node.element.clone(), member: node.member, children });
             }
-            Some(value) if rest.is_empty() => left.push(kept(node, value)),
+            Some(value) if rest.is_empty() => retained.push(retain_present(node, value)),
             _ => {}
         }
     }
-    left
+    retained
 }
 
 fn present_in(set: &FieldSet, object: &Map) -> FieldSet {
-    let mut left = FieldSet::new();
+    let mut retained = FieldSet::new();
     for node in set.nodes() {
         let value = node.element.name().and_then(|name| object.get(name));
         if let Some(value) = value {
-            left.push(kept(node, value));
+            retained.push(retain_present(node, value));
         }
     }
-    left
+    retained
 }
 
-/// A node whose field is there, with those of its children that are.
-fn kept(node: &Node, value: &Value) -> Node {
+/// Copies `node`, keeping only the children that exist in `value`.
+fn retain_present(node: &Node, value: &Value) -> Node {
     let children = match value {
         Value::Object(object) => present_in(&node.children, object),
-        Value::Array(items) => present_among(&node.children, items),
+        Value::Array(items) => present_in_list(&node.children, items),
         _ => FieldSet::new(),
     };
     Node { element: node.element.clone(), member: node.member, children }
 }
 
-fn present_among(set: &FieldSet, items: &[Value]) -> FieldSet {
-    let mut left = FieldSet::new();
+fn present_in_list(set: &FieldSet, items: &[Value]) -> FieldSet {
+    let mut retained = FieldSet::new();
     for node in set.nodes() {
         let item = match &node.element {
-            PathElement::Key(members) => items.iter().find(|item| {
-                members.iter().all(|(name, value)| item.get(name).is_some_and(|have| is_same(have, value)))
+            PathElement::Key(key_fields) => items.iter().find(|item| {
+                key_fields.iter().all(|(name, value)| item.get(name).is_some_and(|actual| is_same(actual, value)))
             }),
             PathElement::Value(value) => items.iter().find(|item| is_same(item, value)),
             PathElement::Index(index) => usize::try_from(*index).ok().and_then(|index| items.get(index)),
             PathElement::Field(_) => None,
         };
         if let Some(item) = item {
-            left.push(kept(node, item));
+            retained.push(retain_present(node, item));
         }
     }
-    left
+    retained
 }
 
-/// As sets compare them: numbers by value.
+/// Compares values as field sets do, so `1` equals `1.0`.
 fn is_same(left: &Value, right: &Value) -> bool {
     PathElement::Value(left.clone()) == PathElement::Value(right.clone())
 }
@@ -98,7 +97,7 @@ mod tests {
     use super::*;
     use crate::json;
 
-    const PLACES: [&[&str]; 2] = [&["spec", "kubernetes"], &["spec", "images"]];
+    const PATHS: [&[&str]; 2] = [&["spec", "kubernetes"], &["spec", "images"]];
 
     #[track_caller]
     fn check(spec: Value, fields: Value, expect: Value) {
@@ -108,14 +107,14 @@ mod tests {
         };
         let mut object = json!({"metadata": {"name": "n", "managedFields": (entries(fields))}, "spec": spec});
         let object = object.as_object_mut().expect("an object");
-        disown_absent(object, &PLACES);
-        let left = object.get("metadata").and_then(|metadata| metadata.get("managedFields")).cloned();
+        disown_absent(object, &PATHS);
+        let actual = object.get("metadata").and_then(|metadata| metadata.get("managedFields")).cloned();
         let expect = if expect.is_null() { None } else { Some(entries(expect)) };
-        assert_eq!(left, expect);
+        assert_eq!(actual, expect);
     }
 
     #[test]
-    fn what_is_gone_is_owned_by_nobody_and_all_else_by_whom_it_was() {
+    fn disowns_only_absent_fields_below_the_paths() {
         let fields = json!({"f:spec": {"f:parent": {}, "f:gone": {},
             "f:kubernetes": {".": {}, "f:versions": {".": {},
                 "k:{\"version\":\"1\"}": {".": {}, "f:version": {}}, "k:{\"version\":\"2\"}": {".": {}, "f:date": {}}}}}});
@@ -129,12 +128,12 @@ mod tests {
     }
 
     #[test]
-    fn whoever_owned_nothing_else_is_no_owner_any_more() {
+    fn removes_managers_left_without_fields() {
         check(json!({}), json!({"f:spec": {"f:images": {"k:{\"name\":\"a\"}": {".": {}}}}}), Value::Null);
     }
 
     #[test]
-    fn elements_are_found_by_key_by_value_and_by_place() {
+    fn matches_items_by_key_value_and_index() {
         let fields = json!({"f:spec": {"f:images": {"i:0": {}, "i:2": {}, "k:{\"name\":1}": {".": {}}, "v:\"x\"": {}, "v:\"y\"": {}}}});
         check(
             json!({"images": ["x", {"name": 1}]}),
@@ -144,10 +143,10 @@ mod tests {
     }
 
     #[test]
-    fn owners_that_cannot_be_read_stay() {
+    fn ignores_undecodable_managed_fields() {
         let mut object = json!({"metadata": {"managedFields": [{"operation": "Other"}]}});
         let before = object.clone();
-        disown_absent(object.as_object_mut().expect("an object"), &PLACES);
+        disown_absent(object.as_object_mut().expect("an object"), &PATHS);
         assert_eq!(object, before);
     }
 }

@@ -1,4 +1,4 @@
-//! One step of a field path: how a value is chosen among those of its parent, its order and its texts.
+//! Path elements: their ordering, serialization and display format.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -6,45 +6,45 @@ use std::fmt;
 use super::scalar;
 use crate::json::{self, Value};
 
-/// A step from a value to one within it.
+/// One element of a field path, which selects a child of a map or list.
 ///
-/// Steps have an order, that of `FieldsV1`: members by name, elements by key, by value, by position.
+/// Elements sort as in `FieldsV1`: field names first, then keys, values and indexes.
 #[derive(Clone, Debug)]
 pub enum PathElement {
-    /// The member of this name.
+    /// A field of a map.
     Field(Box<str>),
-    /// The element of a list whose members have these values, sorted by name.
+    /// An item of an associative list, identified by its key fields. The fields are sorted by name.
     Key(Box<[(Box<str>, Value)]>),
-    /// The element of a set that is this value.
+    /// An item of a set, identified by its value.
     Value(Value),
-    /// The element at this position.
+    /// An item of a list, identified by its index.
     Index(i64),
 }
 
-/// Why a text is no step of a path.
+/// An error parsing a path element.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ElementError {
-    /// It is of a kind that is not known, perhaps of a later version.
+    /// The type prefix is unknown, possibly because a newer version wrote it.
     #[error("unknown path element type")]
     UnknownKind,
-    /// It is malformed.
+    /// The syntax is invalid.
     #[error("{0}")]
     Malformed(String),
 }
 
 impl PathElement {
-    /// The step to the member `name`.
+    /// Creates an element that selects the field `name`.
     pub fn field(name: &str) -> Self {
         PathElement::Field(name.into())
     }
 
-    /// The step to the element with these members.
-    pub fn key(mut members: Vec<(Box<str>, Value)>) -> Self {
-        members.sort_by(|left, right| left.0.cmp(&right.0));
-        PathElement::Key(members.into())
+    /// Creates an element that selects the list item with these key fields.
+    pub fn key(mut fields: Vec<(Box<str>, Value)>) -> Self {
+        fields.sort_by(|left, right| left.0.cmp(&right.0));
+        PathElement::Key(fields.into())
     }
 
-    /// The name, if this is a step to a member.
+    /// Returns the field name if this element selects a field.
     pub fn name(&self) -> Option<&str> {
         match self {
             PathElement::Field(name) => Some(name),
@@ -52,12 +52,13 @@ impl PathElement {
         }
     }
 
-    /// Reads the form that steps have as keys of `FieldsV1`: `f:spec`, `k:{"name":"a"}`, `v:1`, `i:0`.
+    /// Parses a `FieldsV1` key, such as `f:spec`, `k:{"name":"a"}`, `v:1` or `i:0`. Numbers in keys and values are
+    /// parsed as floats, as in structured-merge-diff.
     ///
     /// # Errors
-    /// Text of another form. Numbers are read as floats, as the reference does.
+    /// Fails if the prefix is unknown or the syntax is invalid.
     pub fn parse(text: &str) -> Result<Self, ElementError> {
-        let malformed = |why: String| ElementError::Malformed(why);
+        let malformed = |message: String| ElementError::Malformed(message);
         let bytes = text.as_bytes();
         if bytes.len() < 2 {
             return Err(malformed("key must be 2 characters long:".to_owned()));
@@ -76,23 +77,23 @@ impl PathElement {
             b'v' => Ok(PathElement::Value(value(rest)?)),
             b'k' => match value(rest)? {
                 Value::Object(map) => Ok(PathElement::key(map.into_iter().map(|(k, v)| (k.into(), v)).collect())),
-                other => Err(malformed(format!("a key is an object, not a {}", other.type_name()))),
+                other => Err(malformed(format!("list key must be an object, got {}", other.type_name()))),
             },
             b'i' => rest
                 .parse()
                 .map(PathElement::Index)
-                .map_err(|_| malformed(format!("{rest:?} is no position in a list"))),
+                .map_err(|_| malformed(format!("{rest:?} is not a valid list index"))),
             _ => Err(ElementError::UnknownKind),
         }
     }
 
-    /// The form that [`PathElement::parse`] reads.
+    /// Serializes the element in the format that [`PathElement::parse`] accepts.
     pub fn text(&self) -> String {
         match self {
             PathElement::Field(name) => ["f:", &**name].concat(),
-            PathElement::Key(members) => {
+            PathElement::Key(fields) => {
                 let mut out = String::from("k:{");
-                for (index, (name, value)) in members.iter().enumerate() {
+                for (index, (name, value)) in fields.iter().enumerate() {
                     if index > 0 {
                         out.push(',');
                     }
@@ -154,27 +155,27 @@ impl PartialEq for PathElement {
 
 impl Eq for PathElement {}
 
-/// For people: `.spec`, `[name="a"]`, `[=1]`, `[0]`.
+/// Formats the element for messages: `.spec`, `[name="a"]`, `[=1]` or `[0]`.
 impl fmt::Display for PathElement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             PathElement::Field(name) => write!(f, ".{name}"),
-            PathElement::Key(members) => {
+            PathElement::Key(fields) => {
                 f.write_str("[")?;
-                for (index, (name, value)) in members.iter().enumerate() {
+                for (index, (name, value)) in fields.iter().enumerate() {
                     let comma = if index > 0 { "," } else { "" };
-                    write!(f, "{comma}{name}={}", scalar::shown(value))?;
+                    write!(f, "{comma}{name}={}", scalar::display(value))?;
                 }
                 f.write_str("]")
             }
-            PathElement::Value(value) => write!(f, "[={}]", scalar::shown(value)),
+            PathElement::Value(value) => write!(f, "[={}]", scalar::display(value)),
             PathElement::Index(index) => write!(f, "[{index}]"),
         }
     }
 }
 
-/// Shows a path, step after step.
-pub fn show_path(path: &[&PathElement]) -> String {
+/// Formats a path for messages.
+pub fn format_path(path: &[&PathElement]) -> String {
     path.iter().map(ToString::to_string).collect()
 }
 
@@ -184,14 +185,14 @@ mod tests {
     use crate::json;
 
     #[track_caller]
-    fn check(text: &str, written: &str, shown: &str) {
+    fn check(text: &str, serialized: &str, displayed: &str) {
         let element = PathElement::parse(text).expect(text);
-        assert_eq!((element.text().as_str(), element.to_string().as_str()), (written, shown));
-        assert_eq!(PathElement::parse(written).expect(written), element);
+        assert_eq!((element.text().as_str(), element.to_string().as_str()), (serialized, displayed));
+        assert_eq!(PathElement::parse(serialized).expect(serialized), element);
     }
 
     #[test]
-    fn steps_have_one_form_each() {
+    fn serializes_canonically() {
         check("f:spec", "f:spec", ".spec");
         check("f:a.b/c", "f:a.b/c", ".a.b/c");
         check("f:", "f:", ".");
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused_and_unknown_kinds_are_told_apart() {
+    fn distinguishes_malformed_elements_from_unknown_types() {
         for text in ["", "f", "fa", "v:", "k:1", "k:{", "i:x", "v:{"] {
             assert!(matches!(PathElement::parse(text), Err(ElementError::Malformed(_))), "{text}");
         }
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn members_come_before_keys_before_values_before_positions() {
+    fn orders_fields_keys_values_then_indexes() {
         let texts = [
             "f:a",
             "f:b",

@@ -1,37 +1,37 @@
-//! Sets of fields as `FieldsV1` writes them: nested objects whose keys are steps, `.` for the field itself
-//! where fields within it are in the set too.
+//! The `FieldsV1` encoding of field sets: nested objects keyed by path element. The key `.` marks a field that is a
+//! member of the set and also has children in it.
 
 use super::element::{ElementError, PathElement};
 use super::scalar;
 use super::set::{FieldSet, Node};
 use crate::json::{Map, Value};
 
-/// Why a value is no set of fields.
+/// An error decoding `FieldsV1`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FieldsError {
-    /// A key is no step.
+    /// A key is not a valid path element.
     #[error("parsing key as path element: {0}")]
     Element(ElementError),
-    /// Something else than an object stands below a key.
-    #[error("a set of fields is made of objects, not of a {0}")]
+    /// A value is not an object.
+    #[error("fieldsV1 values must be objects, got {0}")]
     NoObject(&'static str),
 }
 
 impl FieldSet {
-    /// Reads `fieldsV1`. Steps of kinds that are not known are left out with all below them.
+    /// Decodes `fieldsV1`, skipping path elements of unknown types and their children.
     ///
     /// # Errors
-    /// Malformed steps, or values that are no objects.
+    /// Fails if a path element is malformed or a value is not an object.
     pub fn from_fields(fields: &Value) -> Result<FieldSet, FieldsError> {
         Ok(read(fields)?.1)
     }
 
-    /// The set as `fieldsV1`.
+    /// Encodes the set as `fieldsV1`.
     pub fn to_fields(&self) -> Value {
         Value::Object(write(self, false))
     }
 
-    /// The set as the bytes of `fieldsV1`, members in the order of their steps rather than of their texts.
+    /// Serializes the set as `fieldsV1` JSON, with keys in path element order instead of string order.
     pub fn to_json(&self) -> String {
         let mut out = String::new();
         write_text(self, false, &mut out);
@@ -39,7 +39,7 @@ impl FieldSet {
     }
 }
 
-/// Whether the field itself is meant, and which ones within it.
+/// Returns whether the field itself is a member, and the set of its children.
 fn read(value: &Value) -> Result<(bool, FieldSet), FieldsError> {
     let map = match value {
         Value::Object(map) => map,
@@ -47,10 +47,10 @@ fn read(value: &Value) -> Result<(bool, FieldSet), FieldsError> {
         other => return Err(FieldsError::NoObject(other.type_name())),
     };
     let mut children = FieldSet::new();
-    let mut itself = false;
+    let mut is_member = false;
     for (key, value) in map.iter() {
         if key == "." {
-            itself = true;
+            is_member = true;
             continue;
         }
         let element = match PathElement::parse(key) {
@@ -58,27 +58,27 @@ fn read(value: &Value) -> Result<(bool, FieldSet), FieldsError> {
             Err(ElementError::UnknownKind) => continue,
             Err(error) => return Err(FieldsError::Element(error)),
         };
-        let (member, within) = read(value)?;
-        children.push(Node { element, member, children: within });
+        let (member, nested) = read(value)?;
+        children.push(Node { element, member, children: nested });
     }
-    Ok((itself || children.is_empty(), children))
+    Ok((is_member || children.is_empty(), children))
 }
 
-fn write(set: &FieldSet, itself: bool) -> Map {
-    let mut members = Vec::with_capacity(set.nodes().len() + 1);
-    if itself && !set.is_empty() {
-        members.push((".".to_owned(), Value::Object(Map::new())));
+fn write(set: &FieldSet, is_member: bool) -> Map {
+    let mut entries = Vec::with_capacity(set.nodes().len() + 1);
+    if is_member && !set.is_empty() {
+        entries.push((".".to_owned(), Value::Object(Map::new())));
     }
     for node in set.nodes() {
-        members.push((node.element.text(), Value::Object(write(&node.children, node.member))));
+        entries.push((node.element.text(), Value::Object(write(&node.children, node.member))));
     }
-    Map::from_iter(members)
+    Map::from_iter(entries)
 }
 
-fn write_text(set: &FieldSet, itself: bool, out: &mut String) {
+fn write_text(set: &FieldSet, is_member: bool, out: &mut String) {
     out.push('{');
     let mut comma = "";
-    if itself && !set.is_empty() {
+    if is_member && !set.is_empty() {
         out.push_str("\".\":{}");
         comma = ",";
     }

@@ -1,4 +1,4 @@
-//! Who owns which fields: `metadata.managedFields`, decoded.
+//! The decoded representation of `metadata.managedFields`.
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,20 @@ use super::set::FieldSet;
 use crate::gotext::go_quote;
 use crate::json::{Map, Value};
 
-/// How many managers that update are kept apart. The oldest beyond become one, or an object that everybody
-/// patches under a name of their own would grow for ever (`DefaultMaxUpdateManagers`).
+/// Maximum number of update managers (`DefaultMaxUpdateManagers`). Older entries are merged, so that clients with
+/// unique manager names cannot grow an object without limit.
 const MAX_UPDATE_MANAGERS: usize = 10;
-/// The name under which old updates are kept together.
+/// The manager name for merged old updates.
 const OLD_UPDATES: &str = "ancient-changes";
-/// The time that entries without one are sorted by.
+/// The sort key for entries without a timestamp.
 const EPOCH: &str = "1970-01-01T00:00:00Z";
 
-/// How a manager wrote.
+/// The operation of a managed fields entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ManagerOperation {
-    /// It applied a configuration.
+    /// A server-side apply.
     Apply,
-    /// It created, updated or patched.
+    /// A create, update or patch.
     Update,
 }
 
@@ -34,26 +34,24 @@ impl ManagerOperation {
     }
 }
 
-/// What tells one manager from another.
+/// The identity of a managed fields entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ManagerId {
-    /// Its name.
     pub name: String,
-    /// How it wrote.
     pub operation: ManagerOperation,
-    /// The version that it wrote; empty for those that apply, which are the same in all versions.
+    /// Empty for appliers, whose identity does not depend on the API version.
     pub api_version: String,
-    /// The subresource that it wrote to, or empty.
+    /// Empty for the main resource.
     pub subresource: String,
 }
 
 impl ManagerId {
-    /// A manager that applies.
+    /// Returns the identity of an applier.
     pub fn applier(name: &str, subresource: &str) -> Self {
         ManagerId::new(name, ManagerOperation::Apply, "", subresource)
     }
 
-    /// A manager that creates, updates or patches in `api_version`.
+    /// Returns the identity of a manager that creates, updates or patches in `api_version`.
     pub fn updater(name: &str, api_version: &str, subresource: &str) -> Self {
         ManagerId::new(name, ManagerOperation::Update, api_version, subresource)
     }
@@ -64,16 +62,16 @@ impl ManagerId {
         ManagerId { name: text(name), operation, api_version, subresource: text(subresource) }
     }
 
-    /// The text by which the reference knows and sorts managers: the entry's JSON without fields and time.
+    /// Returns the identifier that apimachinery sorts managers by: the entry's JSON without fields and time.
     pub(super) fn sort_key(&self) -> String {
         let mut out = String::from("{");
-        let members = [
+        let fields = [
             ("manager", &*self.name),
             ("operation", self.operation.as_str()),
             ("apiVersion", &*self.api_version),
             ("subresource", &*self.subresource),
         ];
-        for (name, value) in members.iter().filter(|(_, value)| !value.is_empty()) {
+        for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
             if out.len() > 1 {
                 out.push(',');
             }
@@ -85,8 +83,8 @@ impl ManagerId {
         out
     }
 
-    /// The manager as conflicts name it: `"a" with subresource "scale" using apps/v1`.
-    pub(super) fn shown(&self) -> String {
+    /// Formats the manager for conflict messages: `"a" with subresource "scale" using apps/v1`.
+    pub(super) fn display(&self) -> String {
         let mut out = go_quote(&self.name);
         if !self.subresource.is_empty() {
             out.push_str(" with subresource ");
@@ -100,33 +98,32 @@ impl ManagerId {
     }
 }
 
-/// What a manager owns.
+/// The versioned field set of one manager.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Managed {
-    /// The fields.
     pub fields: FieldSet,
-    /// The version whose fields they are.
+    /// The API version that the field paths refer to.
     pub api_version: String,
-    /// When that last changed by its own doing, as RFC 3339 in seconds of UTC.
+    /// The time of the manager's last change, in RFC 3339 UTC with second precision.
     pub time: Option<String>,
 }
 
-/// Why `managedFields` cannot be understood.
+/// An error decoding `managedFields`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManagersError {
-    /// An entry is no object.
-    #[error("managed fields entry {0} is no object")]
+    /// An entry is not an object.
+    #[error("managed fields entry {0} is not an object")]
     NoObject(usize),
-    /// An entry's operation is not known.
+    /// An entry has an unknown `operation`.
     #[error("operation must be `Apply` or `Update`")]
     Operation,
-    /// An entry has no version.
+    /// An entry has no `apiVersion`.
     #[error("apiVersion must not be empty")]
     NoVersion,
-    /// An entry does not say what form its fields have.
+    /// An entry has no `fieldsType`.
     #[error("missing fieldsType in managed fields entry {0}")]
     NoFieldsType(usize),
-    /// An entry's fields have a form that is not known.
+    /// An entry has an unknown `fieldsType`.
     #[error("invalid fieldsType {0:?} in managed fields entry {1}")]
     FieldsType(String, usize),
     /// An entry's fields are malformed.
@@ -141,10 +138,10 @@ pub struct Managers {
 }
 
 impl Managers {
-    /// Reads `managedFields`; none where there is nothing.
+    /// Decodes `managedFields`. A missing value yields no managers.
     ///
     /// # Errors
-    /// Entries that are malformed or of a kind that is not known.
+    /// Fails if an entry is malformed or has an unknown operation or fields type.
     pub fn decode(entries: Option<&Value>) -> Result<Managers, ManagersError> {
         let mut managers = Managers::default();
         for (index, entry) in entries.and_then(Value::as_array).unwrap_or_default().iter().enumerate() {
@@ -155,7 +152,7 @@ impl Managers {
         Ok(managers)
     }
 
-    /// The entries as `managedFields` shows them; nothing where there are none.
+    /// Encodes the entries as `managedFields`. Returns `None` if there are none.
     pub fn encode(&self) -> Option<Value> {
         let mut entries: Vec<(&ManagerId, &Managed)> = self.entries.iter().collect();
         entries.sort_by_key(|(id, managed)| {
@@ -166,38 +163,38 @@ impl Managers {
         (!entries.is_empty()).then_some(Value::Array(entries))
     }
 
-    /// Whether nobody owns anything.
+    /// Returns whether there are no managers.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// What a manager owns.
+    /// Returns a manager's entry.
     pub fn get(&self, id: &ManagerId) -> Option<&Managed> {
         self.entries.get(id)
     }
 
-    /// Sets what a manager owns.
+    /// Inserts or replaces a manager's entry.
     pub fn insert(&mut self, id: ManagerId, managed: Managed) {
         self.entries.insert(id, managed);
     }
 
-    /// Takes a manager out.
+    /// Removes and returns a manager's entry.
     pub fn remove(&mut self, id: &ManagerId) -> Option<Managed> {
         self.entries.remove(id)
     }
 
-    /// All managers, by their identities.
+    /// Iterates over the entries, sorted by identity.
     pub fn iter(&self) -> impl Iterator<Item = (&ManagerId, &Managed)> {
         self.entries.iter()
     }
 
-    /// Keeps the managers for which `keep` holds, which may change what they own.
+    /// Retains the entries for which `keep` returns true. The callback may modify them.
     pub fn retain(&mut self, mut keep: impl FnMut(&ManagerId, &mut Managed) -> bool) {
         self.entries.retain(|id, managed| keep(id, managed));
     }
 
-    /// Makes one of the oldest managers that update, if there are more than are kept apart: one for each
-    /// version, as late as the last of them.
+    /// Enforces [`MAX_UPDATE_MANAGERS`] by merging the oldest updaters into one entry per API version. That entry takes
+    /// the latest merged timestamp.
     pub(super) fn merge_old_updates(&mut self) {
         let updaters = self.entries.keys().filter(|id| id.operation == ManagerOperation::Update);
         let mut updaters: Vec<ManagerId> = updaters.cloned().collect();
@@ -207,9 +204,9 @@ impl Managers {
         let time = |id: &ManagerId| self.entries[id].time.clone().unwrap_or_else(|| EPOCH.to_owned());
         updaters.sort_by_cached_key(|id| (time(id), id.sort_key()));
         let mut first_of_version: BTreeMap<String, ManagerId> = BTreeMap::new();
-        let mut left = updaters.len();
+        let mut remaining = updaters.len();
         for id in updaters {
-            if left <= MAX_UPDATE_MANAGERS {
+            if remaining <= MAX_UPDATE_MANAGERS {
                 break;
             }
             let version = self.entries[&id].api_version.clone();
@@ -224,12 +221,12 @@ impl Managers {
                 self.entries.insert(bucket.clone(), managed);
             }
             if let Some(old) = self.entries.remove(&id)
-                && let Some(kept) = self.entries.get_mut(&bucket)
+                && let Some(merged) = self.entries.get_mut(&bucket)
             {
-                kept.fields = old.fields.union(&kept.fields);
-                kept.time = old.time;
+                merged.fields = old.fields.union(&merged.fields);
+                merged.time = old.time;
             }
-            left -= 1;
+            remaining -= 1;
         }
     }
 }
@@ -254,8 +251,8 @@ fn decode_entry(entry: &Map, index: usize) -> Result<(ManagerId, Managed), Manag
         Some(fields) => FieldSet::from_fields(fields).map_err(ManagersError::Fields)?,
         None => FieldSet::new(),
     };
-    let of_id = if operation == ManagerOperation::Apply { "" } else { api_version };
-    let id = ManagerId::new(text("manager"), operation, of_id, text("subresource"));
+    let id_version = if operation == ManagerOperation::Apply { "" } else { api_version };
+    let id = ManagerId::new(text("manager"), operation, id_version, text("subresource"));
     let time = Some(text("time")).filter(|time| !time.is_empty()).map(str::to_owned);
     Ok((id, Managed { fields, api_version: api_version.to_owned(), time }))
 }

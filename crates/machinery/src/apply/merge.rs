@@ -1,4 +1,4 @@
-//! Putting an applied configuration over a value.
+//! Merges an applied configuration into a live object.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,30 +6,28 @@ use super::element::PathElement;
 use super::types::{Atom, ListAtom, MapAtom, TypeRef};
 use crate::json::{Map, Value};
 
-/// The object that `live` becomes when `applied` is put over it: nothing is removed, what both say is as
-/// applied says. Both are of type `ty`.
+/// Merges `applied` into `live`, both of type `ty`. Applied values take precedence, and nothing is pruned.
 pub fn merge(live: &Map, applied: &Map, ty: TypeRef<'_>) -> Map {
     match ty.resolve().map {
-        Some(map) if !map.atomic => members(&map, live, applied),
+        Some(map) if !map.atomic => merge_maps(&map, live, applied),
         _ => applied.clone(),
     }
 }
 
-fn values(live: Option<&Value>, applied: Option<&Value>, ty: TypeRef<'_>) -> Option<Value> {
-    // With one of them there is nothing to decide.
+fn merge_values(live: Option<&Value>, applied: Option<&Value>, ty: TypeRef<'_>) -> Option<Value> {
     let (Some(live), Some(applied)) = (live, applied) else { return applied.or(live).cloned() };
-    form(ty.resolve().deduced(Some(applied)), live, applied)
+    merge_atoms(ty.resolve().deduced(Some(applied)), live, applied)
 }
 
-/// What comes out under the form that the applied value has. Null has any form, a map's first.
-fn form(atom: Atom<'_>, live: &Value, applied: &Value) -> Option<Value> {
+/// Merges according to the applied value's atom. Null matches any atom, and the map atom takes priority.
+fn merge_atoms(atom: Atom<'_>, live: &Value, applied: &Value) -> Option<Value> {
     if let Some(map) = atom.map {
         let (old, new) = (live.as_object(), applied.as_object());
         if map.atomic || old.is_none_or(Map::is_empty) && new.is_none_or(Map::is_empty) {
             return Some(applied.clone());
         }
         return match (old, new) {
-            (Some(old), Some(new)) => Some(members(&map, old, new).into()),
+            (Some(old), Some(new)) => Some(merge_maps(&map, old, new).into()),
             (Some(old), None) => Some(old.clone().into()),
             (None, new) => new.map(|new| new.clone().into()),
         };
@@ -42,11 +40,11 @@ fn form(atom: Atom<'_>, live: &Value, applied: &Value) -> Option<Value> {
     if list.atomic || old.is_empty() && new.is_empty() {
         return Some(applied.clone());
     }
-    let merged = items(&list, old, new);
+    let merged = merge_lists(&list, old, new);
     (!merged.is_empty()).then_some(Value::Array(merged))
 }
 
-fn members(map: &MapAtom<'_>, live: &Map, applied: &Map) -> Map {
+fn merge_maps(map: &MapAtom<'_>, live: &Map, applied: &Map) -> Map {
     let mut out = Vec::with_capacity(live.len().max(applied.len()));
     let (mut left, mut right) = (live.iter().peekable(), applied.iter().peekable());
     loop {
@@ -55,74 +53,73 @@ fn members(map: &MapAtom<'_>, live: &Map, applied: &Map) -> Map {
             (Some((name, _)), None) | (None, Some((name, _))) => *name,
             (Some((old, _)), Some((new, _))) => *old.min(new),
         };
-        let old = left.next_if(|(have, _)| *have == name).map(|(_, value)| value);
-        let new = right.next_if(|(have, _)| *have == name).map(|(_, value)| value);
-        out.extend(values(old, new, map.member(name)).map(|value| (name.to_owned(), value)));
+        let old = left.next_if(|(key, _)| *key == name).map(|(_, value)| value);
+        let new = right.next_if(|(key, _)| *key == name).map(|(_, value)| value);
+        out.extend(merge_values(old, new, map.child_type(name)).map(|value| (name.to_owned(), value)));
     }
 }
 
-/// One element on its way into the merged list.
+/// A list item and the path element that identifies it.
 struct Item<'a> {
-    step: PathElement,
+    key: PathElement,
     value: &'a Value,
 }
 
-fn with_steps<'a>(list: &ListAtom<'_>, items: &'a [Value]) -> Vec<Item<'a>> {
-    items.iter().filter_map(|value| Some(Item { step: list.path_element(value).ok()?, value })).collect()
+fn with_keys<'a>(list: &ListAtom<'_>, items: &'a [Value]) -> Vec<Item<'a>> {
+    items.iter().filter_map(|value| Some(Item { key: list.path_element(value).ok()?, value })).collect()
 }
 
-/// Merges lists whose elements are told apart. The elements of the applied list keep their order; the others
-/// stay where they are as far as that allows.
-fn items(list: &ListAtom<'_>, live: &[Value], applied: &[Value]) -> Vec<Value> {
-    let (live, applied) = (with_steps(list, live), with_steps(list, applied));
+/// Merges associative lists. Applied items keep their order, and other items keep their position where possible.
+fn merge_lists(list: &ListAtom<'_>, live: &[Value], applied: &[Value]) -> Vec<Value> {
+    let (live, applied) = (with_keys(list, live), with_keys(list, applied));
     let element = list.element();
-    // What is live under a key; null where several elements have it, which no applied one is merged with.
-    let mut live_by_step: BTreeMap<&PathElement, Option<&Value>> = BTreeMap::new();
+    // Live items by key. Duplicate keys map to `None`, so that no applied item is merged with them.
+    let mut live_by_key: BTreeMap<&PathElement, Option<&Value>> = BTreeMap::new();
     for item in &live {
-        live_by_step.entry(&item.step).and_modify(|value| *value = None).or_insert(Some(item.value));
+        live_by_key.entry(&item.key).and_modify(|value| *value = None).or_insert(Some(item.value));
     }
-    let applied_by_step: BTreeMap<&PathElement, &Value> = applied.iter().map(|item| (&item.step, item.value)).collect();
+    let applied_by_key: BTreeMap<&PathElement, &Value> = applied.iter().map(|item| (&item.key, item.value)).collect();
     let null = Value::Null;
     let merged = |item: &Item<'_>| {
-        let live = live_by_step.get(&item.step).map(|value| value.unwrap_or(&null));
-        values(live, Some(item.value), element)
+        let live = live_by_key.get(&item.key).map(|value| value.unwrap_or(&null));
+        merge_values(live, Some(item.value), element)
     };
-    let mut shared = applied.iter().filter(|item| live_by_step.contains_key(&item.step)).map(|item| &item.step);
+    let mut shared = applied.iter().filter(|item| live_by_key.contains_key(&item.key)).map(|item| &item.key);
     let mut next_shared = shared.next();
     let mut done: BTreeSet<&PathElement> = BTreeSet::new();
     let mut out = Vec::with_capacity(live.len().max(applied.len()));
     let (mut l, mut a) = (0, 0);
     while l < live.len() || a < applied.len() {
         if let (Some(old), Some(new)) = (live.get(l), applied.get(a)) {
-            if old.step == new.step {
-                done.insert(&new.step);
+            if old.key == new.key {
+                done.insert(&new.key);
                 out.extend(merged(new));
                 (l, a) = (l + 1, a + 1);
                 next_shared = shared.next();
                 continue;
             }
-            let other_is_due = next_shared.is_some_and(|next| *next != old.step);
-            if other_is_due && applied_by_step.contains_key(&old.step) {
-                // It is applied too, but not the one whose turn it is: the applied order decides.
+            let out_of_order = next_shared.is_some_and(|next| *next != old.key);
+            if out_of_order && applied_by_key.contains_key(&old.key) {
+                // This item is also applied, but at a different position. The applied order wins.
                 l += 1;
                 continue;
             }
         }
         if let Some(old) = live.get(l) {
-            if !applied_by_step.contains_key(&old.step) {
+            if !applied_by_key.contains_key(&old.key) {
                 out.push(old.value.clone());
                 l += 1;
                 continue;
             }
-            if done.contains(&old.step) {
+            if done.contains(&old.key) {
                 l += 1;
             }
         }
         if let Some(new) = applied.get(a) {
-            done.insert(&new.step);
+            done.insert(&new.key);
             out.extend(merged(new));
             a += 1;
-            if next_shared == Some(&new.step) {
+            if next_shared == Some(&new.key) {
                 next_shared = shared.next();
             }
         }

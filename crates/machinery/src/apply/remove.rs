@@ -1,24 +1,24 @@
-//! Taking fields out of a value.
+//! Removes a field set from an object.
 
 use super::element::PathElement;
 use super::set::FieldSet;
 use super::types::{ListAtom, MapAtom, TypeRef};
 use crate::json::{Map, Value};
 
-/// The object without `fields`. A map or list of which nothing is left becomes null; what is one value is
-/// null as soon as anything within it is to go.
+/// Returns `object` without `fields`. A map or list becomes null if it ends up empty, or if it is atomic and any of its
+/// children is removed.
 pub fn remove(object: &Map, fields: &FieldSet, ty: TypeRef<'_>) -> Map {
     match ty.resolve().map {
-        Some(map) if !map.atomic => members(&map, object, fields),
+        Some(map) if !map.atomic => remove_from_map(&map, object, fields),
         _ => Map::new(),
     }
 }
 
-fn value(value: &Value, fields: &FieldSet, ty: TypeRef<'_>) -> Value {
+fn remove_from_value(value: &Value, fields: &FieldSet, ty: TypeRef<'_>) -> Value {
     let atom = ty.resolve().deduced(Some(value));
     if let Some(map) = atom.map {
-        return match value.as_object().filter(|_| !map.atomic).map(|object| members(&map, object, fields)) {
-            Some(left) if !left.is_empty() => Value::Object(left),
+        return match value.as_object().filter(|_| !map.atomic).map(|object| remove_from_map(&map, object, fields)) {
+            Some(remaining) if !remaining.is_empty() => Value::Object(remaining),
             _ => Value::Null,
         };
     }
@@ -26,37 +26,37 @@ fn value(value: &Value, fields: &FieldSet, ty: TypeRef<'_>) -> Value {
         return value.clone();
     }
     match (atom.list, value.as_array()) {
-        (Some(list), Some(elements)) if !list.atomic => match items(&list, elements, fields) {
-            left if left.is_empty() => Value::Null,
-            left => Value::Array(left),
+        (Some(list), Some(elements)) if !list.atomic => match remove_from_list(&list, elements, fields) {
+            remaining if remaining.is_empty() => Value::Null,
+            remaining => Value::Array(remaining),
         },
         _ => Value::Null,
     }
 }
 
-fn members(map: &MapAtom<'_>, object: &Map, fields: &FieldSet) -> Map {
-    let left = object.iter().filter_map(|(name, member)| {
+fn remove_from_map(map: &MapAtom<'_>, object: &Map, fields: &FieldSet) -> Map {
+    let remaining = object.iter().filter_map(|(name, child)| {
         let Some(node) = fields.find(&PathElement::field(name)) else {
-            return Some((name.to_owned(), member.clone()));
+            return Some((name.to_owned(), child.clone()));
         };
         if node.member {
             return None;
         }
-        Some((name.to_owned(), value(member, &node.children, map.member(name))))
+        Some((name.to_owned(), remove_from_value(child, &node.children, map.child_type(name))))
     });
-    left.collect()
+    remaining.collect()
 }
 
-fn items(list: &ListAtom<'_>, elements: &[Value], fields: &FieldSet) -> Vec<Value> {
+fn remove_from_list(list: &ListAtom<'_>, elements: &[Value], fields: &FieldSet) -> Vec<Value> {
     let element = list.element();
-    let left = elements.iter().filter_map(|item| {
-        let Some(node) = list.path_element(item).ok().and_then(|step| fields.find(&step)) else {
+    let remaining = elements.iter().filter_map(|item| {
+        let Some(node) = list.path_element(item).ok().and_then(|key| fields.find(&key)) else {
             return Some(item.clone());
         };
         if node.member {
             return None;
         }
-        Some(value(item, &node.children, element))
+        Some(remove_from_value(item, &node.children, element))
     });
-    left.collect()
+    remaining.collect()
 }

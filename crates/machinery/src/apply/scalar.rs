@@ -1,5 +1,5 @@
-//! Values as structured-merge-diff sees them: numbers compared by value, one order over all values, and
-//! their JSON. Their other texts are [`crate::gotext`]'s.
+//! Equality, ordering and JSON encoding of values, as in structured-merge-diff's `value` package. See [`crate::gotext`]
+//! for Go's other formats.
 
 use std::cmp::Ordering;
 use std::fmt::Write as _;
@@ -18,7 +18,7 @@ fn num(number: &Number) -> Num {
     number.as_i64().map_or_else(|| Num::Float(number.as_f64()), Num::Int)
 }
 
-#[expect(clippy::cast_precision_loss, reason = "integers are compared with floats as floats, as in the reference")]
+#[expect(clippy::cast_precision_loss, reason = "structured-merge-diff compares mixed numbers as floats")]
 fn compare_numbers(left: &Number, right: &Number) -> Ordering {
     let floats = |left: f64, right: f64| left.partial_cmp(&right).unwrap_or(Ordering::Equal);
     match (num(left), num(right)) {
@@ -40,7 +40,7 @@ fn rank(value: &Value) -> u8 {
     }
 }
 
-/// One order over all values: numbers, strings, truth values, lists, objects, null.
+/// Compares two values. Types sort in the order number, string, boolean, list, object, null.
 pub(super) fn compare(left: &Value, right: &Value) -> Ordering {
     match (left, right) {
         (Value::Number(left), Value::Number(right)) => compare_numbers(left, right),
@@ -59,7 +59,7 @@ pub(super) fn compare(left: &Value, right: &Value) -> Ordering {
     }
 }
 
-/// Whether two values are the same; `1` and `1.0` are.
+/// Returns whether two values are equal. Numbers compare by value, so `1` equals `1.0`.
 pub(super) fn equal(left: &Value, right: &Value) -> bool {
     match (left, right) {
         (Value::Number(left), Value::Number(right)) => left == right || compare_numbers(left, right).is_eq(),
@@ -71,14 +71,13 @@ pub(super) fn equal(left: &Value, right: &Value) -> bool {
     }
 }
 
-/// Whether two objects are the same.
 pub(super) fn equal_maps(left: &Map, right: &Map) -> bool {
     let mut pairs = left.iter().zip(right.iter());
     left.len() == right.len() && pairs.all(|((a, x), (b, y))| a == b && equal(x, y))
 }
 
-/// Makes floats of all numbers: what Go's decoder makes of them where it is told no type. They stay floats,
-/// written or not, until [`crate::schema::normalise_numbers`].
+/// Converts all numbers to floats, like Go's untyped JSON decoding. They remain floats, even when serialized, until
+/// [`crate::schema::normalise_numbers`] runs.
 pub(super) fn to_floats(value: &mut Value) {
     match value {
         Value::Number(number) => {
@@ -92,7 +91,7 @@ pub(super) fn to_floats(value: &mut Value) {
     }
 }
 
-/// Appends a value as compact JSON with markup escaped, as Go's encoders do by default.
+/// Appends compact JSON with HTML escaping, like Go's default encoder.
 pub(super) fn write_json(value: &Value, out: &mut String) {
     match value {
         Value::Null => out.push_str("null"),
@@ -125,8 +124,8 @@ pub(super) fn write_json(value: &Value, out: &mut String) {
     }
 }
 
-/// Appends a string as JSON; `markup` tells whether `<`, `>` and `&` are escaped.
-pub(super) fn write_json_string(text: &str, markup: bool, out: &mut String) {
+/// Appends a JSON string. `escape_html` also escapes `<`, `>` and `&`.
+pub(super) fn write_json_string(text: &str, escape_html: bool, out: &mut String) {
     out.push('"');
     for character in text.chars() {
         match character {
@@ -135,7 +134,7 @@ pub(super) fn write_json_string(text: &str, markup: bool, out: &mut String) {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            '<' | '>' | '&' if !markup => out.push(character),
+            '<' | '>' | '&' if !escape_html => out.push(character),
             '\u{0}'..='\u{1f}' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
                 let _ = write!(out, "\\u{:04x}", u32::from(character));
             }
@@ -145,15 +144,15 @@ pub(super) fn write_json_string(text: &str, markup: bool, out: &mut String) {
     out.push('"');
 }
 
-/// A value for people, as conflicts name it.
-pub(super) fn shown(value: &Value) -> String {
+/// Formats a value for conflict messages.
+pub(super) fn display(value: &Value) -> String {
     match value {
         Value::Null => "null".to_owned(),
         Value::Bool(value) => value.to_string(),
         Value::Number(number) => go_number(number),
         Value::String(text) => go_quote(text),
-        Value::Array(items) => format!("[{}]", items.iter().map(shown).collect::<Vec<_>>().join(",")),
-        Value::Object(map) => map.iter().map(|(key, value)| format!("{key}={}", shown(value))).collect(),
+        Value::Array(items) => format!("[{}]", items.iter().map(display).collect::<Vec<_>>().join(",")),
+        Value::Object(map) => map.iter().map(|(key, value)| format!("{key}={}", display(value))).collect(),
     }
 }
 
@@ -163,7 +162,7 @@ mod tests {
     use crate::json;
 
     #[test]
-    fn markup_is_escaped() {
+    fn escapes_html() {
         let mut out = String::new();
         write_json(&json!({"a<": "\u{2028}\u{1}"}), &mut out);
         assert_eq!(out, r#"{"a\u003c":"\u2028\u0001"}"#);

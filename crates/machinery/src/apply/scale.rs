@@ -1,5 +1,5 @@
-//! The managers of an object as those of its scale, and back: `/scale` writes one number of the object
-//! under another path and in another version.
+//! Converts managed fields between an object and its `scale` subresource, which exposes the replicas field under a
+//! different path and API version.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +7,22 @@ use super::element::PathElement;
 use super::managers::{Managed, ManagerOperation, Managers};
 use super::set::FieldSet;
 
-/// The version in which scales are written.
+/// The API version of the Scale kind.
 pub const SCALE_VERSION: &str = "autoscaling/v1";
 
-/// Where the versions of a kind keep the number that their scale shows.
+/// The path of the replicas field in each API version of a kind.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicasPaths {
     by_version: BTreeMap<String, Option<Vec<PathElement>>>,
 }
 
 impl ReplicasPaths {
-    /// Adds a version: with the steps to its number, or without where it has no scale.
-    pub fn add(&mut self, api_version: &str, steps: Option<Vec<PathElement>>) {
-        self.by_version.insert(api_version.to_owned(), steps);
+    /// Registers a version's replicas path, or `None` if the version has no `scale` subresource.
+    pub fn add(&mut self, api_version: &str, path: Option<Vec<PathElement>>) {
+        self.by_version.insert(api_version.to_owned(), path);
     }
 
-    /// Which of an object's managers own its number, as managers of its scale.
+    /// Returns the owners of the replicas field as managers of the Scale object.
     pub fn to_scale(&self, managers: &Managers) -> Managers {
         let mut out = Managers::default();
         for (id, managed) in managers.iter() {
@@ -31,8 +31,8 @@ impl ReplicasPaths {
                 let fields = FieldSet::of_path(&replicas());
                 let mut id = id.clone();
                 if id.operation == ManagerOperation::Update {
-                    // Those that update are told apart by version too, so that whoever did so in the object's
-                    // own is another one afterwards: what it owned besides the number stays apart.
+                    // An updater's identity includes the API version. It therefore becomes a separate manager, and its
+                    // other fields stay with the original entry.
                     SCALE_VERSION.clone_into(&mut id.api_version);
                 }
                 let api_version = SCALE_VERSION.to_owned();
@@ -42,16 +42,16 @@ impl ReplicasPaths {
         out
     }
 
-    /// The object's managers after its scale was written through `api_version`: whoever lost the number
-    /// there loses it here, whoever has it there has it here.
-    pub fn to_object(&self, managers: &Managers, mut of_scale: Managers, api_version: &str) -> Managers {
+    /// Returns the object's managers after a write to `scale` in `api_version`. Ownership of the replicas field is
+    /// taken from `scale_managers`.
+    pub fn to_object(&self, managers: &Managers, mut scale_managers: Managers, api_version: &str) -> Managers {
         let mut out = Managers::default();
         for (id, managed) in managers.iter() {
-            // What was written in a version that is gone is forgotten.
+            // Drop entries for API versions that no longer exist.
             let Some(path) = self.by_version.get(&managed.api_version) else { continue };
             let mut managed = managed.clone();
             if let Some(path) = path.as_ref().filter(|path| managed.fields.has(path))
-                && of_scale.remove(id).is_none()
+                && scale_managers.remove(id).is_none()
             {
                 managed.fields = managed.fields.difference(&FieldSet::of_path(path));
             }
@@ -59,10 +59,10 @@ impl ReplicasPaths {
                 out.insert(id.clone(), managed);
             }
         }
-        let own = self.by_version.get(api_version).and_then(Option::as_ref);
-        for (id, _) in of_scale.iter().filter(|(_, managed)| managed.fields.has(&replicas())) {
-            let fields = own.map(|path| FieldSet::of_path(path)).unwrap_or_default();
-            // As in the reference, the time is the one that the manager had on the object: a new one has none.
+        let replicas_path = self.by_version.get(api_version).and_then(Option::as_ref);
+        for (id, _) in scale_managers.iter().filter(|(_, managed)| managed.fields.has(&replicas())) {
+            let fields = replicas_path.map(|path| FieldSet::of_path(path)).unwrap_or_default();
+            // As in apimachinery, keep the manager's timestamp from the parent object. A new manager has none.
             let time = managers.get(id).and_then(|before| before.time.clone());
             out.insert(id.clone(), Managed { fields, api_version: api_version.to_owned(), time });
         }

@@ -1,7 +1,7 @@
-//! Sets of fields, and the algebra over them.
+//! Field sets and set operations.
 //!
-//! A set is a tree of steps in order. That a field belongs to a set and that fields within it do are two
-//! things: `spec.ports` may be in it without any port, and a port without the list.
+//! A set is a sorted trie of path elements. A field's membership is independent of its children's: a set can contain
+//! `spec.ports` without any port, or a port without `spec.ports`.
 
 use std::cmp::Ordering;
 
@@ -14,25 +14,24 @@ pub struct FieldSet {
     nodes: Vec<Node>,
 }
 
-/// A step below which, or at which, there are fields of the set.
+/// A trie node.
 ///
-/// Invariant: `member` or `children` is not empty.
+/// Invariant: `member` is true or `children` is not empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
     pub(super) element: PathElement,
     /// Whether the field itself is in the set.
     pub(super) member: bool,
-    /// What is in the set of the fields within it.
     pub(super) children: FieldSet,
 }
 
 impl FieldSet {
-    /// A set without fields.
+    /// Creates an empty set.
     pub const fn new() -> Self {
         FieldSet { nodes: Vec::new() }
     }
 
-    /// The set of one field; of none for the path of the whole object, which nobody owns.
+    /// Creates a set that contains only `path`. An empty path yields an empty set, because the root cannot be owned.
     pub fn of_path(path: &[PathElement]) -> Self {
         let mut set = FieldSet::new();
         for (depth, element) in path.iter().enumerate().rev() {
@@ -42,15 +41,15 @@ impl FieldSet {
         set
     }
 
-    /// The set of the members on these dotted paths, as in `metadata.name`.
-    pub fn of_members<'a>(paths: impl IntoIterator<Item = &'a str>) -> Self {
+    /// Creates a set from dotted paths such as `metadata.name`.
+    pub fn from_dotted_paths<'a>(paths: impl IntoIterator<Item = &'a str>) -> Self {
         paths.into_iter().fold(FieldSet::new(), |set, path| {
-            let steps: Vec<PathElement> = path.split('.').map(PathElement::field).collect();
-            set.union(&FieldSet::of_path(&steps))
+            let elements: Vec<PathElement> = path.split('.').map(PathElement::field).collect();
+            set.union(&FieldSet::of_path(&elements))
         })
     }
 
-    /// Whether no field is in the set.
+    /// Returns whether the set has no members.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
@@ -59,8 +58,8 @@ impl FieldSet {
         &self.nodes
     }
 
-    /// Puts a node behind all others or, if it is not the last in order, where it belongs; of nodes with
-    /// one element both stay together. Nodes without anything in them are left out.
+    /// Inserts a node, merging it with any node for the same element. Ignores empty nodes. Appending in order is
+    /// fastest.
     pub(super) fn push(&mut self, node: Node) {
         if !node.member && node.children.is_empty() {
             return;
@@ -69,28 +68,28 @@ impl FieldSet {
             self.nodes.push(node);
             return;
         }
-        match self.nodes.binary_search_by(|have| have.element.cmp(&node.element)) {
+        match self.nodes.binary_search_by(|existing| existing.element.cmp(&node.element)) {
             Ok(index) => {
-                let have = &mut self.nodes[index];
-                have.member |= node.member;
-                have.children = have.children.union(&node.children);
+                let existing = &mut self.nodes[index];
+                existing.member |= node.member;
+                existing.children = existing.children.union(&node.children);
             }
             Err(index) => self.nodes.insert(index, node),
         }
     }
 
     pub(super) fn find(&self, element: &PathElement) -> Option<&Node> {
-        self.nodes.binary_search_by(|have| have.element.cmp(element)).ok().map(|index| &self.nodes[index])
+        self.nodes.binary_search_by(|existing| existing.element.cmp(element)).ok().map(|index| &self.nodes[index])
     }
 
-    /// Whether the field on `path` is in the set.
+    /// Returns whether `path` is a member.
     pub fn has(&self, path: &[PathElement]) -> bool {
         let Some((last, parents)) = path.split_last() else { return false };
-        let set = parents.iter().try_fold(self, |set, step| set.find(step).map(|node| &node.children));
+        let set = parents.iter().try_fold(self, |set, element| set.find(element).map(|node| &node.children));
         set.and_then(|set| set.find(last)).is_some_and(|node| node.member)
     }
 
-    /// The fields that are in either set.
+    /// Returns the fields that are in either set.
     #[must_use]
     pub fn union(&self, other: &FieldSet) -> FieldSet {
         if other.is_empty() {
@@ -111,7 +110,7 @@ impl FieldSet {
         FieldSet { nodes }
     }
 
-    /// The fields that are in both sets.
+    /// Returns the fields that are in both sets.
     #[must_use]
     pub fn intersection(&self, other: &FieldSet) -> FieldSet {
         let mut out = FieldSet::new();
@@ -127,29 +126,29 @@ impl FieldSet {
         out
     }
 
-    /// The fields of this set that are not in the other one. Fields within a field that is taken out stay.
+    /// Returns the fields that are not in `other`. Children of a removed field are kept.
     #[must_use]
     pub fn difference(&self, other: &FieldSet) -> FieldSet {
         self.without(other, false)
     }
 
-    /// The same, of a set that is not needed any more.
+    /// Computes [`FieldSet::difference`] in place.
     #[must_use]
     pub(super) fn into_difference(mut self, other: &FieldSet) -> FieldSet {
         if other.is_empty() {
             return self;
         }
         self.nodes.retain_mut(|node| {
-            if let Some(taken) = other.find(&node.element) {
-                node.member &= !taken.member;
-                node.children = std::mem::take(&mut node.children).into_difference(&taken.children);
+            if let Some(removed) = other.find(&node.element) {
+                node.member &= !removed.member;
+                node.children = std::mem::take(&mut node.children).into_difference(&removed.children);
             }
             node.member || !node.children.is_empty()
         });
         self
     }
 
-    /// The fields of this set that neither are in the other one nor lie within a field that is.
+    /// Returns the fields that are neither in `other` nor descendants of its members.
     #[must_use]
     pub fn recursive_difference(&self, other: &FieldSet) -> FieldSet {
         self.without(other, true)
@@ -194,7 +193,7 @@ impl FieldSet {
         }
     }
 
-    /// The paths of all fields: at each level those of the level first, then those within each.
+    /// Returns the paths of all members. At each level, direct members precede their descendants.
     pub fn paths(&self) -> Vec<Vec<&PathElement>> {
         let mut paths = Vec::new();
         self.collect_paths(&mut Vec::new(), &mut paths);
@@ -212,10 +211,10 @@ impl FieldSet {
         }
     }
 
-    /// The set with every declared member of an object in it that has fields within it. Sets leave those
-    /// out as a rule, since an object has them whoever writes to it.
+    /// Makes every declared field that has children a member, like `EnsureNamedFieldsAreMembers`. Sets normally omit
+    /// these fields, because they exist regardless of which manager writes to them.
     #[must_use]
-    pub(super) fn with_declared_members(&self, ty: TypeRef<'_>) -> FieldSet {
+    pub(super) fn with_named_fields(&self, ty: TypeRef<'_>) -> FieldSet {
         let atom = ty.resolve();
         let nodes = self.nodes.iter().map(|node| {
             let mut member = node.member;
@@ -228,7 +227,7 @@ impl FieldSet {
                 (PathElement::Key(_), _, Some(list)) => list.element(),
                 _ => TypeRef::nothing(),
             };
-            Node { element: node.element.clone(), member, children: node.children.with_declared_members(inner) }
+            Node { element: node.element.clone(), member, children: node.children.with_named_fields(inner) }
         });
         FieldSet { nodes: nodes.collect() }
     }

@@ -1,4 +1,4 @@
-//! The rules of apply, as cases: what a sequence of writes makes of an object and of its managers.
+//! Server-side apply scenarios. Each checks an object and its managers after a sequence of writes.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ use crate::schema::{Schema, parse_structural};
 
 const VERSION: &str = "example.com/v1";
 
-/// One version of a kind with a list and a map of every sort.
+/// A test kind with every list and map type.
 struct Kind {
     schema: Schema,
     other: Option<Schema>,
@@ -40,7 +40,7 @@ const SPEC: &str = r#"{"type":"object","properties":{
 
 impl Kind {
     fn new() -> Self {
-        Kind { schema: schema(SPEC), other: None, reset: FieldSet::of_members(["status"]) }
+        Kind { schema: schema(SPEC), other: None, reset: FieldSet::from_dotted_paths(["status"]) }
     }
 }
 
@@ -64,8 +64,8 @@ impl Versions for Kind {
     }
 }
 
-/// An object that several write to.
-struct World {
+/// An object that several managers write to.
+struct Fixture {
     kind: Kind,
     object: Map,
     managers: Managers,
@@ -74,25 +74,31 @@ struct World {
 fn map(text: &str) -> Map {
     match json::parse(text.as_bytes()).expect(text) {
         Value::Object(map) => map,
-        other => panic!("no object: {other}"),
+        other => panic!("not an object: {other}"),
     }
 }
 
-fn whole(spec: &str) -> Map {
+fn object_with_spec(spec: &str) -> Map {
     map(&format!(r#"{{"apiVersion":"{VERSION}","kind":"K","metadata":{{"name":"a","uid":"u"}},"spec":{spec}}}"#))
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
-        World { kind: Kind::new(), object: empty(), managers: Managers::default() }
+        Fixture { kind: Kind::new(), object: empty(), managers: Managers::default() }
     }
 
-    fn writer<'a>(&'a self, manager: &'a str) -> Writer<'a> {
-        Writer { versions: &self.kind, api_version: VERSION, subresource: "", manager, now: "2026-01-02T03:04:05Z" }
+    fn writer<'a>(&'a self, manager: &'a str) -> FieldManager<'a> {
+        FieldManager {
+            versions: &self.kind,
+            api_version: VERSION,
+            subresource: "",
+            manager,
+            now: "2026-01-02T03:04:05Z",
+        }
     }
 
     fn try_apply(&mut self, manager: &str, spec: &str, force: bool) -> Result<bool, String> {
-        let mut config = whole(spec);
+        let mut config = object_with_spec(spec);
         config.insert("metadata", json!({"name": "a"}));
         let applied = self
             .writer(manager)
@@ -120,28 +126,28 @@ impl World {
 
     #[track_caller]
     fn update(mut self, manager: &str, spec: &str) -> Self {
-        let new = whole(spec);
+        let new = object_with_spec(spec);
         self.managers = self.writer(manager).update(&self.object, &new, self.managers.clone()).expect("compares");
         self.object = new;
         self
     }
 
     #[track_caller]
-    fn refused(mut self, manager: &str, spec: &str, expect: &str) -> Self {
+    fn assert_rejected(mut self, manager: &str, spec: &str, expect: &str) -> Self {
         assert_eq!(self.try_apply(manager, spec, false), Err(expect.to_owned()));
         self
     }
 
     #[track_caller]
-    fn is(self, spec: &str, owners: &[(&str, &str)]) -> Self {
+    fn assert_state(self, spec: &str, owners: &[(&str, &str)]) -> Self {
         assert_eq!(self.object.get("spec").map(ToString::to_string).unwrap_or_default(), spec);
-        let have: Vec<(String, String)> = self
+        let actual: Vec<(String, String)> = self
             .managers
             .iter()
             .map(|(id, managed)| (id.name.clone(), managed.fields.to_json().replace(r#"\""#, "'")))
             .collect();
-        let have: Vec<(&str, &str)> = have.iter().map(|(name, fields)| (name.as_str(), fields.as_str())).collect();
-        assert_eq!(have, owners);
+        let actual: Vec<(&str, &str)> = actual.iter().map(|(name, fields)| (name.as_str(), fields.as_str())).collect();
+        assert_eq!(actual, owners);
         self
     }
 }
@@ -151,65 +157,74 @@ fn empty() -> Map {
 }
 
 #[test]
-fn members_are_owned_one_by_one() {
-    World::new()
+fn fields_are_owned_individually() {
+    Fixture::new()
         .apply("one", r#"{"a":"1"}"#)
         .apply("two", r#"{"b":"1"}"#)
-        .is(r#"{"a":"1","b":"1"}"#, &[("one", r#"{"f:spec":{"f:a":{}}}"#), ("two", r#"{"f:spec":{"f:b":{}}}"#)])
-        .refused("two", r#"{"a":"2"}"#, "Apply failed with 1 conflict: conflict with \"one\": .spec.a")
+        .assert_state(
+            r#"{"a":"1","b":"1"}"#,
+            &[("one", r#"{"f:spec":{"f:a":{}}}"#), ("two", r#"{"f:spec":{"f:b":{}}}"#)],
+        )
+        .assert_rejected("two", r#"{"a":"2"}"#, "Apply failed with 1 conflict: conflict with \"one\": .spec.a")
         .force("two", r#"{"a":"2"}"#)
-        .is(r#"{"a":"2"}"#, &[("two", r#"{"f:spec":{"f:a":{}}}"#)]);
+        .assert_state(r#"{"a":"2"}"#, &[("two", r#"{"f:spec":{"f:a":{}}}"#)]);
 }
 
 #[test]
-fn what_two_apply_alike_goes_only_with_both() {
-    World::new()
+fn shared_field_is_pruned_after_all_owners_drop_it() {
+    Fixture::new()
         .apply("one", r#"{"a":"1"}"#)
         .apply("two", r#"{"a":"1"}"#)
         .apply("one", "{}")
-        .is(r#"{"a":"1"}"#, &[("one", r#"{"f:spec":{}}"#), ("two", r#"{"f:spec":{"f:a":{}}}"#)])
+        .assert_state(r#"{"a":"1"}"#, &[("one", r#"{"f:spec":{}}"#), ("two", r#"{"f:spec":{"f:a":{}}}"#)])
         .apply("two", "{}")
-        .is("null", &[("one", r#"{"f:spec":{}}"#), ("two", r#"{"f:spec":{}}"#)]);
+        .assert_state("null", &[("one", r#"{"f:spec":{}}"#), ("two", r#"{"f:spec":{}}"#)]);
 }
 
 #[test]
-fn an_update_owns_what_it_changes_and_an_applier_that_agrees_is_left_alone() {
-    World::new()
+fn update_takes_ownership_of_changed_fields() {
+    Fixture::new()
         .update("up", r#"{"a":"1","m":{"x":"1"}}"#)
-        .is(r#"{"a":"1","m":{"x":"1"}}"#, &[("up", r#"{"f:spec":{".":{},"f:a":{},"f:m":{".":{},"f:x":{}}}}"#)])
-        .refused(
+        .assert_state(
+            r#"{"a":"1","m":{"x":"1"}}"#,
+            &[("up", r#"{"f:spec":{".":{},"f:a":{},"f:m":{".":{},"f:x":{}}}}"#)],
+        )
+        .assert_rejected(
             "one",
             r#"{"a":"2"}"#,
             "Apply failed with 1 conflict: conflict with \"up\" using example.com/v1: .spec.a",
         )
         .apply("one", r#"{"a":"1"}"#)
         .update("up", r#"{"a":"3","m":{"x":"1"}}"#)
-        .is(r#"{"a":"3","m":{"x":"1"}}"#, &[("up", r#"{"f:spec":{".":{},"f:a":{},"f:m":{".":{},"f:x":{}}}}"#)]);
+        .assert_state(
+            r#"{"a":"3","m":{"x":"1"}}"#,
+            &[("up", r#"{"f:spec":{".":{},"f:a":{},"f:m":{".":{},"f:x":{}}}}"#)],
+        );
 }
 
 #[test]
-fn atomic_values_are_owned_whole() {
-    World::new()
+fn atomic_values_are_owned_as_a_unit() {
+    Fixture::new()
         .apply("one", r#"{"atomic":{"x":"1"},"list":["a"]}"#)
-        .is(r#"{"atomic":{"x":"1"},"list":["a"]}"#, &[("one", r#"{"f:spec":{"f:atomic":{},"f:list":{}}}"#)])
-        .refused(
+        .assert_state(r#"{"atomic":{"x":"1"},"list":["a"]}"#, &[("one", r#"{"f:spec":{"f:atomic":{},"f:list":{}}}"#)])
+        .assert_rejected(
             "two",
             r#"{"atomic":{"y":"1"},"list":["a","b"]}"#,
             "Apply failed with 2 conflicts: conflicts with \"one\":\n- .spec.atomic\n- .spec.list",
         )
         .force("two", r#"{"atomic":{"y":"1"}}"#)
-        .is(
+        .assert_state(
             r#"{"atomic":{"y":"1"},"list":["a"]}"#,
             &[("one", r#"{"f:spec":{"f:list":{}}}"#), ("two", r#"{"f:spec":{"f:atomic":{}}}"#)],
         );
 }
 
 #[test]
-fn sets_merge_and_follow_the_order_of_whoever_applies() {
-    World::new()
+fn sets_merge_in_applied_order() {
+    Fixture::new()
         .apply("one", r#"{"set":["a","b"]}"#)
         .apply("two", r#"{"set":["c","b"]}"#)
-        .is(
+        .assert_state(
             r#"{"set":["a","c","b"]}"#,
             &[
                 ("one", r#"{"f:spec":{"f:set":{"v:'a'":{},"v:'b'":{}}}}"#),
@@ -217,14 +232,14 @@ fn sets_merge_and_follow_the_order_of_whoever_applies() {
             ],
         )
         .apply("one", r#"{"set":["b"]}"#)
-        .is(
+        .assert_state(
             r#"{"set":["c","b"]}"#,
             &[
                 ("one", r#"{"f:spec":{"f:set":{"v:'b'":{}}}}"#),
                 ("two", r#"{"f:spec":{"f:set":{"v:'b'":{},"v:'c'":{}}}}"#),
             ],
         )
-        .refused(
+        .assert_rejected(
             "one",
             r#"{"set":["b","b"]}"#,
             "failed to create typed patch object (/a; example.com/v1, Kind=K): .spec.set: duplicate entries for key \
@@ -233,11 +248,11 @@ fn sets_merge_and_follow_the_order_of_whoever_applies() {
 }
 
 #[test]
-fn elements_of_keyed_lists_are_owned_member_by_member() {
-    World::new()
+fn associative_list_items_have_granular_ownership() {
+    Fixture::new()
         .apply("one", r#"{"map":[{"k":"a","v":"1"},{"k":"b"}]}"#)
         .apply("two", r#"{"map":[{"k":"c"},{"k":"a","w":"2"}]}"#)
-        .is(
+        .assert_state(
             r#"{"map":[{"k":"c"},{"k":"a","v":"1","w":"2"},{"k":"b"}]}"#,
             &[
                 ("one", r#"{"f:spec":{"f:map":{"k:{'k':'a'}":{".":{},"f:k":{},"f:v":{}},"k:{'k':'b'}":{".":{},"f:k":{}}}}}"#),
@@ -245,15 +260,15 @@ fn elements_of_keyed_lists_are_owned_member_by_member() {
             ],
         )
         .apply("one", r#"{"map":[]}"#)
-        .is(
+        .assert_state(
             r#"{"map":[{"k":"c"},{"k":"a","w":"2"}]}"#,
             &[("two", r#"{"f:spec":{"f:map":{"k:{'k':'a'}":{".":{},"f:k":{},"f:w":{}},"k:{'k':'c'}":{".":{},"f:k":{}}}}}"#)],
         );
 }
 
 #[test]
-fn an_absent_key_is_its_default_and_numbers_sort_as_numbers() {
-    World::new().apply("one", r#"{"two":[{"p":443},{"p":80,"q":"UDP"}]}"#).is(
+fn list_keys_use_defaults_and_sort_numerically() {
+    Fixture::new().apply("one", r#"{"two":[{"p":443},{"p":80,"q":"UDP"}]}"#).assert_state(
         r#"{"two":[{"p":443},{"p":80,"q":"UDP"}]}"#,
         &[(
             "one",
@@ -263,15 +278,18 @@ fn an_absent_key_is_its_default_and_numbers_sort_as_numbers() {
 }
 
 #[test]
-fn what_is_not_declared_is_deduced() {
-    World::new().apply("one", r#"{"free":{"o":{"x":1},"l":[1]}}"#).apply("two", r#"{"free":{"o":{"y":2}}}"#).is(
-        r#"{"free":{"l":[1],"o":{"x":1,"y":2}}}"#,
-        &[
-            ("one", r#"{"f:spec":{"f:free":{"f:l":{},"f:o":{".":{},"f:x":{}}}}}"#),
-            ("two", r#"{"f:spec":{"f:free":{"f:o":{".":{},"f:y":{}}}}}"#),
-        ],
-    );
-    World::new().refused(
+fn deduces_types_of_preserved_unknown_fields() {
+    Fixture::new()
+        .apply("one", r#"{"free":{"o":{"x":1},"l":[1]}}"#)
+        .apply("two", r#"{"free":{"o":{"y":2}}}"#)
+        .assert_state(
+            r#"{"free":{"l":[1],"o":{"x":1,"y":2}}}"#,
+            &[
+                ("one", r#"{"f:spec":{"f:free":{"f:l":{},"f:o":{".":{},"f:x":{}}}}}"#),
+                ("two", r#"{"f:spec":{"f:free":{"f:o":{".":{},"f:y":{}}}}}"#),
+            ],
+        );
+    Fixture::new().assert_rejected(
         "one",
         r#"{"nope":1}"#,
         "failed to create typed patch object (/a; example.com/v1, Kind=K): .spec.nope: field not declared in schema",
@@ -279,78 +297,79 @@ fn what_is_not_declared_is_deduced() {
 }
 
 #[test]
-fn a_stored_object_without_owners_was_there_before() {
-    let mut world = World::new();
-    world.object = whole(r#"{"a":"1"}"#);
-    world.apply("one", r#"{"a":"1","b":"2"}"#).is(
+fn untracked_fields_go_to_before_first_apply() {
+    let mut fixture = Fixture::new();
+    fixture.object = object_with_spec(r#"{"a":"1"}"#);
+    fixture.apply("one", r#"{"a":"1","b":"2"}"#).assert_state(
         r#"{"a":"1","b":"2"}"#,
         &[("before-first-apply", r#"{"f:spec":{".":{},"f:a":{}}}"#), ("one", r#"{"f:spec":{"f:a":{},"f:b":{}}}"#)],
     );
 }
 
 #[test]
-fn kubectl_takes_over_what_it_applied_on_its_own_side() {
+fn kubectl_upgrades_from_client_side_apply() {
     let last = r#"{"apiVersion":"example.com/v1","kind":"K","metadata":{"name":"a"},"spec":{"a":"1","b":"1"}}"#;
-    let mut world = World::new().update("old", r#"{"a":"1","b":"2"}"#);
+    let mut fixture = Fixture::new().update("old", r#"{"a":"1","b":"2"}"#);
     let annotations = json!({"kubectl.kubernetes.io/last-applied-configuration": last});
-    let metadata = crate::object::metadata_mut(&mut world.object).expect("metadata");
+    let metadata = crate::object::metadata_mut(&mut fixture.object).expect("metadata");
     metadata.insert("annotations", annotations);
-    world = world.refused(
+    fixture = fixture.assert_rejected(
         "kubectl",
         r#"{"a":"9","b":"9"}"#,
         "Apply failed with 1 conflict: conflict with \"old\" using example.com/v1: .spec.b",
     );
-    world = world.apply("kubectl", r#"{"a":"9"}"#);
-    let kept =
-        world.object.get("metadata").and_then(|m| m.get("annotations")).and_then(Value::as_object).expect("kept");
-    let kept = kept.iter().next().and_then(|(_, value)| value.as_str()).expect("a text");
+    fixture = fixture.apply("kubectl", r#"{"a":"9"}"#);
+    let annotation =
+        fixture.object.get("metadata").and_then(|m| m.get("annotations")).and_then(Value::as_object).expect("kept");
+    let annotation = annotation.iter().next().and_then(|(_, value)| value.as_str()).expect("a string");
     assert_eq!(
-        kept,
+        annotation,
         concat!(r#"{"apiVersion":"example.com/v1","kind":"K","metadata":{"name":"a"},"spec":{"a":"9"}}"#, "\n")
     );
-    assert_eq!(world.object.get("spec").map(ToString::to_string).as_deref(), Some(r#"{"a":"9","b":"2"}"#));
+    assert_eq!(fixture.object.get("spec").map(ToString::to_string).as_deref(), Some(r#"{"a":"9","b":"2"}"#));
 }
 
 #[test]
-fn a_write_that_changes_nothing_takes_nothing() {
-    let mut world = World::new().apply("one", r#"{"a":"1","set":["a"]}"#);
-    let before = (world.object.clone(), world.managers.clone());
-    assert_eq!(world.try_apply("one", r#"{"a":"1","set":["a"]}"#, false), Ok(false));
-    assert_eq!((world.object.clone(), world.managers.clone()), before);
-    world = world.update("up", r#"{"a":"1","set":["a"]}"#);
-    assert_eq!(world.managers, before.1);
+fn noop_write_keeps_ownership() {
+    let mut fixture = Fixture::new().apply("one", r#"{"a":"1","set":["a"]}"#);
+    let before = (fixture.object.clone(), fixture.managers.clone());
+    assert_eq!(fixture.try_apply("one", r#"{"a":"1","set":["a"]}"#, false), Ok(false));
+    assert_eq!((fixture.object.clone(), fixture.managers.clone()), before);
+    fixture = fixture.update("up", r#"{"a":"1","set":["a"]}"#);
+    assert_eq!(fixture.managers, before.1);
 }
 
 #[test]
-fn reset_fields_are_nobodys() {
-    let mut world = World::new();
+fn reset_fields_are_not_owned() {
+    let mut fixture = Fixture::new();
     let new = map(r#"{"apiVersion":"example.com/v1","kind":"K","spec":{},"status":{"x":1}}"#);
-    world.managers = world.writer("up").update(&empty(), &new, Managers::default()).expect("compares");
-    world.object = new;
-    world.is("{}", &[("up", r#"{"f:spec":{}}"#)]);
+    fixture.managers = fixture.writer("up").update(&empty(), &new, Managers::default()).expect("compares");
+    fixture.object = new;
+    fixture.assert_state("{}", &[("up", r#"{"f:spec":{}}"#)]);
 }
 
 #[test]
-fn managers_of_a_version_that_is_gone_are_forgotten_and_those_of_another_one_kept() {
+fn drops_managers_only_for_removed_versions() {
     let entry = |version: &str| {
         json!({"manager": "old", "operation": "Update", "apiVersion": version, "fieldsType": "FieldsV1",
             "fieldsV1": {"f:spec": {"f:a": {}, "f:b": {}}}})
     };
     let decode = |version: &str| Managers::decode(Some(&json!([(entry(version))]))).expect("decodes");
-    let mut world = World::new().update("up", r#"{"a":"1","b":"1"}"#);
-    world.managers = decode("example.com/v0");
-    let gone = world.update("up", r#"{"a":"2","b":"1"}"#);
-    assert!(gone.managers.iter().all(|(id, _)| id.name == "up"));
-    let mut world = World::new().update("up", r#"{"a":"1","b":"1"}"#);
-    world.kind.other = Some(schema(SPEC));
-    world.managers = decode("example.com/v2");
-    world
-        .update("up", r#"{"a":"2","b":"1"}"#)
-        .is(r#"{"a":"2","b":"1"}"#, &[("old", r#"{"f:spec":{"f:b":{}}}"#), ("up", r#"{"f:spec":{"f:a":{}}}"#)]);
+    let mut fixture = Fixture::new().update("up", r#"{"a":"1","b":"1"}"#);
+    fixture.managers = decode("example.com/v0");
+    let updated = fixture.update("up", r#"{"a":"2","b":"1"}"#);
+    assert!(updated.managers.iter().all(|(id, _)| id.name == "up"));
+    let mut fixture = Fixture::new().update("up", r#"{"a":"1","b":"1"}"#);
+    fixture.kind.other = Some(schema(SPEC));
+    fixture.managers = decode("example.com/v2");
+    fixture.update("up", r#"{"a":"2","b":"1"}"#).assert_state(
+        r#"{"a":"2","b":"1"}"#,
+        &[("old", r#"{"f:spec":{"f:b":{}}}"#), ("up", r#"{"f:spec":{"f:a":{}}}"#)],
+    );
 }
 
 #[test]
-fn what_became_one_value_is_owned_as_one() {
+fn reconciles_granular_fields_to_atomic() {
     let granular = json!({"f:spec": {"f:atomic": {".": {}, "f:x": {}}, "f:list": {"v:\"a\"": {}}, "f:m": {"f:x": {}}}});
     let set = FieldSet::from_fields(&granular).expect("a set");
     let kind = Kind::new();
@@ -360,7 +379,7 @@ fn what_became_one_value_is_owned_as_one() {
 }
 
 #[test]
-fn the_oldest_of_many_updaters_become_one() {
+fn merges_oldest_updaters() {
     let entry = |number: usize| {
         let name = format!("u{number:02}");
         json!({"manager": (name.as_str()), "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
@@ -371,7 +390,7 @@ fn the_oldest_of_many_updaters_become_one() {
     managers.merge_old_updates();
     let names: Vec<&str> = managers.iter().map(|(id, _)| id.name.as_str()).collect();
     assert_eq!(names, ["ancient-changes", "u00", "u01", "u02", "u03", "u04", "u05", "u06", "u07", "u08"]);
-    let old = managers.get(&ManagerId::updater("ancient-changes", "v1", "")).expect("there");
+    let old = managers.get(&ManagerId::updater("ancient-changes", "v1", "")).expect("merged entry exists");
     assert_eq!(
         (old.fields.to_json().as_str(), old.time.as_deref()),
         (r#"{"f:u09":{},"f:u10":{},"f:u11":{}}"#, Some("2026-01-01T00:00:21Z"))
@@ -379,7 +398,7 @@ fn the_oldest_of_many_updaters_become_one() {
 }
 
 #[test]
-fn entries_are_sorted_and_malformed_ones_refused() {
+fn sorts_entries_and_rejects_malformed_ones() {
     let decode = |entry: Value| Managers::decode(Some(&json!([entry]))).map_err(|error| error.to_string());
     let entry = |operation: &str, kind: &str, fields: Value| json!({"manager": "m", "operation": operation, "apiVersion": "v1", "fieldsType": kind, "fieldsV1": fields});
     assert!(decode(entry("Odd", "FieldsV1", json!({}))).expect_err("odd").contains("operation must be"));
@@ -388,16 +407,16 @@ fn entries_are_sorted_and_malformed_ones_refused() {
     assert!(decode(entry("Apply", "FieldsV1", json!({"odd": {}}))).expect_err("odd key").contains("missing colon"));
     assert!(decode(entry("Apply", "FieldsV1", json!({"f:a": 1}))).is_err());
     assert!(decode(json!({"operation": "Apply"})).expect_err("no version").contains("apiVersion must not be empty"));
-    let of = |name: &str, operation: &str, time: &str| {
+    let timed_entry = |name: &str, operation: &str, time: &str| {
         json!({"manager": name, "operation": operation, "apiVersion": "v1", "fieldsType": "FieldsV1", "time": time,
             "fieldsV1": {"f:a": {}}})
     };
     let (early, late) = ("2026-01-01T00:00:00Z", "2026-01-01T00:00:01Z");
     let entries = json!([
-        (of("d", "Update", early)),
-        (of("b", "Apply", late)),
-        (of("a", "Apply", late)),
-        (of("c", "Apply", early))
+        (timed_entry("d", "Update", early)),
+        (timed_entry("b", "Apply", late)),
+        (timed_entry("a", "Apply", late)),
+        (timed_entry("c", "Apply", early))
     ]);
     let encoded = Managers::decode(Some(&entries)).expect("decodes").encode().expect("not empty");
     let names: Vec<&str> =
@@ -406,23 +425,23 @@ fn entries_are_sorted_and_malformed_ones_refused() {
 }
 
 #[test]
-fn scales_move_the_number_between_two_managers() {
+fn scale_transfers_ownership_of_replicas() {
     let mut paths = ReplicasPaths::default();
     paths.add("v1", Some(vec![PathElement::field("spec"), PathElement::field("replicas")]));
     let decode = |entries: Value| Managers::decode(Some(&entries)).expect("decodes");
     let object = decode(json!([{"manager": "m", "operation": "Apply", "apiVersion": "v1", "fieldsType": "FieldsV1",
         "fieldsV1": {"f:spec": {"f:replicas": {}, "f:a": {}}}}]));
     let scale = paths.to_scale(&object);
-    let shown = |managers: &Managers| managers.encode().map(|value| value.to_string()).unwrap_or_default();
+    let encode = |managers: &Managers| managers.encode().map(|value| value.to_string()).unwrap_or_default();
     assert!(
-        shown(&scale).contains(
+        encode(&scale).contains(
             r#""apiVersion":"autoscaling/v1","fieldsType":"FieldsV1","fieldsV1":{"f:spec":{"f:replicas":{}}}"#
         )
     );
     assert_eq!(paths.to_object(&object, scale, "v1"), object);
     let other = decode(json!([{"manager": "s", "operation": "Update", "apiVersion": "autoscaling/v1",
         "subresource": "scale", "fieldsType": "FieldsV1", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]));
-    let after = shown(&paths.to_object(&object, other, "v1"));
+    let after = encode(&paths.to_object(&object, other, "v1"));
     assert!(after.contains(r#""fieldsV1":{"f:spec":{"f:a":{}}},"manager":"m""#), "{after}");
     assert!(after.contains(r#""fieldsV1":{"f:spec":{"f:replicas":{}}},"manager":"s""#), "{after}");
 }
@@ -447,26 +466,26 @@ fn any_set() -> impl Strategy<Value = FieldSet> {
 
 proptest! {
     #[test]
-    fn sets_are_written_and_read_without_loss(set in any_set()) {
+    fn field_sets_round_trip(set in any_set()) {
         prop_assert_eq!(&FieldSet::from_fields(&set.to_fields()).expect("a set"), &set);
         let text = json::parse(set.to_json().as_bytes()).expect("JSON");
         prop_assert_eq!(&FieldSet::from_fields(&text).expect("a set"), &set);
     }
 
     #[test]
-    fn the_algebra_of_sets_holds(a in any_set(), b in any_set()) {
-        let (union, both, less) = (a.union(&b), a.intersection(&b), a.difference(&b));
+    fn set_operations_obey_set_laws(a in any_set(), b in any_set()) {
+        let (union, intersection, difference) = (a.union(&b), a.intersection(&b), a.difference(&b));
         prop_assert_eq!(&union, &b.union(&a));
-        prop_assert_eq!(&both, &b.intersection(&a));
-        prop_assert_eq!(&less.union(&both), &a);
-        prop_assert!(less.intersection(&b).is_empty());
+        prop_assert_eq!(&intersection, &b.intersection(&a));
+        prop_assert_eq!(&difference.union(&intersection), &a);
+        prop_assert!(difference.intersection(&b).is_empty());
         let paths = |set: &FieldSet| -> Vec<Vec<PathElement>> {
             set.paths().into_iter().map(|path| path.into_iter().cloned().collect()).collect()
         };
         for path in paths(&union) {
             prop_assert!(union.has(&path) && (a.has(&path) || b.has(&path)));
-            prop_assert_eq!(both.has(&path), a.has(&path) && b.has(&path));
-            prop_assert_eq!(less.has(&path), a.has(&path) && !b.has(&path));
+            prop_assert_eq!(intersection.has(&path), a.has(&path) && b.has(&path));
+            prop_assert_eq!(difference.has(&path), a.has(&path) && !b.has(&path));
         }
         for path in paths(&a.recursive_difference(&b)) {
             let above = (1..=path.len()).any(|depth| b.has(&path[..depth]));

@@ -1,7 +1,7 @@
-//! What a write does to an object's managers, from the request to `managedFields`.
+//! The field manager, which updates `managedFields` for each write.
 //!
-//! Follows `k8s.io/apimachinery/pkg/util/managedfields`: fields that nobody owns, the managers' times, the
-//! objects that were written before anybody was tracked, `kubectl`'s move from its own kind of apply.
+//! It follows `k8s.io/apimachinery/pkg/util/managedfields` for stripped fields, timestamps, previously untracked
+//! objects, and kubectl's upgrade from client-side apply.
 
 use std::sync::LazyLock;
 
@@ -16,20 +16,20 @@ use super::validate::{Duplicates, validate};
 use crate::json::{self, Map, Value};
 use crate::object::{metadata_mut, metadata_str};
 
-/// The manager to which the fields of an object belong that nobody was tracked for when it is first applied.
+/// The manager that receives an untracked object's existing fields on the first apply.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
-/// The manager whose client-side apply is known by an annotation.
+/// The only manager that can upgrade from client-side apply.
 const KUBECTL: &str = "kubectl";
-/// The annotation in which kubectl keeps what it applied by itself.
+/// The annotation in which client-side apply stores its configuration.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-/// The most that annotations may hold together, in bytes (`TotalAnnotationSizeLimitB`).
-const MAX_ANNOTATIONS: usize = 256 * 1024;
-/// Who has no name.
+/// Maximum total size of an object's annotations (`TotalAnnotationSizeLimitB`).
+const MAX_ANNOTATIONS_BYTES: usize = 256 * 1024;
+/// The manager name for requests that specify none.
 const UNKNOWN: &str = "unknown";
 
-/// Fields that nobody owns: they say which object it is, or are the server's.
-static UNOWNED: LazyLock<FieldSet> = LazyLock::new(|| {
-    FieldSet::of_members([
+/// Fields that are never owned, because they identify the object or are set by the server.
+static STRIPPED_FIELDS: LazyLock<FieldSet> = LazyLock::new(|| {
+    FieldSet::from_dotted_paths([
         "apiVersion",
         "kind",
         "metadata",
@@ -45,33 +45,33 @@ static UNOWNED: LazyLock<FieldSet> = LazyLock::new(|| {
     ])
 });
 
-/// A write and where it goes.
+/// The field manager for one write request.
 #[derive(Clone, Copy)]
-pub struct Writer<'a> {
-    /// The kind, as the endpoint sees it.
+pub struct FieldManager<'a> {
+    /// The types and conversions of the endpoint's kind.
     pub versions: &'a dyn Versions,
-    /// The version written: `apps/v1`.
+    /// The request's API version, such as `apps/v1`.
     pub api_version: &'a str,
-    /// The subresource written to, or empty.
+    /// Empty for the main resource.
     pub subresource: &'a str,
-    /// Who writes; empty for somebody without a name.
+    /// The manager name. Empty if the request specifies none.
     pub manager: &'a str,
-    /// The time, as RFC 3339 in seconds of UTC.
+    /// The current time, in RFC 3339 UTC with second precision.
     pub now: &'a str,
 }
 
-/// What an apply makes of an object.
+/// The result of an apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// The object, without `managedFields`.
     pub object: Map,
-    /// Whether it is another one than before.
+    /// Whether the object differs from the live object.
     pub changed: bool,
-    /// Who owns what from now on.
+    /// The updated managed fields.
     pub managers: Managers,
 }
 
-/// Puts `managedFields` into an object, or takes them out where nobody owns anything.
+/// Sets the object's `managedFields`, or removes the field if there are no managers.
 pub fn set_managers(object: &mut Map, managers: &Managers) {
     let Some(metadata) = metadata_mut(object) else { return };
     match managers.encode() {
@@ -80,7 +80,7 @@ pub fn set_managers(object: &mut Map, managers: &Managers) {
     };
 }
 
-impl<'a> Writer<'a> {
+impl<'a> FieldManager<'a> {
     fn updater(&self) -> Updater<'a> {
         Updater { versions: self.versions, version: self.api_version }
     }
@@ -89,12 +89,11 @@ impl<'a> Writer<'a> {
         if self.manager.is_empty() { UNKNOWN } else { self.manager }
     }
 
-    /// Who owns what after a create, an update or a patch has made `new` of `live`. `managers` are those
-    /// before; where there are none and `live` is a stored object, none are begun with. Neither object
-    /// contains `managedFields`.
+    /// Returns the managers after a create, update or patch changes `live` to `new`. A stored object without managers
+    /// stays untracked. Neither object may contain `managedFields`.
     ///
     /// # Errors
-    /// Why the objects cannot be compared. Managers are then best forgotten.
+    /// Fails if the objects cannot be compared. The caller should then clear the managed fields.
     pub fn update(&self, live: &Map, new: &Map, managers: Managers) -> Result<Managers, UpdateError> {
         let stored = metadata_str(live, "uid").is_some_and(|uid| !uid.is_empty());
         if managers.is_empty() && stored {
@@ -105,14 +104,14 @@ impl<'a> Writer<'a> {
 
     fn track(&self, live: &Map, new: &Map, mut managers: Managers, name: &str) -> Result<Managers, UpdateError> {
         let updater = self.updater();
-        let ty = updater.own_type()?;
-        for (what, object) in [("new", new), ("live", live)] {
+        let ty = updater.request_type()?;
+        for (role, object) in [("new", new), ("live", live)] {
             validate(object, ty, Duplicates::Allowed).map_err(|error| {
-                let shown = self.shown(object);
-                UpdateError::Failed(format!("failed to convert {what} object ({shown}) to smd typed: {error}"))
+                let description = self.describe(object);
+                UpdateError::Failed(format!("failed to convert {role} object ({description}) to smd typed: {error}"))
             })?;
         }
-        let fields = updater.update(live, new, &mut managers)?.into_difference(&UNOWNED);
+        let fields = updater.update(live, new, &mut managers)?.into_difference(&STRIPPED_FIELDS);
         if !fields.is_empty() {
             let id = ManagerId::updater(name, self.api_version, self.subresource);
             let fields = match managers.get(&id) {
@@ -126,12 +125,11 @@ impl<'a> Writer<'a> {
         Ok(managers)
     }
 
-    /// What applying `config` makes of `live`, whose managers are `managers`; `empty` is an object of the
-    /// kind of which nothing is said. None of them contains `managedFields`. With `force`, fields are taken
-    /// from whoever owns them.
+    /// Applies `config` to `live`. `empty` is an empty object of the same kind. None of the three may contain
+    /// `managedFields`. With `force`, the applier takes ownership of conflicting fields.
     ///
     /// # Errors
-    /// Conflicts with other managers, or a configuration that is not of the type.
+    /// Fails on conflicts with other managers, or if `config` does not match the schema.
     pub fn apply(
         &self,
         live: &Map,
@@ -150,16 +148,16 @@ impl<'a> Writer<'a> {
         };
         let mut applied = match self.apply_once(live, config, managers.clone(), force) {
             Err(UpdateError::Conflicts(conflicts)) if self.manager == KUBECTL => {
-                let left = self.without_last_applied(live, conflicts);
-                if !left.0.is_empty() {
-                    return Err(UpdateError::Conflicts(left));
+                let remaining = self.without_last_applied(live, conflicts);
+                if !remaining.0.is_empty() {
+                    return Err(UpdateError::Conflicts(remaining));
                 }
                 self.apply_once(live, config, managers, true)?
             }
-            done => done?,
+            result => result?,
         };
         if self.manager == KUBECTL {
-            renew_last_applied(&mut applied.object, config);
+            update_last_applied(&mut applied.object, config);
         }
         Ok(applied)
     }
@@ -172,16 +170,16 @@ impl<'a> Writer<'a> {
         force: bool,
     ) -> Result<Applied, UpdateError> {
         let updater = self.updater();
-        let ty = updater.own_type()?;
-        let failed = |what: &str, object: &Map, error: &dyn std::fmt::Display| {
-            UpdateError::Failed(format!("failed to create typed {what} object ({}): {error}", self.shown(object)))
+        let ty = updater.request_type()?;
+        let failed = |role: &str, object: &Map, error: &dyn std::fmt::Display| {
+            UpdateError::Failed(format!("failed to create typed {role} object ({}): {error}", self.describe(object)))
         };
         validate(config, ty, Duplicates::Refused).map_err(|error| failed("patch", config, &error))?;
         validate(live, ty, Duplicates::Allowed).map_err(|error| failed("live", live, &error))?;
         let id = ManagerId::applier(self.name(), self.subresource);
         let new = updater.apply(live, config, &mut managers, &id, force)?;
         if let Some(mut managed) = managers.remove(&id) {
-            managed.fields = managed.fields.into_difference(&UNOWNED);
+            managed.fields = managed.fields.into_difference(&STRIPPED_FIELDS);
             if new.is_some() {
                 managed.time = Some(self.now.to_owned());
             }
@@ -193,22 +191,23 @@ impl<'a> Writer<'a> {
         Ok(Applied { object: new.unwrap_or_else(|| live.clone()), changed, managers })
     }
 
-    /// An object as errors name it: `default/a; apps/v1, Kind=Deployment`.
-    fn shown(&self, object: &Map) -> String {
+    /// Formats an object for error messages: `default/a; apps/v1, Kind=Deployment`.
+    fn describe(&self, object: &Map) -> String {
         let metadata = |field: &str| metadata_str(object, field).unwrap_or_default();
         let text = |field: &str| object.get(field).and_then(Value::as_str).unwrap_or_default();
-        let kind = show_kind(text("apiVersion"), text("kind"));
+        let kind = format_gvk(text("apiVersion"), text("kind"));
         format!("{}/{}; {kind}", metadata("namespace"), metadata("name"))
     }
 
-    /// Conflicts that are not with what kubectl itself applied on its own side.
+    /// Filters out conflicts on fields that kubectl set through client-side apply.
     fn without_last_applied(&self, live: &Map, conflicts: Conflicts) -> Conflicts {
-        let Some(own) = self.last_applied_fields(live) else { return conflicts };
-        let left: Vec<Conflict> = conflicts.0.into_iter().filter(|conflict| !own.has(&conflict.path)).collect();
-        Conflicts(left)
+        let Some(allowed) = self.last_applied_fields(live) else { return conflicts };
+        let remaining: Vec<Conflict> =
+            conflicts.0.into_iter().filter(|conflict| !allowed.has(&conflict.path)).collect();
+        Conflicts(remaining)
     }
 
-    /// The fields that kubectl applied on its own side and that still are as it applied them.
+    /// Returns the fields in the last-applied annotation whose live values are unchanged.
     fn last_applied_fields(&self, live: &Map) -> Option<FieldSet> {
         let ty: TypeRef<'_> = self.versions.type_of(self.api_version)?;
         let text = last_applied(live)?;
@@ -224,9 +223,8 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// A type as the reference's errors name it: `apps/v1, Kind=Deployment`; the core group is nothing before
-/// the slash.
-pub fn show_kind(api_version: &str, kind: &str) -> String {
+/// Formats a GroupVersionKind like apimachinery: `apps/v1, Kind=Deployment` or `/v1, Kind=Pod`.
+pub fn format_gvk(api_version: &str, kind: &str) -> String {
     let slash = if api_version.contains('/') { "" } else { "/" };
     format!("{slash}{api_version}, Kind={kind}")
 }
@@ -236,8 +234,8 @@ fn last_applied(object: &Map) -> Option<&str> {
     annotations.get(LAST_APPLIED)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// Keeps kubectl's annotation, where there is one, in step with what was applied here.
-fn renew_last_applied(object: &mut Map, config: &Map) {
+/// Updates the last-applied annotation to `config`, if the object has one.
+fn update_last_applied(object: &mut Map, config: &Map) {
     if last_applied(object).is_none() {
         return;
     }
@@ -255,7 +253,7 @@ fn renew_last_applied(object: &mut Map, config: &Map) {
     };
     annotations.insert(LAST_APPLIED, text);
     let size: usize = annotations.iter().map(|(key, value)| key.len() + value.as_str().map_or(0, str::len)).sum();
-    if size > MAX_ANNOTATIONS {
+    if size > MAX_ANNOTATIONS_BYTES {
         annotations.remove(LAST_APPLIED);
     }
 }

@@ -1,8 +1,7 @@
-//! Types as structured-merge-diff knows them, read off schemas while values are walked.
+//! The structured-merge-diff type model, derived lazily from schemas. Follows `k8s.io/kube-openapi/pkg/schemaconv`.
 //!
-//! A type allows up to three forms of value at once: a scalar, a list, a map. Lists are one value (atomic)
-//! or their elements are told apart, by value (sets) or by some members (maps); maps are one value or their
-//! members are told apart. Follows `k8s.io/kube-openapi/pkg/schemaconv`.
+//! A type resolves to an atom, which allows any combination of a scalar, a list and a map. A list is atomic or
+//! associative, and an associative list identifies items by value or by key fields. A map is atomic or granular.
 
 use super::element::PathElement;
 use super::object_meta;
@@ -15,30 +14,33 @@ pub struct TypeRef<'a>(Kind<'a>);
 
 #[derive(Clone, Copy, Debug)]
 enum Kind<'a> {
-    /// As a schema says. `keeps` tells that a schema around it keeps members that it does not know;
-    /// `resource` that `apiVersion`, `kind` and `metadata` are declared besides the properties.
-    Schema { schema: &'a Schema, keeps: bool, resource: bool },
-    /// Anything: members of maps are told apart, lists are one value.
+    /// A type defined by a schema. `preserve_unknown` is inherited from enclosing schemas. `resource` implicitly
+    /// declares `apiVersion`, `kind` and `metadata`.
+    Schema {
+        schema: &'a Schema,
+        preserve_unknown: bool,
+        resource: bool,
+    },
+    /// Any value, with granular maps and atomic lists.
     Deduced,
-    /// Anything, as one value.
-    Whole,
-    /// A string.
-    Text,
-    /// No value at all.
+    /// Any value, treated as atomic.
+    UntypedAtomic,
+    String,
+    /// A type that no value matches.
     Nothing,
 }
 
-/// What scalars a type allows.
+/// The scalar types that an atom can allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scalar {
     Numeric,
     String,
     Boolean,
-    /// Any of these.
+    /// Any scalar.
     Untyped,
 }
 
-/// The forms that a type allows.
+/// The scalar, list and map variants that a type allows.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Atom<'a> {
     pub(super) scalar: Option<Scalar>,
@@ -46,80 +48,75 @@ pub(super) struct Atom<'a> {
     pub(super) map: Option<MapAtom<'a>>,
 }
 
-/// A form for lists.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ListAtom<'a> {
-    of: TypeRef<'a>,
-    /// Whether the list is one value.
+    ty: TypeRef<'a>,
     pub(super) atomic: bool,
-    /// The members that tell elements apart; none in a set.
+    /// The key fields of an associative list. Empty for a set.
     pub(super) keys: &'a [Box<str>],
 }
 
-/// A form for maps.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MapAtom<'a> {
-    of: TypeRef<'a>,
-    /// Whether the map is one value.
+    ty: TypeRef<'a>,
     pub(super) atomic: bool,
 }
 
 impl<'a> TypeRef<'a> {
-    /// The type of objects of a kind whose schema declares all their members, metadata included.
+    /// Returns the type for a schema that declares all fields, including `metadata`.
     pub fn of(schema: &'a Schema) -> Self {
-        TypeRef(Kind::Schema { schema, keeps: false, resource: false })
+        TypeRef(Kind::Schema { schema, preserve_unknown: false, resource: false })
     }
 
-    /// The type of objects of a kind whose schema leaves `apiVersion`, `kind` and `metadata` to the server.
+    /// Returns the type for a schema in which `apiVersion`, `kind` and `metadata` are implicit.
     pub fn of_resource(schema: &'a Schema) -> Self {
-        TypeRef(Kind::Schema { schema, keeps: false, resource: true })
+        TypeRef(Kind::Schema { schema, preserve_unknown: false, resource: true })
     }
 
-    /// The type that no value has.
+    /// Returns the type that no value matches.
     pub(super) fn nothing() -> Self {
         TypeRef(Kind::Nothing)
     }
 
-    /// Whether this is the type that no value has.
     pub(super) fn is_nothing(self) -> bool {
         matches!(self.0, Kind::Nothing)
     }
 
-    /// Whether every value is of this type, with all that is in it.
-    pub(super) fn takes_anything(self) -> bool {
-        matches!(self.0, Kind::Deduced | Kind::Whole)
+    /// Returns whether every value matches, at any depth.
+    pub(super) fn accepts_anything(self) -> bool {
+        matches!(self.0, Kind::Deduced | Kind::UntypedAtomic)
     }
 
-    /// Whether values are deduced, or any scalar among others is allowed without a name being given.
+    /// Returns whether the type is deduced or its schema allows any scalar.
     pub(super) fn is_untyped(self) -> bool {
         match self.0 {
             Kind::Deduced => true,
-            Kind::Whole | Kind::Nothing | Kind::Text => false,
+            Kind::UntypedAtomic | Kind::Nothing | Kind::String => false,
             Kind::Schema { .. } => self.resolve().scalar == Some(Scalar::Untyped),
         }
     }
 
-    /// The forms that values of this type may have.
+    /// Resolves the type to its atom.
     pub(super) fn resolve(self) -> Atom<'a> {
-        let list = |atomic, keys| Some(ListAtom { of: self, atomic, keys });
-        let map = |atomic| Some(MapAtom { of: self, atomic });
+        let list = |atomic, keys| Some(ListAtom { ty: self, atomic, keys });
+        let map = |atomic| Some(MapAtom { ty: self, atomic });
         match self.0 {
             Kind::Nothing => Atom { scalar: None, list: None, map: None },
-            Kind::Text => Atom { scalar: Some(Scalar::String), list: None, map: None },
+            Kind::String => Atom { scalar: Some(Scalar::String), list: None, map: None },
             Kind::Deduced => Atom { scalar: Some(Scalar::Untyped), list: list(true, &[]), map: map(false) },
-            Kind::Whole => Atom { scalar: Some(Scalar::Untyped), list: list(true, &[]), map: map(true) },
+            Kind::UntypedAtomic => Atom { scalar: Some(Scalar::Untyped), list: list(true, &[]), map: map(true) },
             Kind::Schema { schema, .. } => {
-                let (one_list, keys): (bool, &[Box<str>]) = match &schema.list_type {
+                let (atomic_list, keys): (bool, &[Box<str>]) = match &schema.list_type {
                     ListType::Atomic => (true, &[]),
                     ListType::Set => (false, &[]),
                     ListType::Map(keys) => (false, keys),
                 };
-                let one_map = schema.map_type == MapType::Atomic;
+                let atomic_map = schema.map_type == MapType::Atomic;
                 match schema.shape {
-                    Shape::Object => Atom { scalar: None, list: None, map: map(one_map) },
-                    Shape::Array => Atom { scalar: None, list: list(one_list, keys), map: None },
+                    Shape::Object => Atom { scalar: None, list: None, map: map(atomic_map) },
+                    Shape::Array => Atom { scalar: None, list: list(atomic_list, keys), map: None },
                     Shape::Any | Shape::IntOrString => {
-                        Atom { scalar: Some(Scalar::Untyped), list: list(one_list, keys), map: map(one_map) }
+                        Atom { scalar: Some(Scalar::Untyped), list: list(atomic_list, keys), map: map(atomic_map) }
                     }
                     other => Atom { scalar: Some(scalar(other, schema.format())), list: None, map: None },
                 }
@@ -138,7 +135,7 @@ fn scalar(shape: Shape, format: &str) -> Scalar {
 }
 
 impl<'a> Atom<'a> {
-    /// The one form that `value` has; all of them for null, no value, and values of no allowed form.
+    /// Narrows the atom to the variant that matches `value`. A null, missing or mismatched value leaves it unchanged.
     pub(super) fn deduced(self, value: Option<&Value>) -> Atom<'a> {
         match value {
             Some(Value::String(_) | Value::Bool(_) | Value::Number(_)) if self.scalar.is_some() => {
@@ -150,69 +147,71 @@ impl<'a> Atom<'a> {
         }
     }
 
-    /// Whether two atoms that were deduced from one are the same.
+    /// Returns whether two atoms that were deduced from the same type allow the same variants.
     pub(super) fn is_same(&self, other: &Atom<'_>) -> bool {
-        let forms = |atom: &Atom<'_>| (atom.scalar.is_some(), atom.list.is_some(), atom.map.is_some());
-        forms(self) == forms(other)
+        let variants = |atom: &Atom<'_>| (atom.scalar.is_some(), atom.list.is_some(), atom.map.is_some());
+        variants(self) == variants(other)
     }
 }
 
 impl<'a> MapAtom<'a> {
-    /// The type of the declared member `name`.
+    /// Returns the type of the declared field `name`.
     pub(super) fn field(&self, name: &str) -> Option<TypeRef<'a>> {
-        let Kind::Schema { schema, keeps, resource } = self.of.0 else { return None };
+        let Kind::Schema { schema, preserve_unknown, resource } = self.ty.0 else { return None };
         if resource || schema.embedded {
             match name {
-                "apiVersion" | "kind" => return Some(TypeRef(Kind::Text)),
+                "apiVersion" | "kind" => return Some(TypeRef(Kind::String)),
                 "metadata" => return Some(TypeRef::of(object_meta::schema())),
                 _ => {}
             }
         }
-        Some(inner(schema.property(name)?, keeps || schema.preserve_unknown))
+        Some(inner(schema.property(name)?, preserve_unknown || schema.preserve_unknown))
     }
 
-    /// The type of members that are not declared; nothing where there are none.
+    /// Returns the type of undeclared fields, or [`TypeRef::nothing`] if they are not allowed.
     pub(super) fn element(&self) -> TypeRef<'a> {
-        let Kind::Schema { schema, keeps, .. } = self.of.0 else { return self.of };
+        let Kind::Schema { schema, preserve_unknown, .. } = self.ty.0 else { return self.ty };
         match &schema.additional {
-            Additional::Values(values) => inner(values.get(), keeps || schema.preserve_unknown),
+            Additional::Values(values) => inner(values.get(), preserve_unknown || schema.preserve_unknown),
             Additional::Anything => TypeRef(Kind::Deduced),
-            Additional::Unsaid if keeps || schema.preserve_unknown || !self.has_fields() => TypeRef(Kind::Deduced),
+            Additional::Unsaid if preserve_unknown || schema.preserve_unknown || !self.has_fields() => {
+                TypeRef(Kind::Deduced)
+            }
             Additional::Unsaid => TypeRef::nothing(),
         }
     }
 
-    /// Whether any member is declared.
+    /// Returns whether the map declares any fields.
     pub(super) fn has_fields(&self) -> bool {
-        match self.of.0 {
+        match self.ty.0 {
             Kind::Schema { schema, resource, .. } => resource || schema.embedded || !schema.properties.is_empty(),
             _ => false,
         }
     }
 
-    /// The type of the member `name`, declared or not.
-    pub(super) fn member(&self, name: &str) -> TypeRef<'a> {
+    /// Returns the type of the field `name`, whether or not it is declared.
+    pub(super) fn child_type(&self, name: &str) -> TypeRef<'a> {
         self.field(name).unwrap_or_else(|| self.element())
     }
 }
 
-fn inner(schema: &Schema, keeps: bool) -> TypeRef<'_> {
-    TypeRef(Kind::Schema { schema, keeps, resource: false })
+fn inner(schema: &Schema, preserve_unknown: bool) -> TypeRef<'_> {
+    TypeRef(Kind::Schema { schema, preserve_unknown, resource: false })
 }
 
 impl<'a> ListAtom<'a> {
-    /// The type of the elements.
+    /// Returns the type of the items.
     pub(super) fn element(&self) -> TypeRef<'a> {
-        match self.of.0 {
-            Kind::Schema { schema, keeps, .. } => match schema.items.as_ref().map(SchemaRef::get) {
-                Some(items) => inner(items, keeps || schema.preserve_unknown),
-                None => TypeRef(Kind::Whole),
+        match self.ty.0 {
+            Kind::Schema { schema, preserve_unknown, .. } => match schema.items.as_ref().map(SchemaRef::get) {
+                Some(items) => inner(items, preserve_unknown || schema.preserve_unknown),
+                None => TypeRef(Kind::UntypedAtomic),
             },
-            _ => TypeRef(Kind::Whole),
+            _ => TypeRef(Kind::UntypedAtomic),
         }
     }
 
-    /// How `item` is found in the list.
+    /// Returns the path element that identifies `item`.
     pub(super) fn path_element(&self, item: &Value) -> Result<PathElement, String> {
         if self.atomic {
             return Err("invalid indexing of non-associative list".to_owned());
@@ -220,20 +219,20 @@ impl<'a> ListAtom<'a> {
         if self.keys.is_empty() {
             return set_element(item);
         }
-        let members = match item {
-            Value::Object(members) => members,
+        let fields = match item {
+            Value::Object(fields) => fields,
             Value::Null => return Err("associative list with keys may not have a null element".to_owned()),
             _ => return Err("associative list with keys may not have non-map elements".to_owned()),
         };
-        let mut found = Vec::with_capacity(self.keys.len());
+        let mut key_fields = Vec::with_capacity(self.keys.len());
         for key in self.keys {
-            let value = match members.get(key) {
+            let value = match fields.get(key) {
                 Some(value) => Some(value.clone()),
                 None => self.key_default(key)?,
             };
-            found.extend(value.map(|value| (key.clone(), value)));
+            key_fields.extend(value.map(|value| (key.clone(), value)));
         }
-        if found.is_empty() {
+        if key_fields.is_empty() {
             let keys: Vec<String> = self.keys.iter().map(|key| crate::gotext::go_quote(key)).collect();
             return Err(format!(
                 "associative list with keys has an element that omits all key fields [{}] (and doesn't have default \
@@ -241,13 +240,13 @@ impl<'a> ListAtom<'a> {
                 keys.join(" ")
             ));
         }
-        Ok(PathElement::key(found))
+        Ok(PathElement::key(key_fields))
     }
 
     fn key_default(&self, key: &str) -> Result<Option<Value>, String> {
         let Some(map) = self.element().resolve().map else {
-            let why = "associative list may not have non-map types";
-            return Err(format!("couldn't find default value for {key}: {why}"));
+            let message = "associative list may not have non-map types";
+            return Err(format!("couldn't find default value for {key}: {message}"));
         };
         Ok(match map.field(key) {
             Some(TypeRef(Kind::Schema { schema, .. })) => schema.default.as_deref().cloned(),

@@ -1,11 +1,10 @@
-//! Who owns what after a write: the heart of server-side apply (KEP-555), as structured-merge-diff's
-//! `merge` package has it.
+//! Ownership changes, conflict detection and pruning, following structured-merge-diff's `merge` package.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::compare::Comparison;
-use super::element::{PathElement, show_path};
+use super::element::{PathElement, format_path};
 use super::managers::{Managed, ManagerId, Managers};
 use super::merge::merge;
 use super::reconcile::reconcile;
@@ -17,58 +16,57 @@ use super::types::TypeRef;
 use super::validate::{Duplicates, validate};
 use crate::json::Map;
 
-/// The versions of a kind.
+/// The types and conversions for the API versions of a kind.
 pub trait Versions {
-    /// The type of objects of a version; `None` where there is no such version any more.
+    /// Returns the type for an API version, or `None` if the version no longer exists.
     fn type_of(&self, api_version: &str) -> Option<TypeRef<'_>>;
 
-    /// An object of one version as one of another.
+    /// Converts an object between API versions.
     ///
     /// # Errors
-    /// Why it cannot be one.
+    /// Returns a message if the conversion fails.
     fn convert(&self, object: &Map, from: &str, to: &str) -> Result<Map, String>;
 
-    /// Fields that this endpoint resets whatever is sent, so that nobody comes to own them here.
+    /// Returns the fields that this endpoint resets. Writes through the endpoint never own them.
     fn reset_fields(&self, api_version: &str) -> Option<&FieldSet>;
 }
 
-/// Why a write did not happen.
+/// An error from an update or apply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UpdateError {
-    /// Others own what would change.
+    /// The apply would change fields that other managers own.
     #[error("{0}")]
     Conflicts(Conflicts),
-    /// Something else, in the words of the reference.
+    /// Any other failure, with the upstream error message.
     #[error("{0}")]
     Failed(String),
 }
 
-/// A field that somebody else owns.
+/// A conflict on a field that another manager owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// Who.
+    /// The field's current owner.
     pub manager: ManagerId,
-    /// Which.
     pub path: Vec<PathElement>,
 }
 
-/// All conflicts of an apply, by manager.
+/// All conflicts of an apply, sorted by manager.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conflicts(pub Vec<Conflict>);
 
 impl Conflict {
-    /// `conflict with "a" using v1`
+    /// Returns the `StatusCause` message, such as `conflict with "a" using v1`.
     pub fn message(&self) -> String {
-        format!("conflict with {}", self.manager.shown())
+        format!("conflict with {}", self.manager.display())
     }
 
-    /// `.spec.replicas`
+    /// Returns the field path, such as `.spec.replicas`.
     pub fn field(&self) -> String {
-        show_path(&self.path.iter().collect::<Vec<_>>())
+        format_path(&self.path.iter().collect::<Vec<_>>())
     }
 }
 
-/// The message of the answer.
+/// Formats the `Status` message.
 impl std::fmt::Display for Conflicts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if let [only] = self.0.as_slice() {
@@ -76,39 +74,38 @@ impl std::fmt::Display for Conflicts {
         }
         write!(f, "Apply failed with {} conflicts: ", self.0.len())?;
         let mut lines = Vec::new();
-        for of_one in self.0.chunk_by(|left, right| left.manager == right.manager) {
-            lines.extend(of_one.first().map(|first| format!("conflicts with {}:", first.manager.shown())));
-            lines.extend(of_one.iter().map(|conflict| format!("- {}", conflict.field())));
+        for group in self.0.chunk_by(|left, right| left.manager == right.manager) {
+            lines.extend(group.first().map(|first| format!("conflicts with {}:", first.manager.display())));
+            lines.extend(group.iter().map(|conflict| format!("- {}", conflict.field())));
         }
         f.write_str(&lines.join("\n"))
     }
 }
 
-/// One endpoint: a version of a kind, or one of its subresources in that version.
+/// The merge logic for one endpoint: a resource or subresource in one API version.
 #[derive(Clone, Copy)]
 pub(super) struct Updater<'a> {
     pub(super) versions: &'a dyn Versions,
-    /// The version written.
+    /// The request's API version.
     pub(super) version: &'a str,
 }
 
-/// An object and the version that it is of.
+/// An object and its API version.
 #[derive(Clone)]
 struct Versioned<'a> {
     object: Cow<'a, Map>,
     version: Cow<'a, str>,
 }
 
-/// Why an object is not to be had in another version.
-enum Unconverted {
-    /// There is no such version any more.
-    Missing,
+enum ConversionError {
+    /// The target version no longer exists.
+    MissingVersion,
     Failed(String),
 }
 
 impl<'a> Updater<'a> {
-    /// The type of the version written.
-    pub(super) fn own_type(&self) -> Result<TypeRef<'a>, UpdateError> {
+    /// Returns the type for the request's API version.
+    pub(super) fn request_type(&self) -> Result<TypeRef<'a>, UpdateError> {
         let ty = self.versions.type_of(self.version);
         ty.ok_or_else(|| UpdateError::Failed(format!("no corresponding type for {}", self.version)))
     }
@@ -117,13 +114,13 @@ impl<'a> Updater<'a> {
         self.versions.reset_fields(version).cloned().unwrap_or_default()
     }
 
-    fn convert<'o>(&self, from: &Versioned<'o>, to: &str) -> Result<Versioned<'o>, Unconverted> {
+    fn convert<'o>(&self, from: &Versioned<'o>, to: &str) -> Result<Versioned<'o>, ConversionError> {
         if from.version == to {
             return Ok(from.clone());
         }
-        let ty = self.versions.type_of(to).ok_or(Unconverted::Missing)?;
-        let object = self.versions.convert(&from.object, &from.version, to).map_err(Unconverted::Failed)?;
-        validate(&object, ty, Duplicates::Refused).map_err(|error| Unconverted::Failed(error.to_string()))?;
+        let ty = self.versions.type_of(to).ok_or(ConversionError::MissingVersion)?;
+        let object = self.versions.convert(&from.object, &from.version, to).map_err(ConversionError::Failed)?;
+        validate(&object, ty, Duplicates::Refused).map_err(|error| ConversionError::Failed(error.to_string()))?;
         Ok(Versioned { object: Cow::Owned(object), version: Cow::Owned(to.to_owned()) })
     }
 
@@ -131,18 +128,18 @@ impl<'a> Updater<'a> {
         Versioned { object: Cow::Borrowed(object), version: Cow::Borrowed(self.version) }
     }
 
-    /// Takes from all managers what the change from `live` to `new` changes, and returns the fields that it
-    /// sets: those are owned by whoever makes it.
+    /// Removes the fields that differ between `live` and `new` from all managers. Returns the added and modified
+    /// fields, which the updater now owns.
     pub(super) fn update(&self, live: &Map, new: &Map, managers: &mut Managers) -> Result<FieldSet, UpdateError> {
         self.reconcile_all(live, managers)?;
-        let comparison = self.take_over(live, new, managers, None, true)?;
+        let comparison = self.transfer_ownership(live, new, managers, None, true)?;
         if comparison.modified.is_empty() {
             return Ok(comparison.added);
         }
         Ok(comparison.modified.union(&comparison.added))
     }
 
-    /// What becomes of `live` when `id` applies `config`; `None` where it stays as it is.
+    /// Applies `config` as the manager `id`. Returns the new object, or `None` if it equals `live`.
     pub(super) fn apply(
         &self,
         live: &Map,
@@ -151,7 +148,7 @@ impl<'a> Updater<'a> {
         id: &ManagerId,
         force: bool,
     ) -> Result<Option<Map>, UpdateError> {
-        let ty = self.own_type()?;
+        let ty = self.request_type()?;
         self.reconcile_all(live, managers)?;
         let merged = merge(live, config, ty);
         let last = managers.get(id).cloned();
@@ -161,28 +158,28 @@ impl<'a> Updater<'a> {
         let new = match last.filter(|last| !last.fields.is_empty()) {
             Some(last) => {
                 let pruned = self.prune(&merged, managers, &last);
-                pruned.map_err(|why| UpdateError::Failed(format!("failed to prune fields: {why}")))?
+                pruned.map_err(|message| UpdateError::Failed(format!("failed to prune fields: {message}")))?
             }
             None => merged,
         };
-        self.take_over(live, &new, managers, Some(id), force)?;
+        self.transfer_ownership(live, &new, managers, Some(id), force)?;
         Ok((!scalar::equal_maps(live, &new)).then_some(new))
     }
 
-    /// Brings what managers own in line with today's types; drops those of versions that are gone.
+    /// Reconciles every field set with the current schema and drops managers whose API version no longer exists.
     fn reconcile_all(&self, live: &Map, managers: &mut Managers) -> Result<(), UpdateError> {
         let mut failure = None;
         let live = self.versioned(live);
         let mut converted: BTreeMap<String, bool> = BTreeMap::new();
         managers.retain(|_, managed| {
             let Some(ty) = self.versions.type_of(&managed.api_version) else { return false };
-            // The object itself plays no part, but that it can be had in the version does.
+            // Only the success of the conversion matters, not its result.
             let known = converted.entry(managed.api_version.clone()).or_insert_with(|| {
                 match self.convert(&live, &managed.api_version) {
                     Ok(_) => true,
-                    Err(Unconverted::Missing) => false,
-                    Err(Unconverted::Failed(why)) => {
-                        failure = Some(why);
+                    Err(ConversionError::MissingVersion) => false,
+                    Err(ConversionError::Failed(message)) => {
+                        failure = Some(message);
                         true
                     }
                 }
@@ -192,12 +189,12 @@ impl<'a> Updater<'a> {
             }
             *known
         });
-        failure.map_or(Ok(()), |why| Err(UpdateError::Failed(why)))
+        failure.map_or(Ok(()), |message| Err(UpdateError::Failed(message)))
     }
 
-    /// Takes changed and removed fields from all managers but `workflow`; if it is not by force, none of
-    /// them may own what changes.
-    fn take_over(
+    /// Removes changed and deleted fields from all managers except `workflow`. Without `force`, changing another
+    /// manager's field is a conflict.
+    fn transfer_ownership(
         &self,
         live: &Map,
         new: &Map,
@@ -205,12 +202,12 @@ impl<'a> Updater<'a> {
         workflow: Option<&ManagerId>,
         force: bool,
     ) -> Result<Comparison, UpdateError> {
-        let own = Comparison::of(live, new, self.own_type()?).excluding(&self.reset(self.version));
+        let comparison = Comparison::of(live, new, self.request_type()?).excluding(&self.reset(self.version));
         if managers.is_empty() {
-            return Ok(own);
+            return Ok(comparison);
         }
         let mut changes = Changes { updater: self, live, new, by_version: BTreeMap::new() };
-        changes.by_version.insert(self.version.to_owned(), Some(Change::of(&own)));
+        changes.by_version.insert(self.version.to_owned(), Some(Change::new(&comparison)));
         let mut conflicts = Vec::new();
         let mut failure = None;
         managers.retain(|id, managed| {
@@ -220,15 +217,15 @@ impl<'a> Updater<'a> {
             let change = match changes.in_version(&managed.api_version) {
                 Ok(Some(change)) => change,
                 Ok(None) => return false,
-                Err(why) => {
-                    failure.get_or_insert(why);
+                Err(message) => {
+                    failure.get_or_insert(message);
                     return true;
                 }
             };
             if !force {
-                let taken = managed.fields.intersection(&change.set);
+                let conflicting = managed.fields.intersection(&change.set);
                 conflicts.extend(
-                    taken
+                    conflicting
                         .paths()
                         .into_iter()
                         .map(|path| Conflict { manager: id.clone(), path: path.into_iter().cloned().collect() }),
@@ -238,53 +235,53 @@ impl<'a> Updater<'a> {
             managed.fields = fields.into_difference(&change.set).into_difference(&change.removed);
             !managed.fields.is_empty()
         });
-        if let Some(why) = failure {
-            return Err(UpdateError::Failed(why));
+        if let Some(message) = failure {
+            return Err(UpdateError::Failed(message));
         }
         if !conflicts.is_empty() {
             conflicts.sort_by_cached_key(|conflict| conflict.manager.sort_key());
             return Err(UpdateError::Conflicts(Conflicts(conflicts)));
         }
-        Ok(own)
+        Ok(comparison)
     }
 
-    /// Removes from the merged object what its applier owned, no longer applies, and nobody else owns.
+    /// Removes the fields that the applier previously owned and now omits, unless another manager owns them.
     fn prune(&self, merged: &Map, managers: &Managers, last: &Managed) -> Result<Map, String> {
         let version = last.api_version.as_str();
         let merged = match self.convert(&self.versioned(merged), version) {
             Ok(converted) => converted,
-            Err(Unconverted::Missing) => return Ok(merged.clone()),
-            Err(Unconverted::Failed(why)) => {
-                return Err(format!("failed to convert merged object to last applied version: {why}"));
+            Err(ConversionError::MissingVersion) => return Ok(merged.clone()),
+            Err(ConversionError::Failed(message)) => {
+                return Err(format!("failed to convert merged object to last applied version: {message}"));
             }
         };
         let Some(ty) = self.versions.type_of(version) else { return Ok(merged.object.into_owned()) };
-        let last_fields = last.fields.with_declared_members(ty);
+        let last_fields = last.fields.with_named_fields(ty);
         let pruned = remove(&merged.object, &last_fields, ty);
         let pruned = Versioned { object: Cow::Owned(pruned), version: merged.version.clone() };
-        let pruned = self.with_owned(&merged, pruned, managers)?;
+        let pruned = self.add_back_owned_items(&merged, pruned, managers)?;
         let pruned = match self.convert(&pruned, version) {
             Ok(converted) => converted,
-            Err(Unconverted::Missing) => merged.clone(),
-            Err(Unconverted::Failed(why)) => {
-                return Err(format!("failed to convert pruned object to last applied version: {why}"));
+            Err(ConversionError::MissingVersion) => merged.clone(),
+            Err(ConversionError::Failed(message)) => {
+                return Err(format!("failed to convert pruned object to last applied version: {message}"));
             }
         };
-        // What went only along with what contained it stays: nobody asked for it to go.
+        // Add back dangling items: fields that were removed only because their parent was.
         let lost = fields_of(&merged.object, ty)
-            .with_declared_members(ty)
-            .difference(&fields_of(&pruned.object, ty).with_declared_members(ty));
+            .with_named_fields(ty)
+            .difference(&fields_of(&pruned.object, ty).with_named_fields(ty));
         let result = remove(&merged.object, &lost.intersection(&last_fields), ty);
         let result = Versioned { object: Cow::Owned(result), version: merged.version.clone() };
         match self.convert(&result, self.version) {
             Ok(converted) => Ok(converted.object.into_owned()),
-            Err(Unconverted::Missing) => Err(format!("no corresponding type for {}", self.version)),
-            Err(Unconverted::Failed(why)) => Err(why),
+            Err(ConversionError::MissingVersion) => Err(format!("no corresponding type for {}", self.version)),
+            Err(ConversionError::Failed(message)) => Err(message),
         }
     }
 
-    /// The pruned object with what managers own put back, in one version after the other.
-    fn with_owned<'o>(
+    /// Restores the pruned fields that some manager still owns, one API version at a time.
+    fn add_back_owned_items<'o>(
         &self,
         merged: &Versioned<'o>,
         pruned: Versioned<'o>,
@@ -297,45 +294,45 @@ impl<'a> Updater<'a> {
         }
         let (mut merged, mut pruned) = (merged.clone(), pruned);
         let first = merged.version.to_string();
-        let own = owned.remove(first.as_str()).map(|set| (first.as_str(), set));
-        for (version, owned) in own.into_iter().chain(owned) {
-            let failed = |what: &str, why: String| {
-                format!("failed add back owned items: failed to convert {what} object at version {version}: {why}")
+        let first_owned = owned.remove(first.as_str()).map(|set| (first.as_str(), set));
+        for (version, owned) in first_owned.into_iter().chain(owned) {
+            let failed = |role: &str, message: String| {
+                format!("failed add back owned items: failed to convert {role} object at version {version}: {message}")
             };
             merged = match self.convert(&merged, version) {
                 Ok(converted) => converted,
-                Err(Unconverted::Missing) => continue,
-                Err(Unconverted::Failed(why)) => return Err(failed("merged", why)),
+                Err(ConversionError::MissingVersion) => continue,
+                Err(ConversionError::Failed(message)) => return Err(failed("merged", message)),
             };
             pruned = match self.convert(&pruned, version) {
                 Ok(converted) => converted,
-                Err(Unconverted::Missing) => continue,
-                Err(Unconverted::Failed(why)) => return Err(failed("pruned", why)),
+                Err(ConversionError::MissingVersion) => continue,
+                Err(ConversionError::Failed(message)) => return Err(failed("pruned", message)),
             };
             let Some(ty) = self.versions.type_of(version) else { continue };
-            let there = fields_of(&merged.object, ty).with_declared_members(ty);
-            let kept = fields_of(&pruned.object, ty).with_declared_members(ty).union(&owned.with_declared_members(ty));
-            let object = remove(&merged.object, &there.difference(&kept), ty);
+            let present = fields_of(&merged.object, ty).with_named_fields(ty);
+            let kept = fields_of(&pruned.object, ty).with_named_fields(ty).union(&owned.with_named_fields(ty));
+            let object = remove(&merged.object, &present.difference(&kept), ty);
             pruned = Versioned { object: Cow::Owned(object), version: merged.version.clone() };
         }
         Ok(pruned)
     }
 }
 
-/// What changes in one version.
+/// The changed fields in one API version.
 struct Change {
-    /// What is set: modified or added.
+    /// Modified or added fields.
     set: FieldSet,
     removed: FieldSet,
 }
 
 impl Change {
-    fn of(comparison: &Comparison) -> Self {
+    fn new(comparison: &Comparison) -> Self {
         Change { set: comparison.modified.union(&comparison.added), removed: comparison.removed.clone() }
     }
 }
 
-/// A change in all versions that it was asked for in.
+/// A per-version cache of the changes between two objects.
 struct Changes<'a> {
     updater: &'a Updater<'a>,
     live: &'a Map,
@@ -344,7 +341,7 @@ struct Changes<'a> {
 }
 
 impl Changes<'_> {
-    /// What changes in a version; `None` where there is no such version any more.
+    /// Returns the changes in `version`, or `None` if that version no longer exists.
     fn in_version(&mut self, version: &str) -> Result<Option<&Change>, String> {
         if !self.by_version.contains_key(version) {
             let change = self.compare(version)?;
@@ -357,15 +354,17 @@ impl Changes<'_> {
         let updater = self.updater;
         let Some(ty) = updater.versions.type_of(version) else { return Ok(None) };
         let mut converted = Vec::with_capacity(2);
-        for (what, object) in [("old", self.live), ("new", self.new)] {
+        for (role, object) in [("old", self.live), ("new", self.new)] {
             match updater.convert(&updater.versioned(object), version) {
                 Ok(object) => converted.push(object),
-                Err(Unconverted::Missing) => return Ok(None),
-                Err(Unconverted::Failed(why)) => return Err(format!("failed to convert {what} object: {why}")),
+                Err(ConversionError::MissingVersion) => return Ok(None),
+                Err(ConversionError::Failed(message)) => {
+                    return Err(format!("failed to convert {role} object: {message}"));
+                }
             }
         }
         let [live, new] = converted.as_slice() else { return Ok(None) };
         let comparison = Comparison::of(&live.object, &new.object, ty);
-        Ok(Some(Change::of(&comparison.excluding(&updater.reset(version)))))
+        Ok(Some(Change::new(&comparison.excluding(&updater.reset(version)))))
     }
 }

@@ -1,4 +1,4 @@
-//! Whether a value is of a type. Texts are those of structured-merge-diff's `typed` package.
+//! Type validation, with the error messages of structured-merge-diff's `typed` package.
 
 use std::fmt;
 
@@ -7,21 +7,21 @@ use super::types::{ListAtom, MapAtom, Scalar, TypeRef};
 use crate::gotext::{go_plain, go_syntax, go_type};
 use crate::json::{Map, Value};
 
-/// What is wrong with a value.
+/// Type errors, each with a path and a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TypeErrors(Vec<(String, String)>);
 
-/// `.spec.ports: duplicate entries for key [=1]`, or a list of such lines.
+/// Formats one line per error, such as `.spec.ports: duplicate entries for key [=1]`.
 impl fmt::Display for TypeErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let one = |(path, why): &(String, String)| {
-            if path.is_empty() { why.clone() } else { format!("{path}: {why}") }
+        let format_error = |(path, message): &(String, String)| {
+            if path.is_empty() { message.clone() } else { format!("{path}: {message}") }
         };
         match self.0.as_slice() {
-            [only] => f.write_str(&one(only)),
+            [only] => f.write_str(&format_error(only)),
             many => {
                 f.write_str("errors:")?;
-                many.iter().try_for_each(|error| write!(f, "\n  {}", one(error)))
+                many.iter().try_for_each(|error| write!(f, "\n  {}", format_error(error)))
             }
         }
     }
@@ -29,24 +29,24 @@ impl fmt::Display for TypeErrors {
 
 impl std::error::Error for TypeErrors {}
 
-/// Whether elements of lists may have equal keys.
+/// The policy for duplicate keys in associative lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duplicates {
-    /// They may: objects that were stored, or are about to be, are judged by others.
+    /// Used for live and updated objects, which are validated elsewhere.
     Allowed,
-    /// They may not: in what is applied.
+    /// Used for applied configurations.
     Refused,
 }
 
-/// Checks that an object is of a type.
+/// Validates an object against a type.
 ///
 /// # Errors
-/// Every place where it is not, with the texts that clients of kube-apiserver know.
+/// Returns the mismatches, with the same messages as kube-apiserver.
 pub fn validate(object: &Map, ty: TypeRef<'_>, duplicates: Duplicates) -> Result<(), TypeErrors> {
     let mut validator = Validator { duplicates, path: Vec::new(), errors: Vec::new() };
     match ty.resolve().map {
-        Some(map) => validator.members(&map, object),
-        None => validator.fault("schema error: invalid atom: inlined"),
+        Some(map) => validator.fields(&map, object),
+        None => validator.report("schema error: invalid atom: inlined"),
     }
     if validator.errors.is_empty() { Ok(()) } else { Err(TypeErrors(validator.errors)) }
 }
@@ -58,42 +58,42 @@ struct Validator {
 }
 
 impl Validator {
-    fn fault(&mut self, why: impl Into<String>) {
-        self.errors.push((self.path.concat(), why.into()));
+    fn report(&mut self, message: impl Into<String>) {
+        self.errors.push((self.path.concat(), message.into()));
     }
 
     fn value(&mut self, value: &Value, ty: TypeRef<'_>) {
-        if ty.takes_anything() {
+        if ty.accepts_anything() {
             return;
         }
         let atom = ty.resolve().deduced(Some(value));
         if let Some(map) = atom.map {
             match value {
-                Value::Object(members) => self.members(&map, members),
+                Value::Object(fields) => self.fields(&map, fields),
                 Value::Null => {}
-                other => self.fault(format!("expected map, got &{{{}}}", go_plain(other))),
+                other => self.report(format!("expected map, got &{{{}}}", go_plain(other))),
             }
         } else if let Some(scalar) = atom.scalar {
-            if let Some(why) = scalar_fault(scalar, value) {
-                self.fault(why);
+            if let Some(message) = scalar_error(scalar, value) {
+                self.report(message);
             }
         } else if let Some(list) = atom.list {
             match value {
                 Value::Array(items) => self.items(&list, items),
                 Value::Null => {}
-                other => self.fault(format!("expected list, got &{{{}}}", go_plain(other))),
+                other => self.report(format!("expected list, got &{{{}}}", go_plain(other))),
             }
         } else {
-            self.fault("schema error: invalid atom: inlined");
+            self.report("schema error: invalid atom: inlined");
         }
     }
 
-    fn members(&mut self, map: &MapAtom<'_>, members: &Map) {
-        for (name, value) in members.iter() {
-            let ty = map.member(name);
+    fn fields(&mut self, map: &MapAtom<'_>, fields: &Map) {
+        for (name, value) in fields.iter() {
+            let ty = map.child_type(name);
             self.path.push(format!(".{name}"));
             if ty.is_nothing() {
-                self.fault("field not declared in schema");
+                self.report("field not declared in schema");
                 self.path.pop();
                 return;
             }
@@ -111,17 +111,17 @@ impl Validator {
             } else {
                 let step = match list.path_element(item) {
                     Ok(step) => step,
-                    Err(why) => return self.fault(format!("element {index}: {why}")),
+                    Err(message) => return self.report(format!("element {index}: {message}")),
                 };
-                let shown = step.to_string();
+                let formatted = step.to_string();
                 match seen.binary_search(&step) {
                     Ok(_) if self.duplicates == Duplicates::Refused => {
-                        self.fault(format!("duplicate entries for key {shown}"));
+                        self.report(format!("duplicate entries for key {formatted}"));
                     }
                     Ok(_) => {}
-                    Err(place) => seen.insert(place, step),
+                    Err(position) => seen.insert(position, step),
                 }
-                shown
+                formatted
             };
             self.path.push(step);
             self.value(item, element);
@@ -130,23 +130,25 @@ impl Validator {
     }
 }
 
-/// Why a value is no such scalar.
-fn scalar_fault(scalar: Scalar, value: &Value) -> Option<String> {
-    let shown = || format!("&{{{}}}", go_plain(value));
-    let fits = |fits: bool, why: &dyn Fn() -> String| (!fits).then(why);
+/// Returns an error message if `value` does not match the scalar type.
+fn scalar_error(scalar: Scalar, value: &Value) -> Option<String> {
+    let formatted = || format!("&{{{}}}", go_plain(value));
+    let require = |valid: bool, message: &dyn Fn() -> String| (!valid).then(message);
     if value.is_null() {
         return None;
     }
     match scalar {
-        Scalar::Numeric => fits(matches!(value, Value::Number(_)), &|| {
+        Scalar::Numeric => require(matches!(value, Value::Number(_)), &|| {
             format!("expected numeric (int or float), got {}", go_type(value))
         }),
-        Scalar::String => fits(matches!(value, Value::String(_)), &|| {
+        Scalar::String => require(matches!(value, Value::String(_)), &|| {
             format!("expected string, got &value.valueUnstructured{{Value:{}}}", go_syntax(value))
         }),
-        Scalar::Boolean => fits(matches!(value, Value::Bool(_)), &|| format!("expected boolean, got {}", shown())),
-        Scalar::Untyped => fits(matches!(value, Value::Number(_) | Value::String(_) | Value::Bool(_)), &|| {
-            format!("expected any scalar, got {}", shown())
+        Scalar::Boolean => {
+            require(matches!(value, Value::Bool(_)), &|| format!("expected boolean, got {}", formatted()))
+        }
+        Scalar::Untyped => require(matches!(value, Value::Number(_) | Value::String(_) | Value::Bool(_)), &|| {
+            format!("expected any scalar, got {}", formatted())
         }),
     }
 }

@@ -1,19 +1,18 @@
-//! A JSON number as its text.
+//! JSON numbers that preserve their literals.
 
-/// A JSON number, kept as it was written. Two numbers are equal when their texts are; [`Number::as_f64`]
-/// and [`Number::as_i64`] compare by value.
+/// A JSON number literal. Equality compares the text. Use [`Number::as_f64`] or [`Number::as_i64`] to compare values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Number {
     text: Box<str>,
 }
 
 impl Number {
-    /// Takes over text that the JSON grammar accepts as a number.
+    /// Wraps a literal that the parser has already validated.
     pub(super) fn from_grammar(text: &str) -> Self {
         Number { text: text.into() }
     }
 
-    /// A number from text, if the JSON grammar accepts it.
+    /// Parses a JSON number literal.
     pub fn parse(text: &str) -> Option<Self> {
         match super::parse(text.as_bytes()) {
             Ok(super::Value::Number(number)) if number.as_str() == text => Some(number),
@@ -21,27 +20,27 @@ impl Number {
         }
     }
 
-    /// A number from a float; `None` for NaN and infinities, which JSON does not have.
+    /// Converts a float. Returns `None` for NaN and infinities, which JSON cannot represent.
     pub fn from_f64(value: f64) -> Option<Self> {
         value.is_finite().then(|| Number { text: format!("{value:?}").into() })
     }
 
-    /// The text as written.
+    /// Returns the original literal.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Whether it is written without fraction and exponent.
+    /// Returns whether the literal has no fraction or exponent.
     pub fn is_integer(&self) -> bool {
         !self.text.contains(['.', 'e', 'E'])
     }
 
-    /// The value, if written as an integer that fits.
+    /// Returns the value if the literal is an integer that fits in an `i64`.
     pub fn as_i64(&self) -> Option<i64> {
         self.text.parse().ok()
     }
 
-    /// The nearest float.
+    /// Returns the nearest float.
     pub fn as_f64(&self) -> f64 {
         self.text.parse().unwrap_or(f64::NAN)
     }

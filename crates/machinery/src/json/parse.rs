@@ -1,86 +1,84 @@
-//! The parser: RFC 8259, bounded in depth, UTF-8 only.
+//! A depth-limited JSON parser (RFC 8259) for UTF-8 input.
 
 use super::{Map, Number, Value, plain_length};
-use crate::field::note;
+use crate::field::record_path;
 
-/// How deep arrays and objects may nest. Deep enough for every schema seen in the field (a nested
-/// property costs two levels), shallow enough for a small thread's stack.
+/// Maximum nesting depth of arrays and objects. It fits known real-world schemas, which use two levels per nested
+/// property, and is safe on a small thread stack.
 pub const MAX_DEPTH: usize = 256;
 
-/// Digits that every float's range has room for.
+/// Length up to which a literal without an exponent cannot overflow an `f64`.
 const SAFE_DIGITS: usize = 300;
 
-/// Bytes that a text with escapes gets beyond twice what comes before the first of them.
-const ESCAPED_ROOM: usize = 64;
+/// Extra initial capacity, in bytes, for a string that contains escapes.
+const ESCAPE_CAPACITY: usize = 64;
 
-/// Why a text is not JSON, and where.
+/// A JSON syntax error and its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{kind} at byte {offset}")]
 pub struct JsonError {
-    /// Bytes from the start of the text.
+    /// The byte offset in the input.
     pub offset: usize,
-    /// What is wrong there.
     pub kind: JsonErrorKind,
 }
 
-/// What is wrong with a text that is not JSON.
+/// The cause of a [`JsonError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonErrorKind {
-    /// The text ends too early.
+    /// The input is truncated.
     #[error("unexpected end of JSON input")]
     UnexpectedEnd,
-    /// A character that cannot stand there.
+    /// A character is not valid at this position.
     #[error("unexpected character {0:?}")]
     Unexpected(char),
-    /// Something follows the value.
+    /// The input continues after the value.
     #[error("unexpected text after the value")]
     Trailing,
-    /// More than [`MAX_DEPTH`] arrays and objects in each other.
+    /// The nesting exceeds [`MAX_DEPTH`].
     #[error("nested deeper than {MAX_DEPTH} levels")]
     TooDeep,
-    /// A number that no float holds: nobody could read it again.
+    /// A number overflows an `f64`, so clients could not decode it.
     #[error("a number is out of range")]
     NumberRange,
-    /// Not UTF-8.
+    /// The input is not valid UTF-8.
     #[error("invalid UTF-8")]
     NotUtf8,
 }
 
-/// A value and the paths of keys that stood in one object more than once.
+/// A parsed value and the paths of its duplicate keys.
 #[derive(Debug)]
 pub struct Parsed {
-    /// The value; of equal keys the last counts.
+    /// The value, in which the last occurrence of each key wins.
     pub value: Value,
-    /// Paths as `spec.containers[0].name`, in the order of the text; each at most once.
+    /// Unique paths such as `spec.containers[0].name`, in input order.
     pub duplicates: Vec<String>,
 }
 
-/// Parses one JSON value that fills `input`. Of equal keys the last wins.
+/// Parses `input` as exactly one JSON value. If a key repeats, the last occurrence wins.
 pub fn parse(input: &[u8]) -> Result<Value, JsonError> {
     Ok(parse_with_duplicates(input)?.value)
 }
 
-/// As [`parse`], and tells which keys stood more than once, for strict decoding.
+/// Parses like [`parse`] and also reports duplicate keys, for strict decoding.
 pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
     let text = std::str::from_utf8(input)
         .map_err(|error| JsonError { offset: error.valid_up_to(), kind: JsonErrorKind::NotUtf8 })?;
-    let mut parser = Parser { text, at: 0, depth: 0, path: Vec::new(), duplicates: Vec::new() };
+    let mut parser = Parser { text, offset: 0, depth: 0, path: Vec::new(), duplicates: Vec::new() };
     parser.skip_space();
     let value = parser.value()?;
     parser.skip_space();
-    if parser.at < text.len() {
+    if parser.offset < text.len() {
         return Err(parser.error(JsonErrorKind::Trailing));
     }
     Ok(Parsed { value, duplicates: parser.duplicates })
 }
 
-/// Parses the JSON value that `text` begins with; tells also how many bytes it fills. For values one
-/// after another.
+/// Parses the first value in a stream of concatenated JSON. Also returns the number of bytes consumed.
 pub fn parse_first(text: &str) -> Result<(Parsed, usize), JsonError> {
-    let mut parser = Parser { text, at: 0, depth: 0, path: Vec::new(), duplicates: Vec::new() };
+    let mut parser = Parser { text, offset: 0, depth: 0, path: Vec::new(), duplicates: Vec::new() };
     parser.skip_space();
     let value = parser.value()?;
-    Ok((Parsed { value, duplicates: parser.duplicates }, parser.at))
+    Ok((Parsed { value, duplicates: parser.duplicates }, parser.offset))
 }
 
 enum Step {
@@ -88,7 +86,7 @@ enum Step {
     Index(usize),
 }
 
-/// The path of the member `key` of the value that `steps` lead to.
+/// Formats the path of the field `key` below `steps`.
 fn path_to(steps: &[Step], key: &str) -> String {
     let mut path = String::new();
     for step in steps {
@@ -106,7 +104,7 @@ fn path_to(steps: &[Step], key: &str) -> String {
 
 struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
     depth: usize,
     path: Vec<Step>,
     duplicates: Vec<String>,
@@ -114,16 +112,16 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+        self.text.as_bytes().get(self.offset).copied()
     }
 
     fn error(&self, kind: JsonErrorKind) -> JsonError {
-        JsonError { offset: self.at, kind }
+        JsonError { offset: self.offset, kind }
     }
 
-    /// The error for what stands here, be it a character or the end.
+    /// Returns the error for the current character or the end of the input.
     fn unexpected(&self) -> JsonError {
-        match self.text.get(self.at..).and_then(|rest| rest.chars().next()) {
+        match self.text.get(self.offset..).and_then(|rest| rest.chars().next()) {
             Some(character) => self.error(JsonErrorKind::Unexpected(character)),
             None => self.error(JsonErrorKind::UnexpectedEnd),
         }
@@ -131,7 +129,7 @@ impl Parser<'_> {
 
     fn skip_space(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
-            self.at += 1;
+            self.offset += 1;
         }
     }
 
@@ -149,10 +147,10 @@ impl Parser<'_> {
     }
 
     fn word(&mut self, word: &str, value: Value) -> Result<Value, JsonError> {
-        if !self.text[self.at..].starts_with(word) {
+        if !self.text[self.offset..].starts_with(word) {
             return Err(self.unexpected());
         }
-        self.at += word.len();
+        self.offset += word.len();
         Ok(value)
     }
 
@@ -161,7 +159,7 @@ impl Parser<'_> {
             return Err(self.error(JsonErrorKind::TooDeep));
         }
         self.depth += 1;
-        self.at += 1;
+        self.offset += 1;
         self.skip_space();
         let value = read(self);
         self.depth -= 1;
@@ -171,7 +169,7 @@ impl Parser<'_> {
     fn array(&mut self) -> Result<Value, JsonError> {
         let mut items = Vec::new();
         if self.peek() == Some(b']') {
-            self.at += 1;
+            self.offset += 1;
             return Ok(Value::Array(items));
         }
         loop {
@@ -181,11 +179,11 @@ impl Parser<'_> {
             self.skip_space();
             match self.peek() {
                 Some(b',') => {
-                    self.at += 1;
+                    self.offset += 1;
                     self.skip_space();
                 }
                 Some(b']') => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(Value::Array(items));
                 }
                 _ => return Err(self.unexpected()),
@@ -194,9 +192,9 @@ impl Parser<'_> {
     }
 
     fn object(&mut self) -> Result<Value, JsonError> {
-        let mut members = Vec::new();
+        let mut fields = Vec::new();
         if self.peek() == Some(b'}') {
-            self.at += 1;
+            self.offset += 1;
             return Ok(Value::Object(Map::new()));
         }
         loop {
@@ -208,35 +206,35 @@ impl Parser<'_> {
             if self.peek() != Some(b':') {
                 return Err(self.unexpected());
             }
-            self.at += 1;
+            self.offset += 1;
             self.skip_space();
             self.path.push(Step::Key(key));
             let value = self.value()?;
             if let Some(Step::Key(key)) = self.path.pop() {
-                members.push((key, value));
+                fields.push((key, value));
             }
             self.skip_space();
             match self.peek() {
                 Some(b',') => {
-                    self.at += 1;
+                    self.offset += 1;
                     self.skip_space();
                 }
                 Some(b'}') => {
-                    self.at += 1;
-                    return Ok(Value::Object(self.finish_object(members)));
+                    self.offset += 1;
+                    return Ok(Value::Object(self.finish_object(fields)));
                 }
                 _ => return Err(self.unexpected()),
             }
         }
     }
 
-    fn finish_object(&mut self, members: Vec<(String, Value)>) -> Map {
+    fn finish_object(&mut self, fields: Vec<(String, Value)>) -> Map {
         let mut found = Vec::new();
-        let map = Map::from_unsorted(members, |key| found.push(key.to_owned()));
+        let map = Map::from_unsorted(fields, |key| found.push(key.to_owned()));
         found.dedup();
         for key in found {
             let path = &self.path;
-            note(&mut self.duplicates, || path_to(path, &key));
+            record_path(&mut self.duplicates, || path_to(path, &key));
         }
         map
     }
@@ -246,18 +244,18 @@ impl Parser<'_> {
             return Err(self.unexpected());
         }
         while matches!(self.peek(), Some(b'0'..=b'9')) {
-            self.at += 1;
+            self.offset += 1;
         }
         Ok(())
     }
 
     fn number(&mut self) -> Result<Value, JsonError> {
-        let start = self.at;
+        let start = self.offset;
         if self.peek() == Some(b'-') {
-            self.at += 1;
+            self.offset += 1;
         }
         if self.peek() == Some(b'0') {
-            self.at += 1;
+            self.offset += 1;
             if matches!(self.peek(), Some(b'0'..=b'9')) {
                 return Err(self.unexpected());
             }
@@ -265,19 +263,19 @@ impl Parser<'_> {
             self.digits()?;
         }
         if self.peek() == Some(b'.') {
-            self.at += 1;
+            self.offset += 1;
             self.digits()?;
         }
-        let mut large = self.at - start > SAFE_DIGITS;
+        let mut large = self.offset - start > SAFE_DIGITS;
         if matches!(self.peek(), Some(b'e' | b'E')) {
             large = true;
-            self.at += 1;
+            self.offset += 1;
             if matches!(self.peek(), Some(b'+' | b'-')) {
-                self.at += 1;
+                self.offset += 1;
             }
             self.digits()?;
         }
-        let number = Number::from_grammar(&self.text[start..self.at]);
+        let number = Number::from_grammar(&self.text[start..self.offset]);
         if large && number.as_f64().is_infinite() {
             return Err(JsonError { offset: start, kind: JsonErrorKind::NumberRange });
         }
@@ -285,39 +283,39 @@ impl Parser<'_> {
     }
 
     fn string(&mut self) -> Result<String, JsonError> {
-        self.at += 1;
-        let start = self.at;
+        self.offset += 1;
+        let start = self.offset;
         self.skip_plain();
         if self.peek() == Some(b'"') {
-            let text = self.text[start..self.at].to_owned();
-            self.at += 1;
+            let text = self.text[start..self.offset].to_owned();
+            self.offset += 1;
             return Ok(text);
         }
-        // A text with one line end or quote has more of them: it gets room for some, and then doubles.
-        let plain = &self.text[start..self.at];
-        let mut text = String::with_capacity(2 * plain.len() + ESCAPED_ROOM);
+        // A string with one escape usually has more, so reserve extra capacity.
+        let plain = &self.text[start..self.offset];
+        let mut text = String::with_capacity(2 * plain.len() + ESCAPE_CAPACITY);
         text.push_str(plain);
         loop {
             match self.peek() {
                 Some(b'"') => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(text);
                 }
                 Some(b'\\') => {
-                    self.at += 1;
+                    self.offset += 1;
                     text.push(self.escape()?);
                 }
                 _ => return Err(self.unexpected()),
             }
-            let start = self.at;
+            let start = self.offset;
             self.skip_plain();
-            text.push_str(&self.text[start..self.at]);
+            text.push_str(&self.text[start..self.offset]);
         }
     }
 
-    /// Goes on to the next quote, backslash or control character.
+    /// Advances to the next quote, backslash or control character.
     fn skip_plain(&mut self) {
-        self.at += plain_length(&self.text.as_bytes()[self.at..]);
+        self.offset += plain_length(&self.text.as_bytes()[self.offset..]);
     }
 
     fn escape(&mut self) -> Result<char, JsonError> {
@@ -331,28 +329,27 @@ impl Parser<'_> {
             Some(b'r') => '\r',
             Some(b't') => '\t',
             Some(b'u') => {
-                self.at += 1;
+                self.offset += 1;
                 return self.unicode_escape();
             }
             _ => return Err(self.unexpected()),
         };
-        self.at += 1;
+        self.offset += 1;
         Ok(character)
     }
 
-    /// Four hex digits, and the second half of a surrogate pair where one follows. Halves without the
-    /// other become U+FFFD, as in Go.
+    /// Parses the digits of a `\u` escape, combining surrogate pairs. An unpaired surrogate becomes U+FFFD, as in Go.
     fn unicode_escape(&mut self) -> Result<char, JsonError> {
         let first = self.hex4()?;
-        if (0xd800..0xdc00).contains(&first) && self.text[self.at..].starts_with("\\u") {
-            let back = self.at;
-            self.at += 2;
+        if (0xd800..0xdc00).contains(&first) && self.text[self.offset..].starts_with("\\u") {
+            let checkpoint = self.offset;
+            self.offset += 2;
             let second = self.hex4()?;
             if (0xdc00..0xe000).contains(&second) {
                 let code = 0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00);
                 return Ok(char::from_u32(code).unwrap_or('\u{fffd}'));
             }
-            self.at = back;
+            self.offset = checkpoint;
         }
         Ok(char::from_u32(first).unwrap_or('\u{fffd}'))
     }
@@ -362,7 +359,7 @@ impl Parser<'_> {
         for _ in 0..4 {
             let digit = self.peek().and_then(|byte| char::from(byte).to_digit(16));
             code = code * 16 + digit.ok_or_else(|| self.unexpected())?;
-            self.at += 1;
+            self.offset += 1;
         }
         Ok(code)
     }

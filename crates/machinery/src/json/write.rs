@@ -1,4 +1,4 @@
-//! The writer: compact, keys in order, numbers as they were written.
+//! A compact JSON serializer that writes keys in order and preserves number literals.
 
 use super::{Value, plain_length};
 
@@ -22,13 +22,13 @@ pub fn write_compact(value: &Value, out: &mut Vec<u8>) {
         }
         Value::Object(map) => {
             out.push(b'{');
-            for (index, (key, member)) in map.iter().enumerate() {
+            for (index, (key, field)) in map.iter().enumerate() {
                 if index > 0 {
                     out.push(b',');
                 }
                 write_string(key, out);
                 out.push(b':');
-                write_compact(member, out);
+                write_compact(field, out);
             }
             out.push(b'}');
         }

@@ -1,35 +1,35 @@
-//! Reading paths. Filters hold no filters, so that nothing here recurses.
+//! The JSONPath parser. Filters cannot be nested, which limits recursion to one level.
 
 use super::{Comparison, Filter, JsonPathError, MAX_LENGTH, MAX_STEPS, Operand, Step};
 use crate::json::{Number, Value};
 
-/// What is wrong, at the parser's place.
+/// An error message for the parser's current offset.
 type Problem = &'static str;
 
 pub(super) fn steps(text: &str) -> Result<Vec<Step>, JsonPathError> {
-    let mut parser = Parser { text, at: 0 };
-    let result = if text.len() > MAX_LENGTH { Err("it is too long") } else { parser.whole() };
-    result.map_err(|problem| JsonPathError { text: text.to_owned(), offset: parser.at, problem })
+    let mut parser = Parser { text, offset: 0 };
+    let result = if text.len() > MAX_LENGTH { Err("path is too long") } else { parser.expression() };
+    result.map_err(|problem| JsonPathError { text: text.to_owned(), offset: parser.offset, problem })
 }
 
 struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
 }
 
 impl<'a> Parser<'a> {
     fn rest(&self) -> &'a str {
-        &self.text[self.at..]
+        &self.text[self.offset..]
     }
 
     fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+        self.text.as_bytes().get(self.offset).copied()
     }
 
     fn eat(&mut self, token: &str) -> bool {
         let found = self.rest().starts_with(token);
         if found {
-            self.at += token.len();
+            self.offset += token.len();
         }
         found
     }
@@ -42,48 +42,48 @@ impl<'a> Parser<'a> {
         while self.eat(" ") {}
     }
 
-    fn whole(&mut self) -> Result<Vec<Step>, Problem> {
+    fn expression(&mut self) -> Result<Vec<Step>, Problem> {
         let braced = self.eat("{");
         let _ = self.eat("$");
         let steps = self.path(true)?;
         if steps.is_empty() {
-            return Err("a dot or a bracket has to begin it");
+            return Err("expected '.' or '['");
         }
         if braced {
-            self.expect("}", "a closing brace is missing")?;
+            self.expect("}", "expected '}'")?;
         }
-        if self.at < self.text.len() {
-            return Err("nothing may stand here");
+        if self.offset < self.text.len() {
+            return Err("unexpected character");
         }
         Ok(steps)
     }
 
-    /// Steps as far as they go.
-    fn path(&mut self, filters: bool) -> Result<Vec<Step>, Problem> {
+    /// Parses as many steps as possible.
+    fn path(&mut self, allow_filters: bool) -> Result<Vec<Step>, Problem> {
         let mut steps = Vec::new();
         loop {
             if self.eat(".") {
                 steps.push(if self.eat("*") { Step::Wildcard } else { Step::Field(self.name()?) });
             } else if self.eat("[") {
-                steps.push(self.bracket(filters)?);
-                self.expect("]", "a closing bracket has to stand here")?;
+                steps.push(self.bracket(allow_filters)?);
+                self.expect("]", "expected ']'")?;
             } else {
                 return Ok(steps);
             }
             if steps.len() > MAX_STEPS {
-                return Err("there are too many steps");
+                return Err("too many steps");
             }
         }
     }
 
-    /// A name behind a dot; a backslash takes what follows as it is.
+    /// Parses the field name after a dot. A backslash escapes the next character.
     fn name(&mut self) -> Result<String, Problem> {
         let mut name = String::new();
         let mut characters = self.rest().char_indices();
         let mut length = self.rest().len();
         while let Some((index, character)) = characters.next() {
             match character {
-                '\\' => name.push(characters.next().ok_or("a character has to follow the backslash")?.1),
+                '\\' => name.push(characters.next().ok_or("expected a character after the backslash")?.1),
                 '.' | '[' | ']' | '{' | '}' | '(' | ')' | '=' | '!' | '<' | '>' | ' ' | '\'' | '"' | '?' | '@'
                 | ',' => {
                     length = index;
@@ -93,32 +93,32 @@ impl<'a> Parser<'a> {
             }
         }
         if name.is_empty() {
-            return Err("a name has to stand here");
+            return Err("expected a field name");
         }
-        self.at += length;
+        self.offset += length;
         Ok(name)
     }
 
-    fn bracket(&mut self, filters: bool) -> Result<Step, Problem> {
+    fn bracket(&mut self, allow_filters: bool) -> Result<Step, Problem> {
         match self.peek() {
             Some(b'*') => {
-                self.at += 1;
+                self.offset += 1;
                 Ok(Step::Wildcard)
             }
             Some(b'\'' | b'"') => self.quoted().map(Step::Field),
-            Some(b'?') if filters => {
-                self.at += 1;
+            Some(b'?') if allow_filters => {
+                self.offset += 1;
                 self.filter().map(Step::Filter)
             }
-            Some(b'?') => Err("filters cannot hold filters"),
+            Some(b'?') => Err("nested filters are not supported"),
             Some(b'-' | b':' | b'0'..=b'9') => {
                 let from = self.integer()?;
                 if self.eat(":") {
                     return Ok(Step::Slice(from, self.integer()?));
                 }
-                from.map(Step::Index).ok_or("a position has to stand here")
+                from.map(Step::Index).ok_or("expected an index")
             }
-            _ => Err("a position, a quoted name, a star or a filter has to stand here"),
+            _ => Err("expected an index, a quoted name, '*' or a filter"),
         }
     }
 
@@ -130,19 +130,19 @@ impl<'a> Parser<'a> {
         if length == 0 {
             return Ok(None);
         }
-        let number = rest[..length].parse().map_err(|_| "a position has to be a number of 64 bits")?;
-        self.at += length;
+        let number = rest[..length].parse().map_err(|_| "index must be a 64-bit integer")?;
+        self.offset += length;
         Ok(Some(number))
     }
 
-    /// A text in quotes of either kind; a backslash takes what follows as it is.
+    /// Parses a single- or double-quoted string. A backslash escapes the next character.
     fn quoted(&mut self) -> Result<String, Problem> {
         let mut characters = self.rest().char_indices();
         let quote = characters.next().map(|(_, quote)| quote);
         let mut text = String::new();
         while let Some((index, character)) = characters.next() {
             if Some(character) == quote {
-                self.at += index + 1;
+                self.offset += index + 1;
                 return Ok(text);
             }
             match character {
@@ -150,14 +150,14 @@ impl<'a> Parser<'a> {
                 plain => text.push(plain),
             }
         }
-        self.at = self.text.len();
-        Err("a closing quote is missing")
+        self.offset = self.text.len();
+        Err("missing closing quote")
     }
 
     fn filter(&mut self) -> Result<Filter, Problem> {
-        self.expect("(", "a parenthesis has to open the filter")?;
+        self.expect("(", "expected '(' to open the filter")?;
         self.skip_space();
-        self.expect("@", "a filter has to begin with @")?;
+        self.expect("@", "expected '@' at the start of the filter")?;
         let left = self.path(false)?;
         self.skip_space();
         let comparisons = [
@@ -174,7 +174,7 @@ impl<'a> Parser<'a> {
             test = Some((comparison, self.operand()?));
             self.skip_space();
         }
-        self.expect(")", "a parenthesis has to close the filter")?;
+        self.expect(")", "expected ')' to close the filter")?;
         Ok(Filter { left, test })
     }
 
@@ -190,9 +190,9 @@ impl<'a> Parser<'a> {
         let literal = match &rest[..end] {
             "true" => Value::Bool(true),
             "false" => Value::Bool(false),
-            number => Number::parse(number).map(Value::Number).ok_or("a quoted text or a number has to stand here")?,
+            number => Number::parse(number).map(Value::Number).ok_or("expected a quoted string or a number")?,
         };
-        self.at += end;
+        self.offset += end;
         Ok(Operand::Literal(literal))
     }
 }

@@ -1,4 +1,4 @@
-//! Rules of object metadata: what is refused on create and on update, and in which words.
+//! Tests for ObjectMeta validation and its error messages.
 
 use super::*;
 use crate::json;
@@ -10,17 +10,17 @@ fn map(value: Value) -> Map {
     }
 }
 
-fn shown(errors: &[FieldError]) -> Vec<String> {
+fn messages(errors: &[FieldError]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
 #[track_caller]
 fn create(metadata: Value, expect: &[&str]) {
-    assert_eq!(shown(&validate_create(&map(metadata), true, NameRule::Subdomain)), expect);
+    assert_eq!(messages(&validate_create(&map(metadata), true, NameRule::Subdomain)), expect);
 }
 
 #[test]
-fn a_good_object_may_be_created() {
+fn accepts_valid_metadata() {
     create(
         json!({
             "name": "a.b", "namespace": "n", "generateName": "a-", "generation": 3,
@@ -35,7 +35,7 @@ fn a_good_object_may_be_created() {
 }
 
 #[test]
-fn names_and_namespaces_are_checked_by_the_rule_of_the_kind() {
+fn validates_name_and_namespace() {
     create(json!({"namespace": "n"}), &["metadata.name: Required value: name or generateName is required"]);
     create(json!({"name": "a"}), &["metadata.namespace: Required value"]);
     let errors = validate_create(&map(json!({"name": "A", "generateName": "A"})), false, NameRule::Subdomain);
@@ -47,7 +47,7 @@ fn names_and_namespaces_are_checked_by_the_rule_of_the_kind() {
     );
     let cluster = map(json!({"name": "a:B", "namespace": "n"}));
     assert_eq!(
-        shown(&validate_create(&cluster, false, NameRule::PathSegment)),
+        messages(&validate_create(&cluster, false, NameRule::PathSegment)),
         ["metadata.namespace: Forbidden: not allowed on this type"]
     );
     create(
@@ -57,14 +57,14 @@ fn names_and_namespaces_are_checked_by_the_rule_of_the_kind() {
 }
 
 #[test]
-fn annotations_are_bounded_in_all() {
+fn limits_total_annotation_size() {
     let sized = |first: usize, second: usize| json!({"name": "a", "namespace": "n", "annotations": {"a": ("x".repeat(first)), "b": ("x".repeat(second))}});
     create(sized(131_071, 131_071), &[]);
     create(sized(131_072, 131_071), &["metadata.annotations: Too long: may not be more than 262144 bytes"]);
 }
 
 #[test]
-fn owners_are_named_in_full_and_only_one_controls() {
+fn validates_owner_references() {
     let owner = |fields: Value| json!({"name": "a", "namespace": "n", "ownerReferences": [fields]});
     create(
         owner(json!({"kind": "K", "name": "", "apiVersion": "g/"})),
@@ -90,7 +90,7 @@ fn owners_are_named_in_full_and_only_one_controls() {
 }
 
 #[test]
-fn an_object_of_faults_alone_does_not_multiply_them() {
+fn limits_total_error_size() {
     let metadata = |fields: Value| map(fields);
     let owner = |index: usize| json!({"apiVersion": "v1", "kind": "K", "name": (format!("n{index}")), "uid": "u", "controller": true});
     let owners: Vec<Value> = (0..20_000).map(owner).collect();
@@ -111,7 +111,7 @@ fn an_object_of_faults_alone_does_not_multiply_them() {
 }
 
 #[test]
-fn finalizers_are_qualified_and_do_not_contradict_each_other() {
+fn rejects_unqualified_and_conflicting_finalizers() {
     create(
         json!({"name": "a", "namespace": "n", "finalizers": ["orphan", "foregroundDeletion"]}),
         &[
@@ -120,7 +120,7 @@ fn finalizers_are_qualified_and_do_not_contradict_each_other() {
     );
     let core = map(json!({"finalizers": ["kubernetes", "e.com/a", "nodomain"]}));
     assert_eq!(
-        shown(&validate_core_finalizers(&core)),
+        messages(&validate_core_finalizers(&core)),
         [
             "metadata.finalizers[2]: Invalid value: \"nodomain\": name is neither a standard finalizer name nor is it fully qualified"
         ]
@@ -128,7 +128,7 @@ fn finalizers_are_qualified_and_do_not_contradict_each_other() {
 }
 
 #[test]
-fn managed_fields_name_who_did_what() {
+fn validates_managed_fields() {
     create(
         json!({"name": "a", "namespace": "n", "managedFields": [
             {"manager": "a\u{7}b", "operation": "Frob", "fieldsType": "FieldsV2", "subresource": ("s".repeat(257))},
@@ -159,11 +159,11 @@ fn update(change: Value, expect: &[&str]) {
     for (key, value) in map(change) {
         new.insert(key, value);
     }
-    assert_eq!(shown(&validate_update(&new, &old)), expect);
+    assert_eq!(messages(&validate_update(&new, &old)), expect);
 }
 
 #[test]
-fn what_a_server_sets_does_not_change_by_update() {
+fn rejects_changes_to_immutable_fields() {
     update(json!({}), &[]);
     update(json!({"creationTimestamp": "2020-01-01T01:00:00+01:00", "deletionTimestamp": null}), &[]);
     update(json!({"finalizers": ["e.com/b"]}), &[]);
@@ -189,13 +189,13 @@ fn what_a_server_sets_does_not_change_by_update() {
 }
 
 #[test]
-fn an_object_that_is_being_deleted_takes_no_new_finalizers() {
+fn rejects_new_finalizers_while_terminating() {
     let deleted = "2020-01-01T00:00:00Z";
     let old = map(json!({"resourceVersion": "1", "deletionTimestamp": deleted, "finalizers": ["e.com/a"]}));
     let with = |finalizers: Value| {
         let mut new = old.clone();
         new.insert("finalizers", finalizers);
-        shown(&validate_update(&new, &old))
+        messages(&validate_update(&new, &old))
     };
     assert!(with(json!(["e.com/a"])).is_empty() && with(Value::Null).is_empty());
     assert_eq!(

@@ -1,88 +1,88 @@
-//! JSON patch (RFC 6902) as kube-apiserver applies it.
+//! JSON patch (RFC 6902), including kube-apiserver's deviations from the RFC:
 //!
-//! Where its library differs from the RFC, so does this: of the document as a whole (the empty pointer) only
-//! `replace` and `test` are known; what stands before the first slash of a pointer is passed over; `replace`
-//! also adds a member; an absent member reads as `null` in `test` and `copy`; negative indexes count from the
-//! end; an absent `value` is `null`.
+//! - The empty pointer supports only `replace` and `test`.
+//! - Text before the first slash of a pointer is ignored.
+//! - `replace` adds a missing field.
+//! - `test` and `copy` treat a missing field as `null`.
+//! - Negative indexes count from the end.
+//! - A missing `value` is `null`.
 
 use crate::json::{MAX_DEPTH, Map, Value};
 
-/// The most operations of one patch, as in kube-apiserver.
+/// Maximum number of operations in a patch, as in kube-apiserver.
 pub const MAX_OPERATIONS: usize = 10_000;
-/// The most bytes that all `copy` operations of a patch may add, as in kube-apiserver: a body's limit.
+/// Maximum total size that `copy` operations may add. As in kube-apiserver, it equals the request body limit.
 pub const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
-/// How many elements and members all operations of a patch may move and look at: about a second's work.
-/// Large lists and objects are vectors, so that an insertion at the front moves all that follows.
+/// Maximum number of items and fields that a patch may move or visit, about one second of work. Lists and objects are
+/// vectors, so an insertion moves everything after it.
 const MAX_WORK: usize = 200_000_000;
 
-/// A patch that is a list of operations; whether each can be applied shows when it is.
+/// A list of patch operations. Each operation is validated when it is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JsonPatch {
     operations: Vec<Map>,
 }
 
-/// The members of an operation.
-const MEMBERS: [&str; 4] = ["op", "path", "from", "value"];
+const OPERATION_FIELDS: [&str; 4] = ["op", "path", "from", "value"];
 
-/// Why a body is no JSON patch.
+/// An error decoding a JSON patch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonPatchDecodeError {
-    /// Not a list of objects. Answered with 400.
-    #[error("error decoding patch: a JSON patch has to be a list of operations, and this is of type {0}")]
+    /// The body is not a list of objects (HTTP 400).
+    #[error("error decoding patch: a JSON patch must be a list of operation objects, got {0}")]
     NotAList(&'static str),
-    /// Too many operations. Answered with 413.
+    /// The patch has too many operations (HTTP 413).
     #[error("The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {0}")]
     TooMany(usize),
 }
 
-/// Why an operation cannot be applied. Answered with 422.
+/// An error applying an operation (HTTP 422).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("operation {index} of the patch, {operation:?} at {path:?}: {problem}")]
 pub struct JsonPatchError {
-    /// Which operation, from 0.
+    /// The zero-based index of the operation.
     pub index: usize,
-    /// Its name.
+    /// The operation's `op` field.
     pub operation: String,
-    /// Its pointer.
+    /// The operation's `path` field.
     pub path: String,
-    /// What is wrong.
     pub problem: Problem,
 }
 
-/// What is wrong with an operation.
+/// The reason that an operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// There is no such operation.
-    #[error("there is no such operation")]
+    /// The `op` field is missing or unknown.
+    #[error("unknown operation")]
     UnknownOperation,
-    /// `path`, or `from` where it is needed, is absent or no pointer to a part of the document.
-    #[error("it needs pointers such as /metadata/labels to parts of the object")]
+    /// `path` or a required `from` is missing or invalid.
+    #[error("path and from must be JSON pointers into the object, such as /metadata/labels")]
     Pointer,
-    /// What contains the place is not there.
-    #[error("there is nothing that could hold it")]
+    /// The target's parent is missing or is a scalar.
+    #[error("the parent object or list does not exist")]
     MissingParent,
-    /// Nothing is there.
-    #[error("there is nothing there")]
+    /// The target is missing.
+    #[error("the path does not exist")]
     Missing,
-    /// No position of the list.
-    #[error("the list has no such position")]
+    /// The list index is malformed or out of range.
+    #[error("invalid list index")]
     Index,
-    /// The value is another one.
-    #[error("another value is there")]
+    /// A `test` operation found a different value.
+    #[error("the value does not match")]
     TestFailed,
-    /// The copies are too large together.
+    /// The patch exceeds [`MAX_COPIED_BYTES`].
     #[error("copies may add no more than {MAX_COPIED_BYTES} bytes")]
     CopiesTooLarge,
     /// The result would be too deep.
     #[error("the object would be nested deeper than {MAX_DEPTH} levels")]
     TooDeep,
-    /// The patch takes too long.
+    /// The patch exceeds its work budget.
     #[error("the patch moves too many elements")]
     TooMuchWork,
 }
 
 impl JsonPatch {
-    /// A patch from its JSON.
+    /// Decodes a patch from JSON.
     pub fn decode(patch: Value) -> Result<Self, JsonPatchDecodeError> {
         let Value::Array(items) = patch else { return Err(JsonPatchDecodeError::NotAList(patch.type_name())) };
         if items.len() > MAX_OPERATIONS {
@@ -95,39 +95,39 @@ impl JsonPatch {
         Ok(JsonPatch { operations: operations.collect::<Result<_, _>>()? })
     }
 
-    /// Paths of members that operations do not have: `[0].extra`.
+    /// Returns the paths of unknown fields in the operations, such as `[0].extra`.
     pub fn unknown(&self) -> impl Iterator<Item = String> {
         self.operations.iter().enumerate().flat_map(|(index, operation)| {
-            let unknown = operation.iter().filter(|(name, _)| !MEMBERS.contains(name));
+            let unknown = operation.iter().filter(|(name, _)| !OPERATION_FIELDS.contains(name));
             unknown.map(move |(name, _)| format!("[{index}].{name}"))
         })
     }
 
-    /// What the patch makes of `document`.
+    /// Applies the patch to `document`.
     pub fn apply(self, document: Value) -> Result<Value, JsonPatchError> {
-        let mut run = Run { document, copied: 0, work: 0 };
+        let mut patcher = Patcher { document, copied: 0, work: 0 };
         for (index, mut operation) in self.operations.into_iter().enumerate() {
-            if let Err(problem) = run.operation(&mut operation) {
+            if let Err(problem) = patcher.operation(&mut operation) {
                 let text = |field: &str| operation.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
                 return Err(JsonPatchError { index, operation: text("op"), path: text("path"), problem });
             }
         }
-        Ok(run.document)
+        Ok(patcher.document)
     }
 }
 
-struct Run {
+struct Patcher {
     document: Value,
     copied: usize,
     work: usize,
 }
 
-impl Run {
+impl Patcher {
     fn operation(&mut self, operation: &mut Map) -> Result<(), Problem> {
         let value = operation.remove("value").unwrap_or_default();
         let name = operation.get("op").and_then(Value::as_str).unwrap_or_default();
         if operation.get("path").and_then(Value::as_str) == Some("") {
-            return self.whole(name, value);
+            return self.root_operation(name, value);
         }
         let path = pointer(operation, "path");
         match name {
@@ -149,11 +149,11 @@ impl Run {
         }
     }
 
-    /// An operation on the document as a whole.
-    fn whole(&mut self, name: &str, value: Value) -> Result<(), Problem> {
+    /// Applies an operation whose path is the empty pointer.
+    fn root_operation(&mut self, name: &str, value: Value) -> Result<(), Problem> {
         match (name, &value) {
             ("replace", Value::Object(_) | Value::Array(_)) => {
-                if !fits(&value, MAX_DEPTH, &mut self.work) {
+                if !within_depth(&value, MAX_DEPTH, &mut self.work) {
                     return Err(Problem::TooDeep);
                 }
                 self.document = value;
@@ -196,7 +196,7 @@ impl Run {
         self.add(path, value)
     }
 
-    /// Takes out what is at `path`.
+    /// Removes and returns the value at `path`.
     fn take(&mut self, path: &Pointer) -> Result<Value, Problem> {
         let taken = match path.parent_mut(&mut self.document)? {
             Value::Object(map) => {
@@ -224,10 +224,10 @@ impl Run {
         Ok(value.clone())
     }
 
-    /// Whether `value` can lie at `path` without the document getting too deep.
+    /// Checks that inserting `value` at `path` stays within the depth limit.
     fn check_depth(&mut self, path: &Pointer, value: &Value) -> Result<(), Problem> {
         let allowed = MAX_DEPTH.checked_sub(path.parents.len() + 1).ok_or(Problem::TooDeep)?;
-        if !fits(value, allowed, &mut self.work) {
+        if !within_depth(value, allowed, &mut self.work) {
             return Err(Problem::TooDeep);
         }
         self.check_work()
@@ -238,34 +238,34 @@ impl Run {
     }
 }
 
-/// Whether `value` nests arrays and objects no deeper than `allowed`; counts what it looks at.
-fn fits(value: &Value, allowed: usize, work: &mut usize) -> bool {
+/// Returns whether `value` is nested at most `allowed` levels deep. Adds the visited nodes to `work`.
+fn within_depth(value: &Value, allowed: usize, work: &mut usize) -> bool {
     *work += 1;
     match value {
-        Value::Array(items) => allowed > 0 && items.iter().all(|item| fits(item, allowed - 1, work)),
-        Value::Object(map) => allowed > 0 && map.iter().all(|(_, member)| fits(member, allowed - 1, work)),
+        Value::Array(items) => allowed > 0 && items.iter().all(|item| within_depth(item, allowed - 1, work)),
+        Value::Object(map) => allowed > 0 && map.iter().all(|(_, field)| within_depth(field, allowed - 1, work)),
         _ => true,
     }
 }
 
-/// About how long `value` is as JSON, if no longer than `most`.
-fn size(value: &Value, most: usize) -> Option<usize> {
+/// Estimates the serialized size of `value`. Returns `None` if it exceeds `max`.
+fn size(value: &Value, max: usize) -> Option<usize> {
     let length = match value {
         Value::Null | Value::Bool(_) => 5,
         Value::Number(number) => number.as_str().len(),
         Value::String(text) => text.len() + 2,
         Value::Array(items) => {
-            items.iter().try_fold(2, |sum: usize, item| Some(sum + 1 + size(item, most.checked_sub(sum)?)?))?
+            items.iter().try_fold(2, |sum: usize, item| Some(sum + 1 + size(item, max.checked_sub(sum)?)?))?
         }
-        Value::Object(map) => map.iter().try_fold(2, |sum: usize, (key, member)| {
+        Value::Object(map) => map.iter().try_fold(2, |sum: usize, (key, field)| {
             let sum = sum + key.len() + 4;
-            Some(sum + size(member, most.checked_sub(sum)?)?)
+            Some(sum + size(field, max.checked_sub(sum)?)?)
         })?,
     };
-    (length <= most).then_some(length)
+    (length <= max).then_some(length)
 }
 
-/// The position that `text` names in a list of `length`.
+/// Resolves an index, which may be negative, in a list of `length` items.
 fn index(text: &str, length: usize) -> Result<usize, Problem> {
     let number: i64 = text.parse().map_err(|_| Problem::Index)?;
     let length = i64::try_from(length).map_err(|_| Problem::Index)?;
@@ -282,7 +282,7 @@ struct Pointer {
 fn pointer(operation: &Map, field: &str) -> Result<Pointer, Problem> {
     let text = operation.get(field).and_then(Value::as_str).ok_or(Problem::Pointer)?;
     let (_, text) = text.split_once('/').ok_or(Problem::Pointer)?;
-    // `~01` is `~1`, so that slashes go first.
+    // Replace `~1` first, so that `~01` decodes to `~1` instead of `/`.
     let mut parents: Vec<String> = text.split('/').map(|part| part.replace("~1", "/").replace("~0", "~")).collect();
     let last = parents.pop().ok_or(Problem::Pointer)?;
     Ok(Pointer { parents, last })
@@ -300,7 +300,7 @@ impl Pointer {
             .ok_or(Problem::MissingParent)
     }
 
-    /// What is there; `None` for a member that an object lacks.
+    /// Returns the target, or `None` if the parent object lacks the field.
     fn read<'a>(&self, document: &'a Value) -> Result<Option<&'a Value>, Problem> {
         let parent = self.parents.iter().try_fold(document, |value, part| match value {
             Value::Object(map) => map.get(part),
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_is_no_list_of_operations_is_refused() {
+    fn rejects_malformed_and_oversized_patches() {
         let decode = |text: &str| JsonPatch::decode(parse(text.as_bytes()).expect(text)).map(drop);
         assert_eq!(decode("{}"), Err(JsonPatchDecodeError::NotAList("object")));
         assert_eq!(decode("[1]"), Err(JsonPatchDecodeError::NotAList("integer")));
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_neither_grow_nor_deepen_an_object_without_bound() {
+    fn limits_copied_size_and_depth() {
         let copies = |from: &str, to: &str, count: usize| {
             let operation = format!(r#"{{"op":"copy","from":"{from}","path":"{to}"}}"#);
             format!("[{}]", vec![operation; count].join(","))
@@ -444,30 +444,30 @@ mod tests {
         assert_eq!((error.problem, error.index > 900), (Problem::TooMuchWork, true), "{error}");
     }
 
-    /// Operations that make `to` of what is at `path`.
+    /// Appends the operations that transform `from` into `to` at `path`.
     fn diff(path: &str, from: &Map, to: &Map, out: &mut Vec<Value>) {
-        let place = |key: &str| Value::from(format!("{path}/{}", key.replace('~', "~0").replace('/', "~1")));
+        let pointer_to = |key: &str| Value::from(format!("{path}/{}", key.replace('~', "~0").replace('/', "~1")));
         for (key, old) in from.iter() {
             match (old, to.get(key)) {
-                (_, None) => out.push(crate::json!({"op": "remove", "path": (place(key))})),
+                (_, None) => out.push(crate::json!({"op": "remove", "path": (pointer_to(key))})),
                 (old, Some(new)) if old == new => {}
                 (Value::Object(old), Some(Value::Object(new))) => {
-                    diff(place(key).as_str().unwrap_or_default(), old, new, out);
+                    diff(pointer_to(key).as_str().unwrap_or_default(), old, new, out);
                 }
                 (_, Some(new)) => {
-                    let operation = crate::json!({"op": "replace", "path": (place(key)), "value": (new.clone())});
+                    let operation = crate::json!({"op": "replace", "path": (pointer_to(key)), "value": (new.clone())});
                     out.push(operation);
                 }
             }
         }
         for (key, new) in to.iter().filter(|(key, _)| !from.contains_key(key)) {
-            out.push(crate::json!({"op": "add", "path": (place(key)), "value": (new.clone())}));
+            out.push(crate::json!({"op": "add", "path": (pointer_to(key)), "value": (new.clone())}));
         }
     }
 
     proptest! {
         #[test]
-        fn the_operations_between_two_objects_make_one_of_the_other(from in object(), to in object()) {
+        fn applying_a_diff_yields_the_target(from in object(), to in object()) {
             let mut operations = Vec::new();
             diff("", &from, &to, &mut operations);
             let patch = JsonPatch::decode(operations.into()).expect("a list of operations");

@@ -4,21 +4,20 @@ use std::cmp::Ordering;
 
 use crate::json::{Map, Value};
 
-/// What `patch` makes of `target`: members of objects are merged, `null` removes a member, everything
-/// else replaces.
+/// Applies `patch` to `target`. Objects are merged, `null` removes a field, and any other value replaces the target.
 #[must_use]
 pub fn apply(target: Value, patch: Value) -> Value {
     match patch {
         Value::Object(patch) => Value::Object(match target {
-            Value::Object(target) => maps(target, patch),
-            _ => maps(Map::new(), patch),
+            Value::Object(target) => merge_maps(target, patch),
+            _ => merge_maps(Map::new(), patch),
         }),
         other => other,
     }
 }
 
-/// Both maps are sorted: one pass over the two, so that many new members cost no more than few.
-fn maps(target: Map, patch: Map) -> Map {
+/// Merges two sorted maps in one pass, which avoids a quadratic cost for many new fields.
+fn merge_maps(target: Map, patch: Map) -> Map {
     let (mut target, mut patch) = (target.into_iter().peekable(), patch.into_iter().peekable());
     let mut merged = Vec::with_capacity(target.len() + patch.len());
     loop {
@@ -31,7 +30,7 @@ fn maps(target: Map, patch: Map) -> Map {
         let old = if order.is_le() { target.next() } else { None };
         let new = if order.is_ge() { patch.next() } else { None };
         match (old, new) {
-            (Some(member), None) => merged.push(member),
+            (Some(entry), None) => merged.push(entry),
             (_, None) | (_, Some((_, Value::Null))) => {}
             (old, Some((key, value))) => {
                 merged.push((key, apply(old.map_or(Value::Null, |(_, value)| value), value)));
@@ -40,8 +39,8 @@ fn maps(target: Map, patch: Map) -> Map {
     }
 }
 
-/// The smallest merge patch that makes `to` of `from`. A member of `to` that is `null` cannot be said by
-/// a merge patch and is left out.
+/// Returns the smallest merge patch that transforms `from` into `to`. Omits null fields of `to`, which a merge patch
+/// cannot express.
 pub fn diff(from: &Map, to: &Map) -> Map {
     let mut patch = Vec::new();
     for (key, _) in from.iter().filter(|(key, _)| !to.contains_key(key)) {
@@ -73,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_of_rfc_7386_hold() {
+    fn passes_rfc_7386_examples() {
         for (target, patch, expect) in [
             (r#"{"a":"b"}"#, r#"{"a":"c"}"#, r#"{"a":"c"}"#),
             (r#"{"a":"b"}"#, r#"{"b":"c"}"#, r#"{"a":"b","b":"c"}"#),
@@ -95,13 +94,13 @@ mod tests {
         }
     }
 
-    /// Without nulls among the members of objects, which merge patches cannot say.
-    fn sayable(value: Value) -> Value {
+    /// Removes null fields, which a merge patch cannot express.
+    fn without_nulls(value: Value) -> Value {
         match value {
             Value::Object(map) => map
                 .into_iter()
                 .filter(|(_, value)| !value.is_null())
-                .map(|(key, value)| (key, sayable(value)))
+                .map(|(key, value)| (key, without_nulls(value)))
                 .collect::<Map>()
                 .into(),
             other => other,
@@ -110,13 +109,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn applying_twice_changes_nothing_more(target in value(), patch in value()) {
+        fn is_idempotent(target in value(), patch in value()) {
             let once = apply(target, patch.clone());
             prop_assert_eq!(apply(once.clone(), patch), once);
         }
 
         #[test]
-        fn a_patch_leaves_other_members_alone(target in object(), patch in object()) {
+        fn preserves_unpatched_fields(target in object(), patch in object()) {
             let Value::Object(merged) = apply(target.clone().into(), patch.clone().into()) else { panic!("an object") };
             for key in target.keys().chain(patch.keys()) {
                 match patch.get(key) {
@@ -128,8 +127,8 @@ mod tests {
         }
 
         #[test]
-        fn a_difference_makes_one_object_of_another(from in object(), to in object()) {
-            let Value::Object(to) = sayable(to.into()) else { panic!("an object") };
+        fn applying_a_diff_yields_the_target(from in object(), to in object()) {
+            let Value::Object(to) = without_nulls(to.into()) else { panic!("an object") };
             let patch = diff(&from, &to);
             prop_assert_eq!(apply(from.into(), patch.into()), Value::from(to));
         }

@@ -1,12 +1,11 @@
-//! Strategic merge patch: lists that a type calls mergeable are merged element by element
-//! (`k8s.io/apimachinery/pkg/util/strategicpatch`).
+//! Strategic merge patch, following `k8s.io/apimachinery/pkg/util/strategicpatch`.
 //!
-//! Directives: `$patch: replace|delete` in objects and in elements of lists, `$retainKeys`,
-//! `$deleteFromPrimitiveList/<field>`, `$setElementOrder/<field>`. Only within a new element of a merged list
-//! they reach the result, and `$retainKeys` wherever there is nothing to be merged with, as Kubernetes has it: a
-//! decoder finds fields there that it does not know.
-//! What a type says about its fields comes through [`PatchSchema`]; fields that it does not know are
-//! merged as objects and replaced as lists.
+//! [`PatchSchema`] determines which lists are merged item by item. For unknown fields, objects are merged and lists are
+//! replaced.
+//!
+//! The supported directives are `$patch: replace|delete`, `$retainKeys`, `$deleteFromPrimitiveList/<field>` and
+//! `$setElementOrder/<field>`. As in Kubernetes, directives remain in the result inside a new item of a merged list,
+//! and `$retainKeys` remains if there is no original to merge with. The decoder then sees them as unknown fields.
 
 mod error;
 mod list;
@@ -23,24 +22,23 @@ const RETAIN_KEYS: &str = "$retainKeys";
 const DELETE_FROM_LIST: &str = "$deleteFromPrimitiveList";
 const ELEMENT_ORDER: &str = "$setElementOrder";
 
-/// What strategic merge patch has to know about a value: one node of a type's schema.
+/// The patch metadata of one schema node.
 pub trait PatchSchema {
-    /// The node of the member `name`.
+    /// Returns the schema of the field `name`.
     fn member(&self, name: &str) -> Option<&Self>;
-    /// The node of the elements, for lists.
+    /// Returns the schema of a list's items.
     fn items(&self) -> Option<&Self>;
-    /// Whether lists are merged (`x-kubernetes-patch-strategy: merge`) rather than replaced.
+    /// Returns whether the list is merged (`x-kubernetes-patch-strategy: merge`) instead of replaced.
     fn merges_lists(&self) -> bool;
-    /// Whether objects are replaced (`replace`) rather than merged.
+    /// Returns whether the object is replaced (`replace`) instead of merged.
     fn replaces_objects(&self) -> bool;
-    /// The member by which elements are found (`x-kubernetes-patch-merge-key`); empty for lists of
-    /// scalars.
+    /// Returns `x-kubernetes-patch-merge-key`, which is empty for lists of scalars.
     fn merge_key(&self) -> &str;
 }
 
 impl PatchSchema for Schema {
     fn member(&self, name: &str) -> Option<&Self> {
-        Schema::member(self, name)
+        Schema::field(self, name)
     }
 
     fn items(&self) -> Option<&Self> {
@@ -60,16 +58,16 @@ impl PatchSchema for Schema {
     }
 }
 
-fn has_strategy(schema: &Schema, wanted: &str) -> bool {
-    schema.patch.as_ref().is_some_and(|patch| patch.strategies.iter().any(|strategy| **strategy == *wanted))
+fn has_strategy(schema: &Schema, name: &str) -> bool {
+    schema.patch.as_ref().is_some_and(|patch| patch.strategies.iter().any(|strategy| **strategy == *name))
 }
 
-/// What `patch` makes of `original`.
+/// Applies `patch` to `original`.
 pub fn apply<S: PatchSchema>(original: Map, patch: Map, schema: Option<&S>) -> Result<Map, StrategicError> {
-    objects(original, patch, schema)
+    merge_objects(original, patch, schema)
 }
 
-/// What a patch says about one field, its directives gathered.
+/// The patch value and directives for one field.
 #[derive(Default)]
 struct FieldPatch {
     value: Option<Value>,
@@ -77,7 +75,7 @@ struct FieldPatch {
     delete: Option<Value>,
 }
 
-pub(super) fn objects<S: PatchSchema>(
+pub(super) fn merge_objects<S: PatchSchema>(
     mut original: Map,
     mut patch: Map,
     schema: Option<&S>,
@@ -95,23 +93,23 @@ pub(super) fn objects<S: PatchSchema>(
     if let Some(keys) = patch.remove(RETAIN_KEYS) {
         retain_keys(&keys, &mut original, &patch)?;
     }
-    let mut members = Vec::with_capacity(original.len() + patch.len());
-    let mut fields = gather(patch)?;
+    let mut entries = Vec::with_capacity(original.len() + patch.len());
+    let mut fields = group_by_field(patch)?;
     for (key, old) in original {
         let merged = match fields.remove(&key) {
             Some(field) => merge_field(Some(old), field, schema.and_then(|schema| schema.member(&key)))?,
             None => Some(old),
         };
-        members.extend(merged.map(|value| (key, value)));
+        entries.extend(merged.map(|value| (key, value)));
     }
     for (key, field) in fields {
         let merged = merge_field(None, field, schema.and_then(|schema| schema.member(&key)))?;
-        members.extend(merged.map(|value| (key, value)));
+        entries.extend(merged.map(|value| (key, value)));
     }
-    Ok(Map::from_iter(members))
+    Ok(Map::from_iter(entries))
 }
 
-fn gather(patch: Map) -> Result<BTreeMap<String, FieldPatch>, StrategicError> {
+fn group_by_field(patch: Map) -> Result<BTreeMap<String, FieldPatch>, StrategicError> {
     let mut fields: BTreeMap<String, FieldPatch> = BTreeMap::new();
     for (key, value) in patch {
         if let Some(rest) = key.strip_prefix(ELEMENT_ORDER) {
@@ -127,7 +125,7 @@ fn gather(patch: Map) -> Result<BTreeMap<String, FieldPatch>, StrategicError> {
     Ok(fields)
 }
 
-/// Drops the members of `original` that are not among `keys`; those of the patch have to be.
+/// Removes the fields of `original` that are not in `keys`. Every field that the patch sets must be in `keys`.
 fn retain_keys(keys: &Value, original: &mut Map, patch: &Map) -> Result<(), StrategicError> {
     let keys = keys.as_array().ok_or(StrategicError::BadRetainKeys)?;
     let keys: Vec<&str> = keys.iter().filter_map(Value::as_str).collect();
@@ -140,8 +138,7 @@ fn retain_keys(keys: &Value, original: &mut Map, patch: &Map) -> Result<(), Stra
     Ok(())
 }
 
-/// The field after the patch; `None` where it is no more. Merged first, then ordered, then cleared of
-/// what the patch deletes from it.
+/// Merges a field, then applies its order and delete directives. Returns `None` if the field is removed.
 fn merge_field<S: PatchSchema>(
     old: Option<Value>,
     field: FieldPatch,
@@ -153,7 +150,7 @@ fn merge_field<S: PatchSchema>(
         (None, None) => old,
     };
     Ok(match (merged, field.delete) {
-        (Some(Value::Array(items)), Some(Value::Array(gone))) => Some(Value::Array(list::without(items, &gone))),
+        (Some(Value::Array(items)), Some(Value::Array(deleted))) => Some(Value::Array(list::without(items, &deleted))),
         (merged, _) => merged,
     })
 }
@@ -166,7 +163,7 @@ fn merge_value<S: PatchSchema>(
     Ok(match (old, new) {
         (_, Value::Null) => None,
         (Some(Value::Object(old)), Value::Object(new)) if !schema.is_some_and(S::replaces_objects) => {
-            Some(Value::Object(objects(old, new, schema)?))
+            Some(Value::Object(merge_objects(old, new, schema)?))
         }
         (Some(Value::Object(_)), Value::Object(new)) => Some(Value::Object(without_directives(new))),
         (Some(Value::Array(old)), Value::Array(new)) => Some(Value::Array(list::merge(old, new, schema)?)),
@@ -174,8 +171,8 @@ fn merge_value<S: PatchSchema>(
     })
 }
 
-/// A value of a patch that stands for itself: without directives and `null` members. `None` where it is
-/// a directive altogether.
+/// Strips directives and null fields from a value that is inserted without merging. Returns `None` for an object with a
+/// `$patch` directive.
 pub(super) fn clean(value: Value) -> Option<Value> {
     match value {
         Value::Object(map) if map.contains_key(DIRECTIVE) => None,

@@ -1,10 +1,10 @@
-//! Random values for the properties of patches: few keys, so that they meet.
+//! Value generators for patch property tests. They use few distinct keys so that objects overlap.
 
 use proptest::prelude::*;
 
 use crate::json::{Map, Value};
 
-/// Any value, small.
+/// Generates a small value.
 pub(crate) fn value() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -15,16 +15,16 @@ pub(crate) fn value() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(3, 24, 4, |inner| {
         prop_oneof![
             proptest::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-            members(inner).prop_map(Value::from),
+            map_of(inner).prop_map(Value::from),
         ]
     })
 }
 
-/// Any object, small.
+/// Generates a small object.
 pub(crate) fn object() -> impl Strategy<Value = Map> {
-    members(value())
+    map_of(value())
 }
 
-fn members(value: impl Strategy<Value = Value>) -> impl Strategy<Value = Map> {
+fn map_of(value: impl Strategy<Value = Value>) -> impl Strategy<Value = Map> {
     proptest::collection::btree_map("[ab01~/]{1,2}", value, 0..4).prop_map(Map::from_iter)
 }

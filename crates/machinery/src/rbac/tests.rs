@@ -1,4 +1,4 @@
-//! Rules against requests and against each other.
+//! Tests for RBAC rule matching and coverage.
 
 use proptest::prelude::*;
 
@@ -19,7 +19,7 @@ fn allows(rule_text: &str, verb: &str, resource: &str, name: &str, expect: bool)
 }
 
 #[test]
-fn a_rule_allows_what_all_its_lists_name() {
+fn rule_must_match_every_request_attribute() {
     let pods = r#"{"verbs":["get","list"],"apiGroups":[""],"resources":["pods","pods/log"]}"#;
     allows(pods, "get", "pods", "a", true);
     allows(pods, "list", "pods", "", true);
@@ -39,7 +39,7 @@ fn a_rule_allows_what_all_its_lists_name() {
 }
 
 #[test]
-fn paths_are_allowed_whole_or_by_their_beginning() {
+fn matches_urls_exactly_or_by_prefix() {
     let healthy = rule(r#"{"verbs":["get"],"nonResourceURLs":["/healthz","/livez/*"]}"#);
     for (verb, path, expect) in [
         ("get", "/healthz", true),
@@ -54,14 +54,14 @@ fn paths_are_allowed_whole_or_by_their_beginning() {
 }
 
 #[track_caller]
-fn check_uncovered(held: Value, wanted: Value, expect: &[&str]) {
-    let (held, wanted) = (PolicyRule::list_from_json(Some(&held)), PolicyRule::list_from_json(Some(&wanted)));
-    let shown: Vec<String> = compact(&uncovered(&held, &wanted)).iter().map(ToString::to_string).collect();
-    assert_eq!(shown, expect);
+fn check_uncovered(held: Value, requested: Value, expect: &[&str]) {
+    let (held, requested) = (PolicyRule::list_from_json(Some(&held)), PolicyRule::list_from_json(Some(&requested)));
+    let actual: Vec<String> = compact(&uncovered(&held, &requested)).iter().map(ToString::to_string).collect();
+    assert_eq!(actual, expect);
 }
 
 #[test]
-fn rules_cover_others_only_together_where_no_single_one_does() {
+fn computes_coverage_across_rules() {
     let rule = |verbs: Value, resources: Value| json!({"verbs": verbs, "apiGroups": [""], "resources": resources});
     check_uncovered(
         json!([(rule(json!(["get"]), json!(["pods", "secrets"]))), (rule(json!(["list"]), json!(["pods"])))]),
@@ -98,7 +98,7 @@ fn rules_cover_others_only_together_where_no_single_one_does() {
 }
 
 #[test]
-fn a_rule_that_stands_for_too_many_permissions_is_not_covered() {
+fn oversized_rule_is_not_expanded() {
     let many = |prefix: &str| (0..1_000).map(|index| format!("{prefix}{index}")).collect::<Vec<_>>();
     let mut wide = PolicyRule {
         verbs: many("v"),
@@ -118,7 +118,7 @@ fn a_rule_that_stands_for_too_many_permissions_is_not_covered() {
 }
 
 #[test]
-fn the_message_on_escalation_lists_each_rule_once() {
+fn escalation_message_lists_each_rule_once() {
     let missing = [
         rule(r#"{"verbs":["*"],"nonResourceURLs":["*"]}"#),
         rule(r#"{"verbs":["*"],"apiGroups":["*"],"resources":["*"]}"#),
@@ -131,7 +131,7 @@ fn the_message_on_escalation_lists_each_rule_once() {
 }
 
 fn rules() -> impl Strategy<Value = Vec<PolicyRule>> {
-    let list = |pattern: &'static str, least: usize| proptest::collection::vec(pattern, least..3);
+    let list = |pattern: &'static str, min: usize| proptest::collection::vec(pattern, min..3);
     let rule = (list("[gl*]", 1), list("(|apps|[*])", 1), list("(pods|pods/log|[*]/log|[*])", 1), list("[ab]", 0))
         .prop_map(|(verbs, api_groups, resources, resource_names)| PolicyRule {
             verbs,
@@ -145,31 +145,31 @@ fn rules() -> impl Strategy<Value = Vec<PolicyRule>> {
 
 proptest! {
     #[test]
-    fn rules_survive_json(rules in rules()) {
+    fn rules_round_trip_through_json(rules in rules()) {
         for rule in rules {
             prop_assert_eq!(PolicyRule::from_json(&rule.to_json()), rule);
         }
     }
 
     #[test]
-    fn rules_cover_themselves_and_what_is_broken_down(rules in rules()) {
+    fn rules_cover_themselves_and_their_expansion(rules in rules()) {
         prop_assert_eq!(uncovered(&rules, &rules), []);
         let single: Vec<PolicyRule> = rules.iter().flat_map(PolicyRule::break_down).collect();
         prop_assert_eq!(uncovered(&rules, &single), []);
     }
 
     #[test]
-    fn nothing_is_allowed_by_covered_rules_that_their_holder_may_not(
+    fn covered_rules_never_escalate(
         held in rules(),
-        wanted in rules(),
+        requested in rules(),
         verb in "[gl]",
         api_group in "(|apps)",
         subresource in "(|log)",
         name in "(|a|b|c)",
     ) {
-        prop_assume!(uncovered(&held, &wanted).is_empty());
+        prop_assume!(uncovered(&held, &requested).is_empty());
         let request = ResourceRequest { verb: &verb, api_group: &api_group, resource: "pods", subresource: &subresource, name: &name };
-        if wanted.iter().any(|rule| rule.allows(&request)) {
+        if requested.iter().any(|rule| rule.allows(&request)) {
             prop_assert!(held.iter().any(|rule| rule.allows(&request)));
         }
     }

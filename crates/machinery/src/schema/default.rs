@@ -1,22 +1,22 @@
-//! Filling in what is not given.
+//! Schema defaulting, following `k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting`.
 //!
-//! Follows `k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting`: a member that is absent, or
-//! `null` where `null` is no value, gets its default; what then still is such a `null` is dropped.
+//! A field gets its default if it is absent, or if it is null and not nullable. Remaining non-nullable nulls are
+//! pruned.
 
 use super::node::{Additional, Schema, SchemaRef};
 use crate::json::{Map, Value};
 
-/// Fills in defaults, then drops members that are `null` where `null` is no value.
+/// Applies defaults and prunes non-nullable null fields.
 pub fn apply_defaults(schema: &Schema, object: &mut Map) {
-    fill_members(schema, object, Nulls::Dropped);
+    fill_fields(schema, object, Nulls::Dropped);
 }
 
-/// Fills in defaults, and leaves members that are `null` where `null` is no value and that have none.
+/// Applies defaults without pruning null fields.
 pub fn fill_defaults(schema: &Schema, object: &mut Map) {
-    fill_members(schema, object, Nulls::Kept);
+    fill_fields(schema, object, Nulls::Kept);
 }
 
-/// What happens to a null where it is no value and has no default.
+/// The handling of a non-nullable null that has no default.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Nulls {
     Dropped,
@@ -25,11 +25,11 @@ enum Nulls {
 
 fn fill(schema: &Schema, value: &mut Value, nulls: Nulls) {
     match value {
-        Value::Object(map) => fill_members(schema, map, nulls),
+        Value::Object(map) => fill_fields(schema, map, nulls),
         Value::Array(elements) => {
             let Some(items) = schema.items.as_ref().map(SchemaRef::get) else { return };
             for element in elements {
-                // A null element cannot be dropped without moving the others; it may be defaulted.
+                // A null item can be defaulted but not pruned, because that would shift the other items.
                 if element.is_null()
                     && !items.nullable
                     && let Some(default) = &items.default
@@ -43,7 +43,7 @@ fn fill(schema: &Schema, value: &mut Value, nulls: Nulls) {
     }
 }
 
-fn fill_members(schema: &Schema, map: &mut Map, nulls: Nulls) {
+fn fill_fields(schema: &Schema, map: &mut Map, nulls: Nulls) {
     for (name, property) in &schema.properties {
         let property = property.get();
         let Some(default) = &property.default else { continue };
@@ -52,19 +52,19 @@ fn fill_members(schema: &Schema, map: &mut Map, nulls: Nulls) {
         }
     }
     map.retain(|name, value| {
-        let Some(member) = schema.property(name).or(match &schema.additional {
+        let Some(field) = schema.property(name).or(match &schema.additional {
             Additional::Values(values) => Some(values.get()),
             Additional::Unsaid | Additional::Anything => None,
         }) else {
             return true;
         };
-        if value.is_null() && !member.nullable {
-            match &member.default {
+        if value.is_null() && !field.nullable {
+            match &field.default {
                 Some(default) => *value = (**default).clone(),
                 None => return nulls == Nulls::Kept,
             }
         }
-        fill(member, value, nulls);
+        fill(field, value, nulls);
         true
     });
 }

@@ -1,108 +1,107 @@
-//! Objects within objects: what their metadata may hold, and that they say what they are.
+//! Pruning and validation of the TypeMeta and ObjectMeta of embedded resources.
 
-use super::lazy_path::Trail;
+use super::lazy_path::LazyPath;
 use super::node::Schema;
-use crate::field::{FieldError, Path, note};
+use crate::field::{FieldError, Path, record_path};
 use crate::json::{Map, Value};
 use crate::metadata;
 use crate::names::{self, NameRule};
 
-/// The types of members of object metadata, as Go calls them in its messages.
+/// The Go type of an ObjectMeta field.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum MemberType {
-    Text,
+enum FieldType {
+    String,
     Integer,
-    Texts,
-    TextMap,
+    Strings,
+    StringMap,
     Objects,
     Time,
 }
 
-impl MemberType {
+impl FieldType {
     fn go_name(self) -> &'static str {
         match self {
-            MemberType::Text => "string",
-            MemberType::Integer => "int64",
-            MemberType::Texts => "[]string",
-            MemberType::TextMap => "map[string]string",
-            MemberType::Objects => "[]v1.OwnerReference",
-            MemberType::Time => "v1.Time",
+            FieldType::String => "string",
+            FieldType::Integer => "int64",
+            FieldType::Strings => "[]string",
+            FieldType::StringMap => "map[string]string",
+            FieldType::Objects => "[]v1.OwnerReference",
+            FieldType::Time => "v1.Time",
         }
     }
 
-    fn takes(self, value: &Value) -> bool {
+    fn accepts(self, value: &Value) -> bool {
         let text = |value: &Value| value.is_null() || value.as_str().is_some();
         match (self, value) {
             (_, Value::Null) => true,
-            (MemberType::Text, value) => value.as_str().is_some(),
-            (MemberType::Time, value) => value.as_str().is_some_and(|text| crate::time::parse(text).is_ok()),
-            (MemberType::Integer, value) => value.as_i64().is_some(),
-            (MemberType::Texts, Value::Array(items)) => items.iter().all(text),
-            (MemberType::Objects, Value::Array(items)) => items.iter().all(|item| item.as_object().is_some()),
-            (MemberType::TextMap, Value::Object(map)) => map.iter().all(|(_, value)| text(value)),
+            (FieldType::String, value) => value.as_str().is_some(),
+            (FieldType::Time, value) => value.as_str().is_some_and(|text| crate::time::parse(text).is_ok()),
+            (FieldType::Integer, value) => value.as_i64().is_some(),
+            (FieldType::Strings, Value::Array(items)) => items.iter().all(text),
+            (FieldType::Objects, Value::Array(items)) => items.iter().all(|item| item.as_object().is_some()),
+            (FieldType::StringMap, Value::Object(map)) => map.iter().all(|(_, value)| text(value)),
             _ => false,
         }
     }
 }
 
-/// The type of a member of object metadata (`k8s.io/apimachinery/pkg/apis/meta/v1`, ObjectMeta).
-fn member_type(name: &str) -> Option<MemberType> {
+/// Returns the type of an ObjectMeta field, or `None` if the field is unknown.
+fn field_type(name: &str) -> Option<FieldType> {
     Some(match name {
-        "name" | "generateName" | "namespace" | "selfLink" | "uid" | "resourceVersion" => MemberType::Text,
-        "generation" | "deletionGracePeriodSeconds" => MemberType::Integer,
-        "creationTimestamp" | "deletionTimestamp" => MemberType::Time,
-        "labels" | "annotations" => MemberType::TextMap,
-        "finalizers" => MemberType::Texts,
-        "ownerReferences" | "managedFields" => MemberType::Objects,
+        "name" | "generateName" | "namespace" | "selfLink" | "uid" | "resourceVersion" => FieldType::String,
+        "generation" | "deletionGracePeriodSeconds" => FieldType::Integer,
+        "creationTimestamp" | "deletionTimestamp" => FieldType::Time,
+        "labels" | "annotations" => FieldType::StringMap,
+        "finalizers" => FieldType::Strings,
+        "ownerReferences" | "managedFields" => FieldType::Objects,
         _ => return None,
     })
 }
 
-/// Drops members from the metadata of an embedded resource that object metadata does not have.
-pub(super) fn prune_metadata(resource: &mut Map, trail: Trail<'_>, unknown: &mut Vec<String>) {
+/// Prunes unknown fields from an embedded resource's metadata.
+pub(super) fn prune_metadata(resource: &mut Map, location: LazyPath<'_>, unknown: &mut Vec<String>) {
     let Some(Value::Object(metadata)) = resource.get_mut("metadata") else { return };
     metadata.retain(|name, value| {
-        let known = member_type(name).is_some();
+        let known = field_type(name).is_some();
         if !known {
-            note(unknown, || Trail::Member(&Trail::Member(&trail, "metadata"), name).to_string());
+            record_path(unknown, || LazyPath::Field(&LazyPath::Field(&location, "metadata"), name).to_string());
         }
         known && !value.is_null()
     });
     let Some(Value::Array(owners)) = metadata.get_mut("ownerReferences") else { return };
-    let metadata = Trail::Member(&trail, "metadata");
-    let list = Trail::Member(&metadata, "ownerReferences");
+    let metadata = LazyPath::Field(&location, "metadata");
+    let list = LazyPath::Field(&metadata, "ownerReferences");
     for (index, owner) in owners.iter_mut().enumerate() {
         let Value::Object(owner) = owner else { continue };
         owner.retain(|name, _| {
-            let known = OWNER_MEMBERS.contains(&name);
+            let known = OWNER_REFERENCE_FIELDS.contains(&name);
             if !known {
-                note(unknown, || Trail::Member(&Trail::Index(&list, index), name).to_string());
+                record_path(unknown, || LazyPath::Field(&LazyPath::Index(&list, index), name).to_string());
             }
             known
         });
     }
 }
 
-/// The members of an owner reference (`k8s.io/apimachinery/pkg/apis/meta/v1`, OwnerReference).
-const OWNER_MEMBERS: [&str; 6] = ["apiVersion", "blockOwnerDeletion", "controller", "kind", "name", "uid"];
+/// The fields of `metav1.OwnerReference`.
+const OWNER_REFERENCE_FIELDS: [&str; 6] = ["apiVersion", "blockOwnerDeletion", "controller", "kind", "name", "uid"];
 
-/// Finds the first embedded resource whose metadata has a member of the wrong type: one that a decoder
-/// of object metadata refuses.
+/// Checks that the metadata of every embedded resource can be decoded as ObjectMeta.
 ///
 /// # Errors
-/// Which, and why, in the words of Go's decoder.
+/// Returns the first type mismatch, with the message of Go's JSON decoder.
 pub fn check_embedded_metadata(schema: &Schema, object: &Map) -> Result<(), FieldError> {
     let mut first = None;
-    walk_members(schema, object, Trail::Start, &mut |resource, trail| {
+    walk_fields(schema, object, LazyPath::Root, &mut |resource, location| {
         if first.is_none() {
-            first = wrong_metadata(resource, &trail.path(&Path::root()));
+            first = metadata_type_error(resource, &location.path(&Path::root()));
         }
     });
     first.map_or(Ok(()), Err)
 }
 
-/// The first of what makes an object no resource to a decoder.
-pub(super) fn wrong_metadata(resource: &Map, path: &Path) -> Option<FieldError> {
+/// Returns the first type mismatch in `apiVersion`, `kind` or `metadata`.
+pub(super) fn metadata_type_error(resource: &Map, path: &Path) -> Option<FieldError> {
     for name in ["apiVersion", "kind"] {
         if let Some(value) = resource.get(name).filter(|value| value.as_str().is_none()) {
             return Some(FieldError::invalid(&path.child(name), value, "must be a string"));
@@ -110,17 +109,17 @@ pub(super) fn wrong_metadata(resource: &Map, path: &Path) -> Option<FieldError> 
     }
     let metadata = resource.get("metadata")?;
     let path = path.child("metadata");
-    let members = match metadata {
+    let fields = match metadata {
         Value::Null => return None,
-        Value::Object(members) => members,
+        Value::Object(fields) => fields,
         other => {
             let detail = format!("json: cannot unmarshal {} into Go value of type v1.ObjectMeta", other.go_kind());
             return Some(FieldError::invalid(&path, metadata, detail));
         }
     };
-    members.iter().find_map(|(name, value)| {
-        let expected = member_type(name)?;
-        let found = culprit(expected, value)?;
+    fields.iter().find_map(|(name, value)| {
+        let expected = field_type(name)?;
+        let found = mistyped_value(expected, value)?;
         let go_type = if std::ptr::eq(found, value) { expected.go_name() } else { "string" };
         let kind = found.go_kind();
         let detail = format!("json: cannot unmarshal {kind} into Go struct field ObjectMeta.{name} of type {go_type}");
@@ -128,72 +127,76 @@ pub(super) fn wrong_metadata(resource: &Map, path: &Path) -> Option<FieldError> 
     })
 }
 
-/// The value that has the wrong type: the member itself, or what it holds.
-fn culprit(expected: MemberType, value: &Value) -> Option<&Value> {
-    if expected.takes(value) {
+/// Returns the value with the wrong type, which is the field itself or one of its items.
+fn mistyped_value(expected: FieldType, value: &Value) -> Option<&Value> {
+    if expected.accepts(value) {
         return None;
     }
     let inner = match (expected, value) {
-        (MemberType::TextMap, Value::Object(map)) => map.iter().map(|(_, value)| value).find(|value| !is_text(value)),
-        (MemberType::Texts, Value::Array(items)) => items.iter().find(|value| !is_text(value)),
+        (FieldType::StringMap, Value::Object(map)) => {
+            map.iter().map(|(_, value)| value).find(|value| !is_string_or_null(value))
+        }
+        (FieldType::Strings, Value::Array(items)) => items.iter().find(|value| !is_string_or_null(value)),
         _ => None,
     };
     Some(inner.unwrap_or(value))
 }
 
-fn is_text(value: &Value) -> bool {
+fn is_string_or_null(value: &Value) -> bool {
     value.is_null() || value.as_str().is_some()
 }
 
-/// What is wrong with the types and metadata of embedded resources in `value`, which is at `path`.
+/// Validates the embedded resources in `value`, which is at `path`.
 pub(super) fn check_value(schema: &Schema, value: &Value, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    walk(schema, value, Trail::Start, &mut |resource, trail| check_resource(resource, &trail.path(path), &mut errors));
-    errors
-}
-
-/// As [`check_value`], for a whole object.
-pub(super) fn check_members(schema: &Schema, object: &Map) -> Vec<FieldError> {
-    let mut errors = Vec::new();
-    let base = Path::root();
-    walk_members(schema, object, Trail::Start, &mut |resource, trail| {
-        check_resource(resource, &trail.path(&base), &mut errors);
+    walk(schema, value, LazyPath::Root, &mut |resource, location| {
+        check_resource(resource, &location.path(path), &mut errors)
     });
     errors
 }
 
-/// Calls `visit` with every embedded resource and its place.
-fn walk(schema: &Schema, value: &Value, trail: Trail<'_>, visit: &mut dyn FnMut(&Map, Trail<'_>)) {
+/// Validates the embedded resources in a top-level object.
+pub(super) fn check_object(schema: &Schema, object: &Map) -> Vec<FieldError> {
+    let mut errors = Vec::new();
+    let base = Path::root();
+    walk_fields(schema, object, LazyPath::Root, &mut |resource, location| {
+        check_resource(resource, &location.path(&base), &mut errors);
+    });
+    errors
+}
+
+/// Calls `visit` with every embedded resource and its path.
+fn walk(schema: &Schema, value: &Value, location: LazyPath<'_>, visit: &mut dyn FnMut(&Map, LazyPath<'_>)) {
     match value {
         Value::Object(map) => {
             if schema.embedded {
-                visit(map, trail);
+                visit(map, location);
             }
-            walk_members(schema, map, trail, visit);
+            walk_fields(schema, map, location, visit);
         }
         Value::Array(items) => {
-            let Some(of_items) = &schema.items else { return };
+            let Some(item_schema) = &schema.items else { return };
             for (index, item) in items.iter().enumerate() {
-                walk(of_items.get(), item, Trail::Index(&trail, index), visit);
+                walk(item_schema.get(), item, LazyPath::Index(&location, index), visit);
             }
         }
         _ => {}
     }
 }
 
-fn walk_members(schema: &Schema, map: &Map, trail: Trail<'_>, visit: &mut dyn FnMut(&Map, Trail<'_>)) {
+fn walk_fields(schema: &Schema, map: &Map, location: LazyPath<'_>, visit: &mut dyn FnMut(&Map, LazyPath<'_>)) {
     for (name, value) in map.iter().filter(|(_, value)| matches!(value, Value::Array(_) | Value::Object(_))) {
         if let Some(property) = schema.property(name) {
-            walk(property, value, Trail::Member(&trail, name), visit);
-        } else if let Some(values) = schema.member(name) {
-            walk(values, value, Trail::Key(&trail, name), visit);
+            walk(property, value, LazyPath::Field(&location, name), visit);
+        } else if let Some(values) = schema.field(name) {
+            walk(values, value, LazyPath::Key(&location, name), visit);
         }
     }
 }
 
-/// What is wrong with what a resource at `path` calls itself and with its metadata.
+/// Validates the `apiVersion`, `kind` and `metadata` of the resource at `path`.
 pub(super) fn check_resource(resource: &Map, path: &Path, errors: &mut Vec<FieldError>) {
-    for (name, rule) in [("apiVersion", group_version_fault as fn(&str) -> Option<String>), ("kind", kind_fault)] {
+    for (name, rule) in [("apiVersion", group_version_error as fn(&str) -> Option<String>), ("kind", kind_error)] {
         let path = path.child(name);
         match resource.get(name) {
             None => errors.push(FieldError::required(&path, "")),
@@ -201,33 +204,33 @@ pub(super) fn check_resource(resource: &Map, path: &Path, errors: &mut Vec<Field
                 errors.push(FieldError::invalid(&path, "", "must not be empty"));
             }
             Some(Value::String(text)) => {
-                errors.extend(rule(text).map(|fault| FieldError::invalid(&path, text, fault)));
+                errors.extend(rule(text).map(|message| FieldError::invalid(&path, text, message)));
             }
             Some(other) => errors.push(FieldError::invalid(&path, other, "must be a string")),
         }
     }
-    if let Some(Value::Object(members)) = resource.get("metadata") {
-        errors.extend(metadata_faults(members, path));
+    if let Some(Value::Object(fields)) = resource.get("metadata") {
+        errors.extend(metadata_errors(fields, path));
     }
 }
 
-fn group_version_fault(text: &str) -> Option<String> {
+fn group_version_error(text: &str) -> Option<String> {
     (text.matches('/').count() > 1).then(|| format!("unexpected GroupVersion string: {text}"))
 }
 
-fn kind_fault(text: &str) -> Option<String> {
-    let faults = names::dns1035_label(&text.to_lowercase());
-    (!faults.is_empty()).then(|| format!("may have mixed case, but should otherwise match: {}", faults.join(",")))
+fn kind_error(text: &str) -> Option<String> {
+    let messages = names::dns1035_label(&text.to_lowercase());
+    (!messages.is_empty()).then(|| format!("may have mixed case, but should otherwise match: {}", messages.join(",")))
 }
 
-/// The rules of object metadata. A name need not be given.
-fn metadata_faults(members: &Map, path: &Path) -> Vec<FieldError> {
-    let mut members = members.clone();
-    if members.get("name").and_then(Value::as_str).is_none_or(str::is_empty) {
-        members.insert("name", "unnamed");
+/// Validates ObjectMeta, treating the name as optional.
+fn metadata_errors(fields: &Map, path: &Path) -> Vec<FieldError> {
+    let mut fields = fields.clone();
+    if fields.get("name").and_then(Value::as_str).is_none_or(str::is_empty) {
+        fields.insert("name", "unnamed");
     }
-    let namespaced = members.get("namespace").and_then(Value::as_str).is_some_and(|name| !name.is_empty());
-    let mut errors = metadata::validate_create(&members, namespaced, NameRule::PathSegment);
+    let namespaced = fields.get("namespace").and_then(Value::as_str).is_some_and(|name| !name.is_empty());
+    let mut errors = metadata::validate_create(&fields, namespaced, NameRule::PathSegment);
     for error in &mut errors {
         error.path = path.child(&error.path.to_string());
     }

@@ -1,14 +1,14 @@
-//! Formats of values that are checked; others are kept and ignored.
+//! Validation of the `format` keyword. Unknown formats are preserved but ignored.
 //!
-//! The list is that of `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`, what each accepts that
-//! of `k8s.io/kube-openapi/pkg/validation/strfmt`.
+//! The supported formats come from `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`, and their rules from
+//! `k8s.io/kube-openapi/pkg/validation/strfmt`.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::names;
 
-/// Formats of strings. Dashes do not count: `date-time` is `datetime`.
-const OF_STRINGS: [&str; 26] = [
+/// The supported string formats, without dashes: `date-time` is listed as `datetime`.
+const STRING_FORMATS: [&str; 26] = [
     "bsonobjectid",
     "byte",
     "cidr",
@@ -37,28 +37,28 @@ const OF_STRINGS: [&str; 26] = [
     "uuid5",
 ];
 
-fn plain(format: &str) -> String {
+fn strip_dashes(format: &str) -> String {
     format.replace('-', "")
 }
 
-/// Whether values of the type `kind` (empty: not said) are checked for `format`.
+/// Returns whether `format` is validated for the type `kind`, which is empty if unspecified.
 pub(super) fn is_known(kind: &str, format: &str) -> bool {
     match kind {
-        "" | "string" => OF_STRINGS.contains(&plain(format).as_str()),
+        "" | "string" => STRING_FORMATS.contains(&strip_dashes(format).as_str()),
         "integer" => matches!(format, "int32" | "int64"),
         "number" => matches!(format, "float" | "double"),
         _ => false,
     }
 }
 
-/// The format, if values of the type are checked for it; empty otherwise.
+/// Returns `format` if it is validated for the type, and an empty string otherwise.
 pub(super) fn effective<'a>(kind: &str, format: &'a str) -> &'a str {
     if !format.is_empty() && is_known(kind, format) { format } else { "" }
 }
 
-/// Whether `text` has the format; any text has one that is not known.
+/// Returns whether `text` matches `format`. An unknown format matches everything.
 pub(super) fn matches(format: &str, text: &str) -> bool {
-    match plain(format).as_str() {
+    match strip_dashes(format).as_str() {
         "bsonobjectid" => text.len() == 24 && all_hex(text),
         "byte" => is_base64(text),
         "cidr" => is_cidr(text),
@@ -112,7 +112,7 @@ fn is_date(text: &str) -> bool {
     sizes && [year, month, day].into_iter().all(all_digits) && text.parse::<jiff::civil::Date>().is_ok()
 }
 
-/// RFC 3339, without a limit on what the offset says.
+/// Matches RFC 3339, without checking the range of the offset.
 fn is_date_time(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
     let Some((date, time)) = lower.split_once('t') else { return false };
@@ -122,7 +122,7 @@ fn is_date_time(text: &str) -> bool {
     let (clock, rest) = time.split_at(8);
     let parts: Vec<&str> = clock.split(':').collect();
     let [hours, minutes, seconds] = parts[..] else { return false };
-    let two_digits = |part: &str, most: &str| part.len() == 2 && all_digits(part) && part <= most;
+    let two_digits = |part: &str, max: &str| part.len() == 2 && all_digits(part) && part <= max;
     if !two_digits(hours, "23") || !two_digits(minutes, "59") || !two_digits(seconds, "59") {
         return false;
     }
@@ -146,7 +146,7 @@ fn is_offset(zone: &str) -> bool {
     hours.len() == 2 && minutes.len() == 2 && all_digits(hours) && all_digits(minutes)
 }
 
-/// What Go's `time.ParseDuration` takes, or whole numbers with units in words: `3 days`.
+/// Matches the syntax of Go's `time.ParseDuration`, or an integer with a spelled-out unit such as `3 days`.
 fn is_duration(text: &str) -> bool {
     text.parse::<crate::duration::Duration>().is_ok() || is_duration_in_words(text)
 }
@@ -180,7 +180,7 @@ fn is_duration_in_words(text: &str) -> bool {
     false
 }
 
-/// An address as RFC 5322 has it, perhaps behind a display name: `Ada <ada@example.com>`.
+/// Matches an RFC 5322 address with an optional display name, such as `Ada <ada@example.com>`.
 fn is_email(text: &str) -> bool {
     let text = text.trim();
     let address = match text.strip_suffix('>') {
@@ -225,7 +225,7 @@ fn is_hostname(text: &str) -> bool {
     let label_ok =
         |label: &&str| !label.is_empty() && inner(label) && label.starts_with(letter) && label.ends_with(letter);
     if front.is_empty() {
-        // Without a dot, one dash at most, behind the first character.
+        // A single-label name may contain one dash, directly after the first character.
         let mut characters = last.chars();
         return characters.next().is_some_and(letter) && {
             let rest = characters.as_str();
@@ -237,7 +237,7 @@ fn is_hostname(text: &str) -> bool {
     top && front.iter().all(label_ok)
 }
 
-/// Octets may begin with zeros, as Kubernetes has always taken them.
+/// Parses an IPv4 address. Like Kubernetes, it allows leading zeros.
 fn parse_ipv4(text: &str) -> Option<Ipv4Addr> {
     let mut octets = [0; 4];
     let mut parts = text.split('.');
@@ -261,17 +261,17 @@ fn is_ipv4(text: &str) -> bool {
 
 fn is_cidr(text: &str) -> bool {
     let Some((address, length)) = text.split_once('/') else { return false };
-    let most = if parse_ipv4(address).is_some() {
+    let max = if parse_ipv4(address).is_some() {
         32
     } else if address.parse::<Ipv6Addr>().is_ok() {
         128
     } else {
         return false;
     };
-    length.len() <= 3 && all_digits(length) && length.parse::<u16>().is_ok_and(|length| length <= most)
+    length.len() <= 3 && all_digits(length) && length.parse::<u16>().is_ok_and(|length| length <= max)
 }
 
-/// Six, eight or twenty octets, with colons, dashes, or dots between pairs.
+/// Matches 6, 8 or 20 octets, separated by colons or dashes, or in pairs separated by dots.
 fn is_mac(text: &str) -> bool {
     let octets = |separator: char, digits: usize| {
         let parts: Vec<&str> = text.split(separator).collect();
@@ -294,7 +294,7 @@ fn is_rgb_color(text: &str) -> bool {
 
 fn is_social_security_number(text: &str) -> bool {
     let separator = |character: char| character == '-' || character == ' ';
-    // Separators may be left out of the pattern, but not of the length.
+    // The upstream pattern makes separators optional, but its length check requires them.
     if text.len() != 11 {
         return false;
     }
@@ -311,14 +311,14 @@ fn is_social_security_number(text: &str) -> bool {
     }
 }
 
-/// What Go's `url.ParseRequestURI` takes: a path from the root, or anything behind a scheme.
+/// Matches the syntax of Go's `url.ParseRequestURI`: an absolute path or a URI with a scheme.
 fn is_request_uri(text: &str) -> bool {
     if text.is_empty() || text.chars().any(|character| character.is_ascii_control()) {
         return false;
     }
     let rest = match text.split_once(':') {
         Some((scheme, rest)) if is_scheme(scheme) => {
-            // What does not begin with a slash is opaque.
+            // Without a leading slash, the URI is opaque.
             if !rest.starts_with('/') {
                 return true;
             }
@@ -326,7 +326,7 @@ fn is_request_uri(text: &str) -> bool {
         }
         _ => text,
     };
-    rest.starts_with('/') && percent_escapes_hold(rest) && authority_holds(rest)
+    rest.starts_with('/') && has_valid_escapes(rest) && has_valid_authority(rest)
 }
 
 fn is_scheme(text: &str) -> bool {
@@ -334,12 +334,12 @@ fn is_scheme(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
 }
 
-fn percent_escapes_hold(text: &str) -> bool {
+fn has_valid_escapes(text: &str) -> bool {
     let path = text.split(['?', '#']).next().unwrap_or(text);
     path.split('%').skip(1).all(|after| after.get(..2).is_some_and(all_hex))
 }
 
-fn authority_holds(rest: &str) -> bool {
+fn has_valid_authority(rest: &str) -> bool {
     let Some(rest) = rest.strip_prefix("//") else { return true };
     let authority = rest.split(['/', '?']).next().unwrap_or(rest);
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
@@ -368,9 +368,9 @@ fn is_uuid(text: &str, version: Option<char>, with_variant: bool) -> bool {
         groups.push(group);
         rest = after;
     }
-    let version_fits = version.is_none_or(|version| groups[2].starts_with(version));
-    let variant_fits = !with_variant || groups[3].starts_with(['8', '9', 'a', 'b', 'A', 'B']);
-    rest.is_empty() && version_fits && variant_fits
+    let version_matches = version.is_none_or(|version| groups[2].starts_with(version));
+    let variant_matches = !with_variant || groups[3].starts_with(['8', '9', 'a', 'b', 'A', 'B']);
+    rest.is_empty() && version_matches && variant_matches
 }
 
 fn without_separators(text: &str) -> String {
@@ -403,16 +403,16 @@ fn is_isbn13(text: &str) -> bool {
     weighted.sum::<u32>() % 10 == 0
 }
 
-/// A number of a known issuer whose check digit is right; whatever is no digit is left out.
+/// Matches a card number with a known issuer prefix and a valid Luhn checksum. Ignores non-digits.
 fn is_credit_card(text: &str) -> bool {
     let digits: Vec<u32> = text.chars().filter_map(|character| character.to_digit(10)).collect();
     let number: String = digits.iter().map(u32::to_string).collect();
-    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| number.starts_with(prefix));
+    let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| number.starts_with(prefix));
     let issued = match digits.len() {
-        13 => begins(&["4"]),
-        14 => begins(&["300", "301", "302", "303", "304", "305", "36", "38"]),
-        15 => begins(&["34", "37", "2131", "1800"]),
-        16 => begins(&["4", "51", "52", "53", "54", "55", "6011", "65", "35"]),
+        13 => has_prefix(&["4"]),
+        14 => has_prefix(&["300", "301", "302", "303", "304", "305", "36", "38"]),
+        15 => has_prefix(&["34", "37", "2131", "1800"]),
+        16 => has_prefix(&["4", "51", "52", "53", "54", "55", "6011", "65", "35"]),
         _ => false,
     };
     let sum: u32 = digits

@@ -1,4 +1,4 @@
-//! Sharing of schemas by content: tenants that have the same definition hold one schema.
+//! Schema interning, so that logical clusters with identical CRDs share one schema.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -6,20 +6,20 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::node::Schema;
 
-/// Schemas in use, by hash of their content. Holds none alive.
+/// Weak references to the schemas in use, indexed by content hash.
 #[derive(Debug, Default)]
 pub struct Interner {
     known: Mutex<BTreeMap<u64, Vec<Weak<Schema>>>>,
 }
 
 impl Interner {
-    /// An interner that knows no schema.
+    /// Creates an empty interner.
     pub fn new() -> Self {
         Interner::default()
     }
 
-    /// The schema that equals `schema` and is in use already, or else `schema`, known from now on.
-    /// Equal hashes do not make schemas equal: contents are compared.
+    /// Returns an existing schema that equals `schema`, or registers `schema`. Contents are compared, so hash
+    /// collisions are safe.
     pub fn intern(&self, schema: Schema) -> Arc<Schema> {
         let mut hasher = DefaultHasher::new();
         schema.hash(&mut hasher);
@@ -29,22 +29,22 @@ impl Interner {
         if let Some(found) = same_hash.iter().filter_map(Weak::upgrade).find(|found| **found == schema) {
             return found;
         }
-        let made = Arc::new(schema);
-        same_hash.push(Arc::downgrade(&made));
+        let interned = Arc::new(schema);
+        same_hash.push(Arc::downgrade(&interned));
         known.retain(|_, schemas| {
             schemas.retain(|schema| schema.strong_count() > 0);
             !schemas.is_empty()
         });
-        made
+        interned
     }
 
-    /// How many different schemas are in use.
+    /// Returns the number of distinct schemas in use.
     pub fn len(&self) -> usize {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.values().flatten().filter(|schema| schema.strong_count() > 0).count()
     }
 
-    /// Whether none is in use.
+    /// Returns whether no schema is in use.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -56,15 +56,15 @@ mod tests {
     use crate::schema::Shape;
 
     #[test]
-    fn equal_schemas_are_one_and_unused_ones_are_forgotten() {
+    fn shares_equal_schemas_and_frees_unused_ones() {
         let interner = Interner::new();
-        let one = interner.intern(Schema::map(Schema::of(Shape::String)));
+        let first = interner.intern(Schema::map(Schema::of(Shape::String)));
         let same = interner.intern(Schema::map(Schema::of(Shape::String)));
         let other = interner.intern(Schema::map(Schema::of(Shape::Integer)));
-        assert!(Arc::ptr_eq(&one, &same));
-        assert!(!Arc::ptr_eq(&one, &other));
+        assert!(Arc::ptr_eq(&first, &same));
+        assert!(!Arc::ptr_eq(&first, &other));
         assert_eq!(interner.len(), 2);
-        drop((one, same, other));
+        drop((first, same, other));
         assert!(interner.is_empty());
     }
 }

@@ -1,35 +1,34 @@
-//! Rules about keywords that hold for every node, structural or not: what is not supported, what goes
-//! together. Texts are those of `k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation`.
+//! Checks every schema node for unsupported and conflicting keywords. The messages match
+//! `k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation`.
 
 use std::collections::BTreeSet;
 
 use super::raw::Raw;
-use crate::field::{FieldError, Path, ShownValue};
+use crate::field::{BadValue, FieldError, Path};
 use crate::json::Value;
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
 
-/// What is true of all nodes below some place.
+/// The context that a node inherits from its ancestors.
 #[derive(Clone, Copy)]
-struct Place {
-    /// The node describes a whole object.
+struct Context {
+    /// Whether the node is the root schema.
     root: bool,
-    /// The node is within metadata, or another member that each object has.
+    /// Whether the node is within a resource's `apiVersion`, `kind` or `metadata`.
     in_metadata: bool,
-    /// Why there may be no default here.
+    /// The reason that defaults are forbidden here, if they are.
     no_defaults: Option<&'static str>,
 }
 
-/// What is wrong with keywords.
+/// The result of keyword validation.
 #[derive(Default)]
-pub(super) struct Findings {
-    /// Everything that is.
+pub(super) struct Report {
     pub(super) errors: Vec<FieldError>,
-    /// Whether there are keywords that have no structural counterpart at all.
+    /// Whether any keyword cannot be represented in a structural schema.
     pub(super) unsupported: bool,
 }
 
-impl Findings {
+impl Report {
     fn forbid(&mut self, path: &Path, name: &str, detail: impl Into<String>) {
         self.errors.push(FieldError::forbidden(&path.child(name), detail));
     }
@@ -38,65 +37,65 @@ impl Findings {
         self.errors.push(FieldError::required(&path.child(name), detail));
     }
 
-    fn refuse(&mut self, path: &Path, name: &str, value: impl Into<ShownValue>, detail: &str) {
+    fn invalid(&mut self, path: &Path, name: &str, value: impl Into<BadValue>, detail: &str) {
         self.errors.push(FieldError::invalid(&path.child(name), value, detail));
     }
 }
 
-/// Checks the schema at `path`, which is that of a whole object.
-pub(super) fn check(schema: Raw<'_>, path: &Path) -> Findings {
-    let mut found = Findings::default();
+/// Validates the root schema at `path`.
+pub(super) fn check(schema: Raw<'_>, path: &Path) -> Report {
+    let mut report = Report::default();
     if schema.flag("nullable") {
-        found.forbid(path, "nullable", "nullable cannot be true at the root");
+        report.forbid(path, "nullable", "nullable cannot be true at the root");
     }
-    node(schema, Place { root: true, in_metadata: false, no_defaults: None }, path, &mut found);
-    found
+    check_node(schema, Context { root: true, in_metadata: false, no_defaults: None }, path, &mut report);
+    report
 }
 
-fn node(schema: Raw<'_>, place: Place, path: &Path, found: &mut Findings) {
-    supported(schema, place, path, found);
+fn check_node(schema: Raw<'_>, context: Context, path: &Path, report: &mut Report) {
+    check_supported(schema, context, path, report);
     if schema.flag("uniqueItems") {
         let detail = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic";
-        found.forbid(path, "uniqueItems", detail);
+        report.forbid(path, "uniqueItems", detail);
     }
     let permits_all = schema.flag("additionalProperties");
-    if schema.says_additional() && schema.properties().next().is_some() && !permits_all {
-        found.forbid(path, "additionalProperties", "additionalProperties and properties are mutual exclusive");
+    if schema.has_additional() && schema.properties().next().is_some() && !permits_all {
+        report.forbid(path, "additionalProperties", "additionalProperties and properties are mutual exclusive");
     }
-    extensions(schema, path, found);
-    list_extensions(schema, path, found);
-    expression_rules(schema, path, found);
-    children(schema, place, path, found);
+    check_extensions(schema, path, report);
+    check_list_extensions(schema, path, report);
+    reject_cel_rules(schema, path, report);
+    check_children(schema, context, path, report);
 }
 
-fn children(schema: Raw<'_>, place: Place, path: &Path, found: &mut Findings) {
-    let inner = Place { root: false, ..place };
+fn check_children(schema: Raw<'_>, context: Context, path: &Path, report: &mut Report) {
+    let inner = Context { root: false, ..context };
     if let Some(values) = schema.additional() {
         let mut inner = inner;
         if inner.in_metadata {
             inner.no_defaults = Some("inside additionalProperties applying to object metadata");
         }
-        node(values, inner, &path.child("additionalProperties"), found);
+        check_node(values, inner, &path.child("additionalProperties"), report);
     }
-    let is_resource = place.root || schema.flag("x-kubernetes-embedded-resource");
+    let is_resource = context.root || schema.flag("x-kubernetes-embedded-resource");
     let properties = path.child("properties");
     for (name, property) in schema.properties() {
         let mut inner = inner;
         if is_resource && let Some(reason) = in_top_level(name) {
             inner.in_metadata = true;
-            inner.no_defaults = if place.root { Some(reason) } else { inner.no_defaults };
+            inner.no_defaults = if context.root { Some(reason) } else { inner.no_defaults };
         }
-        node(property, inner, &properties.key(name), found);
+        check_node(property, inner, &properties.key(name), report);
     }
     if let Some(items) = schema.items() {
-        node(items, inner, &path.child("items"), found);
+        check_node(items, inner, &path.child("items"), report);
     }
     for (junctor, at, nested) in schema.junctors() {
-        node(nested, inner, &junctor.path(path, at), found);
+        check_node(nested, inner, &junctor.path(path, at), report);
     }
 }
 
-/// Why members that each object has take no default at the root; none for other members.
+/// Returns the reason that the top-level field `name` cannot have a default, if any.
 fn in_top_level(name: &str) -> Option<&'static str> {
     match name {
         "metadata" => Some("in top-level metadata"),
@@ -106,164 +105,162 @@ fn in_top_level(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Keywords of JSON schema that Kubernetes has no use for.
+/// JSON Schema keywords that Kubernetes does not support.
 const UNSUPPORTED: [&str; 6] = ["id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"];
 
-fn supported(schema: Raw<'_>, place: Place, path: &Path, found: &mut Findings) {
+fn check_supported(schema: Raw<'_>, context: Context, path: &Path, report: &mut Report) {
     let kind = schema.kind();
     if !kind.is_empty() && !TYPES.contains(&kind) {
-        found.errors.push(FieldError::not_supported(&path.child("type"), kind, &TYPES));
+        report.errors.push(FieldError::not_supported(&path.child("type"), kind, &TYPES));
     }
     if kind == "null" {
-        found.forbid(path, "type", "type cannot be set to null, use nullable as an alternative");
+        report.forbid(path, "type", "type cannot be set to null, use nullable as an alternative");
     }
-    if let Some(reason) = place.no_defaults
-        && schema.says("default")
+    if let Some(reason) = context.no_defaults
+        && schema.is_set("default")
     {
-        found.forbid(path, "default", format!("must not be set {reason}"));
+        report.forbid(path, "default", format!("must not be set {reason}"));
     }
     for name in UNSUPPORTED {
-        if schema.says(name) {
-            found.unsupported = true;
-            found.forbid(path, name, format!("{name} is not supported"));
+        if schema.is_set(name) {
+            report.unsupported = true;
+            report.forbid(path, name, format!("{name} is not supported"));
         }
     }
     if !schema.list("items").is_empty() {
-        found.unsupported = true;
-        found.forbid(path, "items", "items must be a schema object and not an array");
+        report.unsupported = true;
+        report.forbid(path, "items", "items must be a schema object and not an array");
     }
-    if place.in_metadata && schema.flag("x-kubernetes-embedded-resource") {
-        found.forbid(path, "x-kubernetes-embedded-resource", "must not be used inside of resource meta");
+    if context.in_metadata && schema.flag("x-kubernetes-embedded-resource") {
+        report.forbid(path, "x-kubernetes-embedded-resource", "must not be used inside of resource meta");
     }
 }
 
-fn extensions(schema: Raw<'_>, path: &Path, found: &mut Findings) {
+fn check_extensions(schema: Raw<'_>, path: &Path, report: &mut Report) {
     let preserve = "x-kubernetes-preserve-unknown-fields";
     if schema.get(preserve) == Some(&Value::Bool(false)) {
-        found.refuse(path, preserve, &Value::Bool(false), "must be true or undefined");
+        report.invalid(path, preserve, &Value::Bool(false), "must be true or undefined");
     }
     let Some(map_type) = schema.get("x-kubernetes-map-type").and_then(Value::as_str) else { return };
-    of_type(schema, "object", "must be object if x-kubernetes-map-type is specified", path, found);
+    require_type(schema, "object", "must be object if x-kubernetes-map-type is specified", path, report);
     if !matches!(map_type, "atomic" | "granular") {
         let path = path.child("x-kubernetes-map-type");
-        found.errors.push(FieldError::not_supported(&path, map_type, &["atomic", "granular"]));
+        report.errors.push(FieldError::not_supported(&path, map_type, &["atomic", "granular"]));
     }
 }
 
-/// Complains with `detail` unless the node is of type `kind`.
-fn of_type(schema: Raw<'_>, kind: &str, detail: &str, path: &Path, found: &mut Findings) {
+/// Reports `detail` unless the node has the type `kind`.
+fn require_type(schema: Raw<'_>, kind: &str, detail: &str, path: &Path, report: &mut Report) {
     match schema.kind() {
-        "" => found.require(path, "type", detail),
-        have if have != kind => found.refuse(path, "type", have, detail),
+        "" => report.require(path, "type", detail),
+        actual if actual != kind => report.invalid(path, "type", actual, detail),
         _ => {}
     }
 }
 
-fn list_extensions(schema: Raw<'_>, path: &Path, found: &mut Findings) {
+fn check_list_extensions(schema: Raw<'_>, path: &Path, report: &mut Report) {
     let list_type = schema.get("x-kubernetes-list-type").and_then(Value::as_str);
     if let Some(list_type) = list_type {
-        of_type(schema, "array", "must be array if x-kubernetes-list-type is specified", path, found);
+        require_type(schema, "array", "must be array if x-kubernetes-list-type is specified", path, report);
         if list_type == "set" && schema.kind() == "array" {
-            set_items(schema, path, found);
+            check_set_items(schema, path, report);
         }
         if !matches!(list_type, "atomic" | "set" | "map") {
             let path = path.child("x-kubernetes-list-type");
-            found.errors.push(FieldError::not_supported(&path, list_type, &["atomic", "set", "map"]));
+            report.errors.push(FieldError::not_supported(&path, list_type, &["atomic", "set", "map"]));
         }
         if matches!(list_type, "set" | "map") && schema.items().is_some_and(|items| items.flag("nullable")) {
             let detail = format!("cannot be nullable when x-kubernetes-list-type is {list_type}");
-            found.forbid(&path.child("items"), "nullable", detail);
+            report.forbid(&path.child("items"), "nullable", detail);
         }
     }
     let has_keys = !schema.list("x-kubernetes-list-map-keys").is_empty();
     match list_type {
-        Some("map") => map_items(schema, path, found),
+        Some("map") => check_map_items(schema, path, report),
         Some(other) if has_keys => {
             let detail = "must be map if x-kubernetes-list-map-keys is non-empty";
-            found.refuse(path, "x-kubernetes-list-type", other, detail);
+            report.invalid(path, "x-kubernetes-list-type", other, detail);
         }
         None if has_keys => {
             let detail = "must be map if x-kubernetes-list-map-keys is non-empty";
-            found.require(path, "x-kubernetes-list-type", detail);
+            report.require(path, "x-kubernetes-list-type", detail);
         }
         _ => {}
     }
 }
 
-fn set_items(schema: Raw<'_>, path: &Path, found: &mut Findings) {
+fn check_set_items(schema: Raw<'_>, path: &Path, report: &mut Report) {
     let Some(items) = schema.items() else { return };
     let detail = "must be atomic as item of a list with x-kubernetes-list-type=set";
     let path = path.child("items");
-    let shown = |value: Option<&Value>| value.map_or_else(|| ShownValue::raw("null"), ShownValue::from);
+    let bad_value = |value: Option<&Value>| value.map_or_else(|| BadValue::raw("null"), BadValue::from);
     match items.kind() {
         "array" => {
             let list_type = items.get("x-kubernetes-list-type");
             if list_type.is_some_and(|value| value.as_str() != Some("atomic")) {
-                found.refuse(&path, "x-kubernetes-list-type", shown(list_type), detail);
+                report.invalid(&path, "x-kubernetes-list-type", bad_value(list_type), detail);
             }
         }
         "object" => {
             let map_type = items.get("x-kubernetes-map-type");
             if map_type.and_then(Value::as_str) != Some("atomic") {
-                found.refuse(&path, "x-kubernetes-map-type", shown(items.get("x-kubernetes-list-type")), detail);
+                report.invalid(&path, "x-kubernetes-map-type", bad_value(items.get("x-kubernetes-list-type")), detail);
             }
         }
         _ => {}
     }
 }
 
-fn map_items(schema: Raw<'_>, path: &Path, found: &mut Findings) {
+fn check_map_items(schema: Raw<'_>, path: &Path, report: &mut Report) {
     let keys_name = "x-kubernetes-list-map-keys";
     if schema.list(keys_name).is_empty() {
-        found.require(path, keys_name, "must not be empty if x-kubernetes-list-type is map");
+        report.require(path, keys_name, "must not be empty if x-kubernetes-list-type is map");
     }
     let Some(items) = schema.items() else {
-        return found.require(path, "items", "must have a schema if x-kubernetes-list-type is map");
+        return report.require(path, "items", "must have a schema if x-kubernetes-list-type is map");
     };
     let items_path = path.child("items");
     if items.kind() != "object" {
         let detail = "must be object if parent array's x-kubernetes-list-type is map";
-        found.refuse(&items_path, "type", items.kind(), detail);
+        report.invalid(&items_path, "type", items.kind(), detail);
     }
-    let shown_keys = || schema.get(keys_name).map_or_else(|| ShownValue::raw("null"), ShownValue::from);
+    let bad_keys = || schema.get(keys_name).map_or_else(|| BadValue::raw("null"), BadValue::from);
     let mut seen = BTreeSet::new();
-    for key in schema.texts(keys_name) {
+    for key in schema.strings(keys_name) {
         let property_path = items_path.child("properties").key(key);
         match items.property(key) {
-            Some(property) => map_key(items, key, property, &property_path, found),
+            Some(property) => check_map_key(items, key, property, &property_path, report),
             None if items.kind() == "object" => {
-                found.refuse(path, keys_name, shown_keys(), "entries must all be names of item properties");
+                report.invalid(path, keys_name, bad_keys(), "entries must all be names of item properties");
             }
             None => {}
         }
         if !seen.insert(key) {
-            found.refuse(path, keys_name, shown_keys(), "must not contain duplicate entries");
+            report.invalid(path, keys_name, bad_keys(), "must not contain duplicate entries");
         }
     }
 }
 
-fn map_key(items: Raw<'_>, key: &str, property: Raw<'_>, path: &Path, found: &mut Findings) {
+fn check_map_key(items: Raw<'_>, key: &str, property: Raw<'_>, path: &Path, report: &mut Report) {
     if matches!(property.kind(), "array" | "object") && items.kind() == "object" {
         let detail = "must be a scalar type if parent array's x-kubernetes-list-type is map";
-        found.refuse(path, "type", items.kind(), detail);
+        report.invalid(path, "type", items.kind(), detail);
     }
-    if !items.texts("required").any(|name| name == key) && !property.says("default") {
+    if !items.strings("required").any(|name| name == key) && !property.is_set("default") {
         let detail =
             "this property is in x-kubernetes-list-map-keys, so it must have a default or be a required property";
-        found.require(path, "default", detail);
+        report.require(path, "default", detail);
     }
     if property.flag("nullable") {
-        found.forbid(path, "nullable", "this property is in x-kubernetes-list-map-keys, so it cannot be nullable");
+        report.forbid(path, "nullable", "this property is in x-kubernetes-list-map-keys, so it cannot be nullable");
     }
 }
 
-/// Rules in CEL cannot be evaluated yet. An object that such a rule would refuse must not pass, so the
-/// definition is refused.
-fn expression_rules(schema: Raw<'_>, path: &Path, found: &mut Findings) {
+/// Rejects CEL validation rules. The server cannot evaluate them yet, and ignoring them would admit invalid objects.
+fn reject_cel_rules(schema: Raw<'_>, path: &Path, report: &mut Report) {
     let path = path.child("x-kubernetes-validations");
     for index in 0..schema.list("x-kubernetes-validations").len() {
-        let detail =
-            "rules in CEL are not evaluated by this server; express the rule with other keywords of the schema";
-        found.errors.push(FieldError::forbidden(&path.index(index), detail));
+        let detail = "CEL validation rules are not supported by this server; use other schema keywords instead";
+        report.errors.push(FieldError::forbidden(&path.index(index), detail));
     }
 }

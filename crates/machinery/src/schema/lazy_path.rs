@@ -1,43 +1,43 @@
-//! Where a walk through a value is. Steps live on the stack; text is made only when something is told.
+//! A stack-allocated field path that is formatted only when an error is reported.
 
 use std::fmt;
 
 use crate::field::Path;
 
-/// One step, and those before it.
+/// A path segment that borrows its parent.
 #[derive(Clone, Copy)]
-pub(super) enum Trail<'a> {
-    /// The value that the walk began at.
-    Start,
-    /// The member of an object.
-    Member(&'a Trail<'a>, &'a str),
-    /// The member of an object whose members have any name, as field paths show it: `[name]`.
-    Key(&'a Trail<'a>, &'a str),
-    /// The element of a list.
-    Index(&'a Trail<'a>, usize),
+pub(super) enum LazyPath<'a> {
+    /// The value at which the traversal started.
+    Root,
+    /// An object field, displayed as `.name`.
+    Field(&'a LazyPath<'a>, &'a str),
+    /// A map entry, displayed as `[name]`.
+    Key(&'a LazyPath<'a>, &'a str),
+    /// A list item, displayed as `[index]`.
+    Index(&'a LazyPath<'a>, usize),
 }
 
-impl Trail<'_> {
-    /// The path of this place in a value that is at `base`.
+impl LazyPath<'_> {
+    /// Appends the segments to `base`.
     pub(super) fn path(&self, base: &Path) -> Path {
         match self {
-            Trail::Start => base.clone(),
-            Trail::Member(before, name) => before.path(base).child(name),
-            Trail::Key(before, name) => before.path(base).key(name),
-            Trail::Index(before, index) => before.path(base).index(*index),
+            LazyPath::Root => base.clone(),
+            LazyPath::Field(parent, name) => parent.path(base).child(name),
+            LazyPath::Key(parent, name) => parent.path(base).key(name),
+            LazyPath::Index(parent, index) => parent.path(base).index(*index),
         }
     }
 }
 
-/// `spec.list[0].name`; nothing for the start.
-impl fmt::Display for Trail<'_> {
+/// Formats the path like `spec.list[0].name`. The root is an empty string.
+impl fmt::Display for LazyPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Trail::Start => Ok(()),
-            Trail::Member(Trail::Start, name) => f.write_str(name),
-            Trail::Member(before, name) => write!(f, "{before}.{name}"),
-            Trail::Key(before, name) => write!(f, "{before}[{name}]"),
-            Trail::Index(before, index) => write!(f, "{before}[{index}]"),
+            LazyPath::Root => Ok(()),
+            LazyPath::Field(LazyPath::Root, name) => f.write_str(name),
+            LazyPath::Field(parent, name) => write!(f, "{parent}.{name}"),
+            LazyPath::Key(parent, name) => write!(f, "{parent}[{name}]"),
+            LazyPath::Index(parent, index) => write!(f, "{parent}[{index}]"),
         }
     }
 }

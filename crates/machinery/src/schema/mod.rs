@@ -1,15 +1,14 @@
-//! Schemas: what objects look like, of kinds that definitions make and of built-in ones.
+//! Structural schemas for custom resources and built-in kinds.
 //!
-//! A [`Schema`] says which fields there are and of which type, what tells the elements of a list apart,
-//! what is filled in where nothing is given, and which values are right; for built-in kinds, how a
-//! strategic merge patch treats a field. What is done with the one of a custom resource is pure:
-//! [`prune()`] drops what no schema knows, [`apply_defaults`] fills in, [`validate()`] finds what is wrong.
-//! [`parse_structural`] makes a schema from the `openAPIV3Schema` of a definition and refuses what is not
-//! structural (KEP-1693, `k8s.io/apiextensions-apiserver/pkg/apiserver/schema`). The metadata of the
-//! object itself is left to [`crate::metadata`], that of resources within resources is checked here.
+//! A [`Schema`] describes field types, list types, defaults and value validations, and the patch strategies of built-in
+//! kinds. [`parse_structural`] builds one from a CRD's `openAPIV3Schema` and rejects non-structural schemas (KEP-1693,
+//! `k8s.io/apiextensions-apiserver/pkg/apiserver/schema`).
 //!
-//! Invariants: walks recurse no deeper than the value they walk, whose depth the JSON parser bounds;
-//! patterns run in linear time. Rules in CEL are refused, never ignored.
+//! [`prune()`], [`apply_defaults`] and [`validate()`] process a custom resource, including the metadata of embedded
+//! resources. [`crate::metadata`] validates the top-level metadata.
+//!
+//! Recursion never goes deeper than the input value, whose depth the JSON parser limits. Patterns match in linear time.
+//! CEL rules are rejected, never ignored.
 
 mod default;
 mod defaults_check;
@@ -35,8 +34,10 @@ pub use default::{apply_defaults, fill_defaults};
 pub use embedded::check_embedded_metadata;
 pub use intern::Interner;
 pub use node::{Additional, Junctors, ListType, MapType, NamedSchema, Patch, Schema, SchemaRef, Shape, ValueRules};
-pub use numbers::{canonical_number, normalise_but_floats, normalise_numbers, settle_floats};
+pub use numbers::{canonical_number, convert_integral_floats, normalise_keeping_floats, normalise_numbers};
 pub use parse::{parse_structural, read_structural, unrecognized_formats};
 pub use pattern::Pattern;
 pub use prune::prune;
 pub use validate::{validate, validate_parts, validate_status, validate_update};
+
+pub use crate::deprecated::schema::*;

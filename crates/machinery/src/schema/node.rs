@@ -1,7 +1,7 @@
-//! What a schema is: nodes, and the links between them.
+//! Schema nodes and references between them.
 //!
-//! Nodes are kept small: what most nodes lack lies behind one pointer. A link may be to a node by name,
-//! so that types can contain themselves and many kinds can share the type of, say, a pod's template.
+//! Rarely used keywords are boxed to keep nodes small. Named references allow recursive types and let kinds share types
+//! such as the Pod template.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -9,10 +9,10 @@ use std::sync::{Arc, OnceLock};
 use super::pattern::Pattern;
 use crate::json::{Number, Value};
 
-/// What kind of value a node is for.
+/// The type of a schema node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Shape {
-    /// Any: nothing is said about the type.
+    /// No type is specified.
     #[default]
     Any,
     /// `object`
@@ -32,7 +32,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The name of the type in a schema; empty for [`Shape::Any`] and [`Shape::IntOrString`].
+    /// Returns the `type` keyword's value, which is empty for [`Shape::Any`] and [`Shape::IntOrString`].
     pub fn type_name(self) -> &'static str {
         match self {
             Shape::Any | Shape::IntOrString => "",
@@ -46,61 +46,61 @@ impl Shape {
     }
 }
 
-/// How elements of a list are told apart (`x-kubernetes-list-type`).
+/// The value of `x-kubernetes-list-type`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ListType {
-    /// The list is one value.
+    /// The list is replaced as a unit.
     #[default]
     Atomic,
-    /// Scalars, each once.
+    /// The items are unique scalars.
     Set,
-    /// Objects with these keys (`x-kubernetes-list-map-keys`), each combination once.
+    /// The items are objects with unique values for these keys (`x-kubernetes-list-map-keys`).
     Map(Box<[Box<str>]>),
 }
 
-/// How members of an object are told apart (`x-kubernetes-map-type`).
+/// The value of `x-kubernetes-map-type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum MapType {
-    /// Each member by itself.
+    /// Each field is merged and owned separately.
     #[default]
     Granular,
-    /// The object is one value.
+    /// The object is replaced as a unit.
     Atomic,
 }
 
-/// How strategic merge patch treats a field of a built-in kind.
+/// The strategic merge patch metadata for a field of a built-in kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Patch {
-    /// `merge`, `replace`, `retainKeys`, in the order in which the type says them.
+    /// Any of `merge`, `replace` and `retainKeys`, in declaration order.
     pub strategies: Box<[Box<str>]>,
-    /// The field by which elements of the list are found; empty for lists of scalars.
+    /// The field that identifies list items. Empty for lists of scalars.
     pub merge_key: Box<str>,
 }
 
-/// What `additionalProperties` says.
+/// The value of `additionalProperties`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Additional {
-    /// Nothing: members without a property are unknown.
+    /// Unspecified: undeclared fields are unknown.
     #[default]
     Unsaid,
-    /// `true`: members may be anything.
+    /// `true`: undeclared fields may have any value.
     Anything,
-    /// Members have this schema.
+    /// Undeclared fields must match this schema.
     Values(SchemaRef),
 }
 
-/// Rules about values that few nodes have.
+/// Value validations, which most nodes do not have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ValueRules {
-    /// `format`, known or not.
+    /// `format`, which may be an unknown one.
     pub format: Box<str>,
     /// `pattern`
     pub pattern: Option<Pattern>,
-    /// `enum`; empty says nothing.
+    /// `enum`. An empty list allows any value.
     pub one_of_values: Box<[Value]>,
-    /// `minimum`, and whether it is excluded.
+    /// `minimum` and `exclusiveMinimum`.
     pub minimum: Option<(Number, bool)>,
-    /// `maximum`, and whether it is excluded.
+    /// `maximum` and `exclusiveMaximum`.
     pub maximum: Option<(Number, bool)>,
     /// `multipleOf`
     pub multiple_of: Option<Number>,
@@ -116,11 +116,11 @@ pub struct ValueRules {
     pub min_properties: Option<u64>,
     /// `maxProperties`
     pub max_properties: Option<u64>,
-    /// `allOf`, `anyOf`, `oneOf`, `not`; rare even among nodes that have rules.
+    /// `allOf`, `anyOf`, `oneOf` and `not`, boxed because they are rare.
     pub junctors: Option<Box<Junctors>>,
 }
 
-/// Rules that combine rules.
+/// The logical junctors, which combine value validations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Junctors {
     /// `allOf`
@@ -133,12 +133,12 @@ pub struct Junctors {
     pub not: Option<Schema>,
 }
 
-/// A node: what one value may be.
+/// A schema node that describes one value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Schema {
-    /// The type.
+    /// `type`
     pub shape: Shape,
-    /// Whether `null` is a value of it.
+    /// `nullable`
     pub nullable: bool,
     /// `x-kubernetes-preserve-unknown-fields`
     pub preserve_unknown: bool,
@@ -146,36 +146,36 @@ pub struct Schema {
     pub embedded: bool,
     /// `x-kubernetes-map-type`
     pub map_type: MapType,
-    /// The members that are known, sorted by name.
+    /// `properties`, sorted by name.
     pub properties: Box<[(Box<str>, SchemaRef)]>,
-    /// The names of members that have to be there, as given.
+    /// `required`, in declaration order.
     pub required: Box<[Box<str>]>,
-    /// What other members are.
+    /// `additionalProperties`
     pub additional: Additional,
-    /// What elements are.
+    /// `items`
     pub items: Option<SchemaRef>,
     /// `x-kubernetes-list-type`
     pub list_type: ListType,
-    /// What is filled in where nothing is given.
+    /// `default`
     pub default: Option<Box<Value>>,
-    /// Rules about values.
+    /// The value validations.
     pub rules: Option<Box<ValueRules>>,
-    /// For strategic merge patch of built-in kinds.
+    /// The strategic merge patch metadata. Only built-in kinds have it.
     pub patch: Option<Box<Patch>>,
 }
 
 impl Schema {
-    /// A node for values of a type about which nothing else is said.
+    /// Creates a schema that specifies only a type.
     pub fn of(shape: Shape) -> Self {
         Schema { shape, ..Schema::default() }
     }
 
-    /// Any value, kept as it is.
+    /// Creates a schema that accepts and preserves any value.
     pub fn anything() -> Self {
         Schema { preserve_unknown: true, ..Schema::default() }
     }
 
-    /// An object with these members, in any order.
+    /// Creates an object schema. The properties may be in any order.
     pub fn object<N: Into<Box<str>>>(properties: impl IntoIterator<Item = (N, SchemaRef)>) -> Self {
         let mut properties: Vec<(Box<str>, SchemaRef)> =
             properties.into_iter().map(|(name, schema)| (name.into(), schema)).collect();
@@ -183,75 +183,75 @@ impl Schema {
         Schema { properties: properties.into(), ..Schema::of(Shape::Object) }
     }
 
-    /// An object whose members have any name and this schema.
+    /// Creates a map schema with the given value schema.
     pub fn map(values: impl Into<SchemaRef>) -> Self {
         Schema { additional: Additional::Values(values.into()), ..Schema::of(Shape::Object) }
     }
 
-    /// A list of these.
+    /// Creates a list schema with the given item schema.
     pub fn array(items: impl Into<SchemaRef>) -> Self {
         Schema { items: Some(items.into()), ..Schema::of(Shape::Array) }
     }
 
-    /// The same with a format.
+    /// Sets the format.
     #[must_use]
     pub fn with_format(mut self, format: &str) -> Self {
         self.rules.get_or_insert_default().format = format.into();
         self
     }
 
-    /// The same with a list type.
+    /// Sets the list type.
     #[must_use]
     pub fn with_list_type(mut self, list_type: ListType) -> Self {
         self.list_type = list_type;
         self
     }
 
-    /// The same with what strategic merge patch has to know.
+    /// Sets the strategic merge patch metadata.
     #[must_use]
     pub fn with_patch(mut self, patch: Patch) -> Self {
         self.patch = Some(Box::new(patch));
         self
     }
 
-    /// The schema of the member `name`, if it is a known property.
+    /// Returns the schema of the declared property `name`.
     pub fn property(&self, name: &str) -> Option<&Schema> {
         self.properties
-            .binary_search_by(|(have, _)| (**have).cmp(name))
+            .binary_search_by(|(candidate, _)| (**candidate).cmp(name))
             .ok()
             .map(|index| self.properties[index].1.get())
     }
 
-    /// The schema of the member `name`: its property, or what other members are.
-    pub fn member(&self, name: &str) -> Option<&Schema> {
+    /// Returns the schema of the field `name`, falling back to `additionalProperties`.
+    pub fn field(&self, name: &str) -> Option<&Schema> {
         self.property(name).or(match &self.additional {
             Additional::Values(schema) => Some(schema.get()),
             Additional::Unsaid | Additional::Anything => None,
         })
     }
 
-    /// The rules about values, if there are any.
+    /// Returns the value validations, if any.
     pub fn rules(&self) -> Option<&ValueRules> {
         self.rules.as_deref()
     }
 
-    /// The format, empty if none is said.
+    /// Returns the format, or an empty string if it is unspecified.
     pub fn format(&self) -> &str {
         self.rules().map_or("", |rules| &rules.format)
     }
 }
 
-/// A link to a node.
+/// A reference to a schema node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SchemaRef {
-    /// The node itself, perhaps shared.
+    /// A direct, possibly shared reference.
     Node(Arc<Schema>),
-    /// A node that has a name.
+    /// A reference by name.
     Named(NamedSchema),
 }
 
 impl SchemaRef {
-    /// The node.
+    /// Resolves the reference.
     pub fn get(&self) -> &Schema {
         match self {
             SchemaRef::Node(schema) => schema,
@@ -278,46 +278,46 @@ impl From<NamedSchema> for SchemaRef {
     }
 }
 
-/// A node by its name, which may be used before it is defined: types that contain themselves.
+/// A named schema that can be referenced before it is defined, for recursive types.
 ///
-/// Caveat: names that refer to themselves keep each other alive. They are meant for types that live as
-/// long as the process does.
+/// Recursive references form `Arc` cycles and are never freed. Use them only for types that live as long as the
+/// process.
 #[derive(Clone)]
 pub struct NamedSchema {
     inner: Arc<(Box<str>, OnceLock<Schema>)>,
 }
 
 impl NamedSchema {
-    /// A name that [`NamedSchema::define`] is yet to be called for.
+    /// Declares a name. Call [`NamedSchema::define`] to set its schema.
     pub fn new(name: &str) -> Self {
         NamedSchema { inner: Arc::new((name.into(), OnceLock::new())) }
     }
 
-    /// Says what the name stands for. The first definition stays.
+    /// Sets the schema. Only the first call has an effect.
     pub fn define(&self, schema: Schema) {
         let _ = self.inner.1.set(schema);
     }
 
-    /// The name.
+    /// Returns the name.
     pub fn name(&self) -> &str {
         &self.inner.0
     }
 
-    /// What it stands for; any value as long as it is not defined.
+    /// Returns the schema, or [`Schema::anything`] if it is not defined yet.
     pub fn get(&self) -> &Schema {
         static UNDEFINED: OnceLock<Schema> = OnceLock::new();
         self.inner.1.get().unwrap_or_else(|| UNDEFINED.get_or_init(Schema::anything))
     }
 }
 
-/// Shows the name only: what it stands for may contain it.
+/// Prints only the name, because the schema may be recursive.
 impl fmt::Debug for NamedSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("NamedSchema").field(&self.name()).finish()
     }
 }
 
-/// Names are equal when they are the same one.
+/// Compares by pointer identity.
 impl PartialEq for NamedSchema {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.inner, &other.inner)

@@ -1,58 +1,58 @@
-//! The one form in which numbers of custom resources are kept.
+//! The canonical form of numbers in custom resources.
 //!
-//! Kubernetes decodes a custom resource's numbers into integers where they are written as such and fit
-//! 64 bits, and into floats otherwise; `1.0` is written back as `1`. The writer follows Go's
-//! `encoding/json`: decimal notation from 1e-6 up to 1e21, exponents outside.
+//! Kubernetes decodes integer literals that fit in 64 bits as integers and all other numbers as floats, so `1.0` is
+//! written back as `1`. Like Go's `encoding/json`, this module uses decimal notation from 1e-6 up to 1e21 and exponents
+//! outside that range.
 
 use crate::json::{Map, Number, Value};
 
-/// Brings every number of an object into its one form.
+/// Converts every number in an object to its canonical form.
 pub fn normalise_numbers(object: &mut Map) {
     for (_, value) in object.iter_mut() {
         normalise(value);
     }
 }
 
-/// Brings every number of an object into its one form, but leaves whole floats floats: `1e3` is `1000.0`.
-/// Once stored it is the integer `1000`, so whoever sends it again changes the number's type.
-pub fn normalise_but_floats(object: &mut Map) {
+/// Canonicalizes numbers but keeps integral floats as floats, so `1e3` becomes `1000.0`. The stored value is the
+/// integer `1000`, so a client that sends `1e3` again changes the number's type.
+pub fn normalise_keeping_floats(object: &mut Map) {
     for (_, value) in object.iter_mut() {
-        mark(value);
+        normalise_value_keeping_floats(value);
     }
 }
 
-fn mark(value: &mut Value) {
+fn normalise_value_keeping_floats(value: &mut Value) {
     match value {
         Value::Number(number) => {
             let float = number.as_i64().is_none();
             if float || number.as_str() == "-0" {
-                let one_form = canonical_number(number);
-                let whole = float && one_form.as_i64().is_some();
-                *number = Number::from_f64(number.as_f64()).filter(|_| whole).unwrap_or(one_form);
+                let canonical = canonical_number(number);
+                let integral = float && canonical.as_i64().is_some();
+                *number = Number::from_f64(number.as_f64()).filter(|_| integral).unwrap_or(canonical);
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(mark),
-        Value::Object(map) => normalise_but_floats(map),
+        Value::Array(items) => items.iter_mut().for_each(normalise_value_keeping_floats),
+        Value::Object(map) => normalise_keeping_floats(map),
         Value::Null | Value::Bool(_) | Value::String(_) => {}
     }
 }
 
-/// Makes integers of the whole floats that [`normalise_but_floats`] left in a value; whether there were any.
-pub fn settle_floats(value: &mut Value) -> bool {
+/// Converts the integral floats left by [`normalise_keeping_floats`] to integers. Returns whether there were any.
+pub fn convert_integral_floats(value: &mut Value) -> bool {
     match value {
         Value::Number(number) if number.as_i64().is_none() => {
-            let one_form = canonical_number(number);
-            let whole = one_form.as_i64().is_some();
-            *number = one_form;
-            whole
+            let canonical = canonical_number(number);
+            let integral = canonical.as_i64().is_some();
+            *number = canonical;
+            integral
         }
-        Value::Array(items) => items.iter_mut().fold(false, |any, item| settle_floats(item) | any),
-        Value::Object(map) => map.iter_mut().fold(false, |any, (_, member)| settle_floats(member) | any),
+        Value::Array(items) => items.iter_mut().fold(false, |any, item| convert_integral_floats(item) | any),
+        Value::Object(map) => map.iter_mut().fold(false, |any, (_, field)| convert_integral_floats(field) | any),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
 }
 
-/// Brings every number of a value into its one form.
+/// Converts every number in a value to its canonical form.
 pub(super) fn normalise(value: &mut Value) {
     match value {
         Value::Number(number) => {
@@ -66,11 +66,11 @@ pub(super) fn normalise(value: &mut Value) {
     }
 }
 
-/// A number that is no 64-bit integer, as Go writes the float that it decodes it into.
+/// Formats a number that is not a 64-bit integer the way Go encodes a `float64`.
 pub fn canonical_number(number: &Number) -> Number {
     let value = number.as_f64();
     if value == 0.0 {
-        // Floats have a negative zero, integers have not; it would not stay one when read again.
+        // Drop the sign of negative zero, because it would be decoded as the integer 0 anyway.
         return Number::from(0_i64);
     }
     let magnitude = value.abs();
@@ -78,7 +78,7 @@ pub fn canonical_number(number: &Number) -> Number {
     Number::parse(&text).unwrap_or_else(|| number.clone())
 }
 
-/// `1e+21`, `1.5e-7`: a sign always, no leading zero.
+/// Formats with a signed, unpadded exponent, such as `1e+21` or `1.5e-7`.
 fn exponent_form(value: f64) -> String {
     let text = format!("{value:e}");
     match text.split_once('e') {
@@ -99,12 +99,12 @@ mod tests {
         assert_eq!(object.get("n").expect("still there").to_string(), expect);
         let once = object.clone();
         normalise_numbers(&mut object);
-        assert_eq!(object, once, "a second time changes nothing");
+        assert_eq!(object, once, "normalisation is idempotent");
     }
 
     #[test]
-    fn whole_floats_stay_floats_until_they_are_settled() {
-        for (text, kept, settled, changed) in [
+    fn integral_floats_are_kept_until_converted() {
+        for (text, kept, converted, changed) in [
             ("1", "1", "1", false),
             ("1e3", "1000.0", "1000", true),
             ("2.0", "2.0", "2", true),
@@ -116,16 +116,16 @@ mod tests {
         ] {
             let mut object = Map::new();
             object.insert("n", crate::json::parse(text.as_bytes()).expect(text));
-            normalise_but_floats(&mut object);
+            normalise_keeping_floats(&mut object);
             let mut value = Value::Object(object);
             assert_eq!(value.get("n").map(Value::to_string).as_deref(), Some(kept), "{text}");
-            assert_eq!(settle_floats(&mut value), changed, "{text}");
-            assert_eq!(value.get("n").map(Value::to_string).as_deref(), Some(settled), "{text}");
+            assert_eq!(convert_integral_floats(&mut value), changed, "{text}");
+            assert_eq!(value.get("n").map(Value::to_string).as_deref(), Some(converted), "{text}");
         }
     }
 
     #[test]
-    fn numbers_are_written_as_go_writes_them() {
+    fn formats_numbers_like_go() {
         check("1", "1");
         check("1.0", "1");
         check("-0", "0");

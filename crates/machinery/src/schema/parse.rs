@@ -1,4 +1,4 @@
-//! From the `openAPIV3Schema` of a definition to a [`Schema`].
+//! Converts a CRD's `openAPIV3Schema` to a [`Schema`].
 
 use super::defaults_check;
 use super::node::{Additional, Junctors, ListType, MapType, Schema, SchemaRef, Shape, ValueRules};
@@ -9,10 +9,10 @@ use super::{format, keywords, structural};
 use crate::field::{FieldError, Path};
 use crate::json::{Number, Value};
 
-/// Makes a schema of what stands at `path` of a definition.
+/// Parses the schema at `path` in a CRD.
 ///
 /// # Errors
-/// Everything that is not structural or not supported, with the texts of Kubernetes' own validation.
+/// Returns every non-structural or unsupported construct, with the same messages as Kubernetes.
 pub fn parse_structural(value: &Value, path: &Path) -> Result<Schema, Vec<FieldError>> {
     match read_structural(value, path) {
         (Some(schema), errors) if errors.is_empty() => Ok(schema),
@@ -20,8 +20,8 @@ pub fn parse_structural(value: &Value, path: &Path) -> Result<Schema, Vec<FieldE
     }
 }
 
-/// The schema that stands at `path` of a definition, as far as it can be read, and what is wrong with it. Where
-/// only its defaults are wrong, say, other parts of the definition can still be held against it.
+/// Parses the schema at `path` on a best-effort basis and returns it with all errors. This lets the caller validate the
+/// rest of the CRD against a schema that has, for example, invalid defaults.
 pub fn read_structural(value: &Value, path: &Path) -> (Option<Schema>, Vec<FieldError>) {
     let raw = Raw::new(value);
     let keywords = keywords::check(raw, path);
@@ -29,7 +29,7 @@ pub fn read_structural(value: &Value, path: &Path) -> (Option<Schema>, Vec<Field
     if !keywords.unsupported {
         errors = structural::check(raw, path);
     }
-    if errors.is_empty() && !keywords.unsupported && says_schema(raw) {
+    if errors.is_empty() && !keywords.unsupported && has_schema_keyword(raw) {
         errors.push(FieldError::invalid(path, "", "OpenAPIV3Schema 'schema' is not supported"));
     }
     let structural = errors.is_empty() && !keywords.unsupported;
@@ -41,9 +41,9 @@ pub fn read_structural(value: &Value, path: &Path) -> (Option<Schema>, Vec<Field
     ((!keywords.unsupported).then_some(schema), errors)
 }
 
-/// Whether some node names the dialect that it is written in.
-fn says_schema(raw: Raw<'_>) -> bool {
-    raw.says("$schema") || children(raw).any(says_schema)
+/// Returns whether any node sets `$schema`.
+fn has_schema_keyword(raw: Raw<'_>) -> bool {
+    raw.is_set("$schema") || children(raw).any(has_schema_keyword)
 }
 
 fn children(raw: Raw<'_>) -> impl Iterator<Item = Raw<'_>> {
@@ -51,7 +51,7 @@ fn children(raw: Raw<'_>) -> impl Iterator<Item = Raw<'_>> {
     raw.properties().map(|(_, node)| node).chain(raw.items()).chain(raw.additional()).chain(nested)
 }
 
-/// Formats in a schema that are not checked, sorted, each once.
+/// Returns the unknown formats in a schema, sorted and deduplicated.
 pub fn unrecognized_formats(value: &Value) -> Vec<String> {
     let mut found = Vec::new();
     collect_formats(Raw::new(value), &mut found);
@@ -85,7 +85,7 @@ fn node(raw: Raw<'_>) -> Schema {
             _ => MapType::Granular,
         },
         properties: properties.into(),
-        required: raw.texts("required").map(Box::from).collect(),
+        required: raw.strings("required").map(Box::from).collect(),
         additional: match (raw.additional(), raw.flag("additionalProperties")) {
             (Some(values), _) => Additional::Values(node(values).into()),
             (None, true) => Additional::Anything,
@@ -94,7 +94,7 @@ fn node(raw: Raw<'_>) -> Schema {
         items: raw.items().map(|items| node(items).into()),
         list_type: match raw.text("x-kubernetes-list-type") {
             Some("set") => ListType::Set,
-            Some("map") => ListType::Map(raw.texts("x-kubernetes-list-map-keys").map(Box::from).collect()),
+            Some("map") => ListType::Map(raw.strings("x-kubernetes-list-map-keys").map(Box::from).collect()),
             _ => ListType::Atomic,
         },
         default: raw.get("default").map(|value| Box::new(normalised(value))),
@@ -147,8 +147,9 @@ fn junctors(raw: Raw<'_>) -> Option<Box<Junctors>> {
             Junctor::Not => not = Some(node(nested)),
         }
     }
-    let said = !(all_of.is_empty() && any_of.is_empty() && one_of.is_empty() && not.is_none());
-    said.then(|| Box::new(Junctors { all_of: all_of.into(), any_of: any_of.into(), one_of: one_of.into(), not }))
+    let has_junctors = !(all_of.is_empty() && any_of.is_empty() && one_of.is_empty() && not.is_none());
+    has_junctors
+        .then(|| Box::new(Junctors { all_of: all_of.into(), any_of: any_of.into(), one_of: one_of.into(), not }))
 }
 
 fn number(raw: Raw<'_>, name: &str) -> Option<Number> {

@@ -1,23 +1,23 @@
-//! Patterns of strings, in the syntax of Go's `regexp` package (RE2).
+//! The `pattern` keyword, in the syntax of Go's `regexp` package (RE2).
 //!
-//! Go's classes `\d`, `\w`, `\s` and the boundary `\b` know ASCII only, and brackets or `&&` within a
-//! class are plain characters; the engine below thinks otherwise, so patterns are rewritten. Matching
-//! takes time linear in the text. A compiled pattern may be large, so it is made on first use.
+//! Patterns are rewritten for the `regex` crate. In Go, `\d`, `\w`, `\s` and `\b` are ASCII-only, and brackets and `&&`
+//! are literals inside a character class. Matching takes linear time. A compiled pattern can be large, so it is built
+//! on first use.
 
 use std::sync::OnceLock;
 
 use regex::{Regex, RegexBuilder};
 
-/// Bound on a compiled pattern. Kubernetes' own name patterns need a few dozen kilobytes.
-const COMPILED_BYTES: usize = 1 << 20;
+/// Size limit of a compiled pattern. The Kubernetes name patterns need a few dozen kilobytes.
+const MAX_COMPILED_BYTES: usize = 1 << 20;
 
-/// Bound on the cache of lazily built states, per thread that matches.
-const CACHE_BYTES: usize = 256 << 10;
+/// Size limit of the lazy DFA cache, per thread.
+const MAX_CACHE_BYTES: usize = 256 << 10;
 
-/// How many groups may nest.
-const NESTING: u32 = 100;
+/// Maximum nesting depth of groups.
+const MAX_NESTING: u32 = 100;
 
-/// A pattern that compiles, compiled when first used.
+/// A validated, lazily compiled regular expression.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     source: Box<str>,
@@ -25,21 +25,21 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Takes a pattern, if it compiles.
+    /// Validates a pattern.
     ///
     /// # Errors
-    /// Why it does not, in the words of Go's `regexp` where they are known.
+    /// Returns the compile error, with Go's message where there is an equivalent.
     pub fn new(source: &str) -> Result<Self, String> {
         compile(source)?;
         Ok(Pattern { source: source.into(), compiled: OnceLock::new() })
     }
 
-    /// The pattern as it was given.
+    /// Returns the original pattern.
     pub fn source(&self) -> &str {
         &self.source
     }
 
-    /// Whether it occurs in `text`.
+    /// Returns whether the pattern matches anywhere in `text`.
     pub fn is_match(&self, text: &str) -> bool {
         let compiled = self.compiled.get_or_init(|| compile(&self.source).ok().map(Box::new));
         compiled.as_ref().is_some_and(|regex| regex.is_match(text))
@@ -62,18 +62,18 @@ impl std::hash::Hash for Pattern {
 
 fn compile(source: &str) -> Result<Regex, String> {
     RegexBuilder::new(&from_go(source))
-        .size_limit(COMPILED_BYTES)
-        .dfa_size_limit(CACHE_BYTES)
-        .nest_limit(NESTING)
+        .size_limit(MAX_COMPILED_BYTES)
+        .dfa_size_limit(MAX_CACHE_BYTES)
+        .nest_limit(MAX_NESTING)
         .build()
-        .map_err(|error| complaint(source, &error))
+        .map_err(|error| error_message(source, &error))
 }
 
-/// What Go's `regexp` says of the commonest mistakes; the engine's own words otherwise.
-fn complaint(source: &str, error: &regex::Error) -> String {
+/// Translates common errors to Go's messages. Other errors keep the message of the `regex` crate.
+fn error_message(source: &str, error: &regex::Error) -> String {
     match error {
         regex::Error::CompiledTooBig(limit) => {
-            format!("the pattern needs more than {limit} bytes when compiled: repeat less, or nest fewer repetitions")
+            format!("the compiled pattern exceeds {limit} bytes; use smaller or fewer nested repetitions")
         }
         regex::Error::Syntax(text) if text.contains("unclosed group") => {
             format!("error parsing regexp: missing closing ): `{source}`")
@@ -92,8 +92,8 @@ fn complaint(source: &str, error: &regex::Error) -> String {
         }
         regex::Error::Syntax(text) if text.contains("look-around") => {
             let around = ["(?=", "(?!", "(?<=", "(?<!"].into_iter().find(|around| source.contains(around));
-            let shown: String = around.unwrap_or("(?").chars().take(3).collect();
-            format!("error parsing regexp: invalid or unsupported Perl syntax: `{shown}`")
+            let construct: String = around.unwrap_or("(?").chars().take(3).collect();
+            format!("error parsing regexp: invalid or unsupported Perl syntax: `{construct}`")
         }
         regex::Error::Syntax(text) => {
             let last = text.lines().last().unwrap_or(text);
@@ -103,15 +103,15 @@ fn complaint(source: &str, error: &regex::Error) -> String {
     }
 }
 
-/// Rewrites what Go and the engine read differently.
+/// Rewrites the constructs that Go and the `regex` crate interpret differently.
 fn from_go(source: &str) -> String {
     let mut out = String::with_capacity(source.len() + 8);
     let mut characters = source.chars().peekable();
     let mut in_class = false;
-    // Right behind `[` or `[^` a `]` is a plain character.
-    let mut class_begins = false;
+    // A `]` directly after `[` or `[^` is a literal.
+    let mut class_opened = false;
     while let Some(character) = characters.next() {
-        let at_begin = std::mem::take(&mut class_begins);
+        let at_class_start = std::mem::take(&mut class_opened);
         match character {
             '\\' => match characters.next() {
                 Some(escaped) => push_escape(escaped, in_class, &mut characters, &mut out),
@@ -119,14 +119,14 @@ fn from_go(source: &str) -> String {
             },
             '[' if !in_class => {
                 in_class = true;
-                class_begins = true;
+                class_opened = true;
                 out.push('[');
                 if characters.next_if_eq(&'^').is_some() {
                     out.push('^');
                 }
             }
             '[' if characters.peek() == Some(&':') => out.push('['),
-            ']' if in_class && at_begin => out.push_str("\\]"),
+            ']' if in_class && at_class_start => out.push_str("\\]"),
             ']' if in_class && out.ends_with(':') && out.rfind("[:").is_some_and(|from| from + 2 < out.len()) => {
                 out.push(']');
             }
@@ -160,7 +160,7 @@ fn push_escape(escaped: char, in_class: bool, rest: &mut std::iter::Peekable<std
     }
 }
 
-/// `\Q…\E`: everything between is plain.
+/// Translates `\Q…\E`, whose content is literal.
 fn push_quoted(rest: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
     let mut quoted = String::new();
     while let Some(character) = rest.next() {

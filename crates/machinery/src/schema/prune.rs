@@ -1,66 +1,65 @@
-//! Dropping what no schema knows.
+//! Pruning of unknown fields, following `k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning`.
 //!
-//! Follows `k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning`: the metadata of the object
-//! itself is left to the caller, that of embedded resources is cut down to what object metadata has.
+//! The metadata of embedded resources is pruned to the ObjectMeta fields. The caller handles the top-level metadata.
 
 use super::embedded;
-use super::lazy_path::Trail;
+use super::lazy_path::LazyPath;
 use super::node::{Additional, Schema, Shape};
-use crate::field::note;
+use crate::field::record_path;
 use crate::json::{Map, Value};
 
-/// Drops members that `schema` does not know from an object of a kind whose root is `schema`, and
-/// returns the paths of the first of them in the order in which they were met, those in the metadata of embedded resources
-/// last. `apiVersion`, `kind` and `metadata` stay.
+/// Removes unknown fields from `object`, keeping `apiVersion`, `kind` and `metadata`.
+///
+/// Returns a capped list of the pruned paths in traversal order, with paths in embedded metadata last.
 pub fn prune(schema: &Schema, object: &mut Map) -> Vec<String> {
     let mut unknown = Unknown::default();
-    prune_members(schema, object, true, Trail::Start, &mut unknown);
-    unknown.members.append(&mut unknown.metadata);
-    unknown.members
+    prune_fields(schema, object, true, LazyPath::Root, &mut unknown);
+    unknown.fields.append(&mut unknown.metadata);
+    unknown.fields
 }
 
-/// Paths of what was dropped.
+/// The paths of pruned fields.
 #[derive(Default)]
 pub(super) struct Unknown {
-    /// Members that no schema knows.
-    pub(super) members: Vec<String>,
-    /// Members of the metadata of embedded resources, which Kubernetes tells of by themselves.
+    /// Fields that the schema does not declare.
+    pub(super) fields: Vec<String>,
+    /// Fields in the metadata of embedded resources, which Kubernetes reports separately.
     pub(super) metadata: Vec<String>,
 }
 
-/// As [`prune`], for a value at `trail` that is not an object of a kind.
-pub(super) fn prune_value(schema: &Schema, value: &mut Value, trail: Trail<'_>, unknown: &mut Unknown) {
+/// Prunes a nested value at `location`.
+pub(super) fn prune_value(schema: &Schema, value: &mut Value, location: LazyPath<'_>, unknown: &mut Unknown) {
     match value {
-        Value::Object(map) => prune_members(schema, map, schema.embedded, trail, unknown),
+        Value::Object(map) => prune_fields(schema, map, schema.embedded, location, unknown),
         Value::Array(items) => {
-            let nothing = Schema::of(Shape::Any);
-            let of_items = match &schema.items {
+            let empty_schema = Schema::of(Shape::Any);
+            let item_schema = match &schema.items {
                 Some(items) => items.get(),
                 None if schema.preserve_unknown => return,
-                None => &nothing,
+                None => &empty_schema,
             };
             for (index, item) in items.iter_mut().enumerate() {
-                prune_value(of_items, item, Trail::Index(&trail, index), unknown);
+                prune_value(item_schema, item, LazyPath::Index(&location, index), unknown);
             }
         }
         _ => {}
     }
 }
 
-fn prune_members(schema: &Schema, map: &mut Map, resource: bool, trail: Trail<'_>, unknown: &mut Unknown) {
+fn prune_fields(schema: &Schema, map: &mut Map, resource: bool, location: LazyPath<'_>, unknown: &mut Unknown) {
     if schema.embedded {
-        embedded::prune_metadata(map, trail, &mut unknown.metadata);
+        embedded::prune_metadata(map, location, &mut unknown.metadata);
     }
-    let keeps = schema.preserve_unknown || schema.additional == Additional::Anything;
+    let preserve_unknown = schema.preserve_unknown || schema.additional == Additional::Anything;
     map.retain(|name, value| {
         if resource && matches!(name, "apiVersion" | "kind" | "metadata") {
             return true;
         }
-        match schema.member(name) {
-            Some(member) => prune_value(member, value, Trail::Member(&trail, name), unknown),
-            None if keeps => {}
+        match schema.field(name) {
+            Some(field) => prune_value(field, value, LazyPath::Field(&location, name), unknown),
+            None if preserve_unknown => {}
             None => {
-                note(&mut unknown.members, || Trail::Member(&trail, name).to_string());
+                record_path(&mut unknown.fields, || LazyPath::Field(&location, name).to_string());
                 return false;
             }
         }

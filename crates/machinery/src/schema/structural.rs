@@ -1,17 +1,15 @@
-//! What makes a schema structural: types outside of value validations, every field that a validation
-//! names declared, metadata left to the server.
+//! Checks that a schema is structural: types are declared outside junctors, junctors refer only to declared fields, and
+//! `metadata` is left to the server.
 //!
-//! Works on the JSON of a definition, since its complaints are about members that a [`Schema`] has no
-//! place for. Texts and rules are those of `k8s.io/apiextensions-apiserver/pkg/apiserver/schema`.
-//!
-//! [`Schema`]: super::Schema
+//! The checks run on the CRD's JSON, because they involve keywords that [`Schema`](super::Schema) does not represent.
+//! Rules and messages match `k8s.io/apiextensions-apiserver/pkg/apiserver/schema`.
 
 use super::pattern::Pattern;
 use super::raw::{Junctor, Raw};
 use crate::field::{FieldError, Path};
 use crate::json::Value;
 
-/// Where a node stands, for the texts.
+/// The position of a node, which selects the error message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Level {
     Root,
@@ -19,37 +17,37 @@ enum Level {
     Field,
 }
 
-/// Everything that is not structural in the schema at `path`, which is that of a whole object.
+/// Returns all structural violations in the root schema at `path`.
 pub(super) fn check(schema: Raw<'_>, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    invariants(schema, Level::Root, path, &mut errors);
-    complete(schema, Some(schema), path, path, &mut errors);
+    check_invariants(schema, Level::Root, path, &mut errors);
+    check_completeness(schema, Some(schema), path, path, &mut errors);
     errors
 }
 
-fn invariants(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
+fn check_invariants(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
     if schema.kind() == "array" && schema.items().is_none() {
         errors.push(FieldError::required(&path.child("items"), "must be specified"));
     }
     if let Some(items) = schema.items() {
-        invariants(items, Level::Item, &path.child("items"), errors);
+        check_invariants(items, Level::Item, &path.child("items"), errors);
     }
     let properties = path.child("properties");
     for (name, property) in schema.properties() {
-        invariants(property, Level::Field, &properties.key(name), errors);
+        check_invariants(property, Level::Field, &properties.key(name), errors);
     }
-    if schema.says_additional() && level == Level::Root {
+    if schema.has_additional() && level == Level::Root {
         errors.push(FieldError::forbidden(&path.child("additionalProperties"), "must not be used at the root"));
     }
     if let Some(values) = schema.additional() {
-        invariants(values, Level::Field, &path.child("additionalProperties"), errors);
+        check_invariants(values, Level::Field, &path.child("additionalProperties"), errors);
     }
-    extensions(schema, path, errors);
-    value_rules(schema, schema.is_int_or_string_choice(), level, path, errors);
-    resource(schema, level, path, errors);
+    check_extensions(schema, path, errors);
+    check_value_rules(schema, schema.is_int_or_string_choice(), level, path, errors);
+    check_resource(schema, level, path, errors);
 }
 
-fn extensions(schema: Raw<'_>, path: &Path, errors: &mut Vec<FieldError>) {
+fn check_extensions(schema: Raw<'_>, path: &Path, errors: &mut Vec<FieldError>) {
     if !schema.flag("x-kubernetes-int-or-string") {
         return;
     }
@@ -61,8 +59,8 @@ fn extensions(schema: Raw<'_>, path: &Path, errors: &mut Vec<FieldError>) {
     }
 }
 
-/// Types, and what only resources may or must have.
-fn resource(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
+/// Validates `type` and the constraints on root and embedded resources.
+fn check_resource(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
     let kind = schema.kind();
     let type_path = path.child("type");
     let embedded = schema.flag("x-kubernetes-embedded-resource");
@@ -82,7 +80,7 @@ fn resource(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldEr
         };
         errors.push(FieldError::required(&type_path, detail));
     }
-    if embedded && schema.says_additional() {
+    if embedded && schema.has_additional() {
         let detail = "must not be used if x-kubernetes-embedded-resource is set";
         errors.push(FieldError::forbidden(&path.child("additionalProperties"), detail));
     }
@@ -90,7 +88,7 @@ fn resource(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldEr
         errors.push(FieldError::invalid(&type_path, kind, "must be object at the root"));
     }
     let is_resource = level == Level::Root || embedded;
-    resource_members(schema, level, is_resource, path, errors);
+    check_meta_fields(schema, level, is_resource, path, errors);
     if embedded && !preserves && schema.properties().next().is_none() {
         let detail =
             "must not be empty if x-kubernetes-embedded-resource is true without x-kubernetes-preserve-unknown-fields";
@@ -98,7 +96,7 @@ fn resource(schema: Raw<'_>, level: Level, path: &Path, errors: &mut Vec<FieldEr
     }
 }
 
-fn resource_members(schema: Raw<'_>, level: Level, is_resource: bool, path: &Path, errors: &mut Vec<FieldError>) {
+fn check_meta_fields(schema: Raw<'_>, level: Level, is_resource: bool, path: &Path, errors: &mut Vec<FieldError>) {
     let properties = path.child("properties");
     if !is_resource {
         return;
@@ -116,21 +114,21 @@ fn resource_members(schema: Raw<'_>, level: Level, is_resource: bool, path: &Pat
         errors.push(FieldError::invalid(&path.child("type"), metadata.kind(), "must be object"));
     }
     let more_than_names = metadata.properties().any(|(name, _)| name != "name" && name != "generateName");
-    if level == Level::Root && (more_than_names || metadata.says_more_than(&["type", "properties", "default"])) {
+    if level == Level::Root && (more_than_names || metadata.has_keywords_except(&["type", "properties", "default"])) {
         let detail = "must not specify anything other than name and generateName, but metadata is implicitly specified";
         errors.push(FieldError::forbidden(&path, detail));
     }
 }
 
-/// The rules of a node, and those within its junctors. `choice` tells that its `anyOf` only spells out
-/// what `x-kubernetes-int-or-string` says.
-fn value_rules(schema: Raw<'_>, choice: bool, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
+/// Validates a node's value validations and junctors. `skip_any_of` is true if its `anyOf` only restates
+/// `x-kubernetes-int-or-string`.
+fn check_value_rules(schema: Raw<'_>, skip_any_of: bool, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
     for (junctor, at, nested) in schema.junctors() {
-        if junctor == Junctor::AnyOf && choice {
+        if junctor == Junctor::AnyOf && skip_any_of {
             continue;
         }
-        let first_choice = junctor == Junctor::AllOf && at == Some(0) && nested.is_int_or_string_choice();
-        nested_rules(nested, first_choice, level, &junctor.path(path, at), errors);
+        let is_int_or_string = junctor == Junctor::AllOf && at == Some(0) && nested.is_int_or_string_choice();
+        check_nested_rules(nested, is_int_or_string, level, &junctor.path(path, at), errors);
     }
     if let Some(pattern) = schema.text("pattern")
         && let Err(reason) = Pattern::new(pattern)
@@ -140,8 +138,8 @@ fn value_rules(schema: Raw<'_>, choice: bool, level: Level, path: &Path, errors:
     }
 }
 
-/// What a node within a junctor must not say, with the word for how it has to be instead.
-const NOT_NESTED: [(&str, &str); 11] = [
+/// Keywords that are forbidden inside junctors, each with the word that the error message requires.
+const FORBIDDEN_IN_JUNCTORS: [(&str, &str); 11] = [
     ("type", "empty"),
     ("additionalProperties", "undefined"),
     ("default", "undefined"),
@@ -155,28 +153,28 @@ const NOT_NESTED: [(&str, &str); 11] = [
     ("x-kubernetes-list-map-keys", "empty"),
 ];
 
-fn nested_rules(schema: Raw<'_>, choice: bool, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
-    value_rules(schema, choice, level, path, errors);
+fn check_nested_rules(schema: Raw<'_>, skip_any_of: bool, level: Level, path: &Path, errors: &mut Vec<FieldError>) {
+    check_value_rules(schema, skip_any_of, level, path, errors);
     if let Some(items) = schema.items() {
-        nested_rules(items, false, level, &path.child("items"), errors);
+        check_nested_rules(items, false, level, &path.child("items"), errors);
     }
     let properties = path.child("properties");
     for (name, property) in schema.properties() {
-        nested_rules(property, false, Level::Field, &properties.key(name), errors);
+        check_nested_rules(property, false, Level::Field, &properties.key(name), errors);
     }
-    for (name, instead) in NOT_NESTED {
-        // That there are no others is taken for nothing said.
-        let unsaid = name == "additionalProperties" && schema.get(name) == Some(&Value::Bool(false));
-        if schema.says(name) && !unsaid {
-            errors.push(FieldError::forbidden(&path.child(name), format!("must be {instead} to be structural")));
+    for (name, expected) in FORBIDDEN_IN_JUNCTORS {
+        // `additionalProperties: false` counts as unset.
+        let unset = name == "additionalProperties" && schema.get(name) == Some(&Value::Bool(false));
+        if schema.is_set(name) && !unset {
+            errors.push(FieldError::forbidden(&path.child(name), format!("must be {expected} to be structural")));
         }
     }
     for name in ["x-kubernetes-list-type", "x-kubernetes-map-type"] {
-        if schema.says(name) {
+        if schema.is_set(name) {
             errors.push(FieldError::forbidden(&path.child(name), "must be undefined to be structural"));
         }
     }
-    if schema.says("x-kubernetes-validations") {
+    if schema.is_set("x-kubernetes-validations") {
         let path = path.child("x-kubernetes-validations");
         errors.push(FieldError::forbidden(&path, "must be empty to be structural"));
     }
@@ -185,17 +183,8 @@ fn nested_rules(schema: Raw<'_>, choice: bool, level: Level, path: &Path, errors
     }
 }
 
-/// Checks that what the junctors of `rules` name is declared in `schema`.
-fn complete(rules: Raw<'_>, schema: Option<Raw<'_>>, path: &Path, rules_path: &Path, errors: &mut Vec<FieldError>) {
-    let Some(schema) = schema else {
-        return errors.push(FieldError::required(path, format!("because it is defined in {rules_path}")));
-    };
-    for (junctor, at, nested) in rules.junctors() {
-        complete_nested(nested, Some(schema), path, &junctor.path(rules_path, at), errors);
-    }
-}
-
-fn complete_nested(
+/// Checks that `schema` declares every field that the junctors in `rules` refer to.
+fn check_completeness(
     rules: Raw<'_>,
     schema: Option<Raw<'_>>,
     path: &Path,
@@ -205,13 +194,28 @@ fn complete_nested(
     let Some(schema) = schema else {
         return errors.push(FieldError::required(path, format!("because it is defined in {rules_path}")));
     };
-    complete(rules, Some(schema), path, rules_path, errors);
+    for (junctor, at, nested) in rules.junctors() {
+        check_nested_completeness(nested, Some(schema), path, &junctor.path(rules_path, at), errors);
+    }
+}
+
+fn check_nested_completeness(
+    rules: Raw<'_>,
+    schema: Option<Raw<'_>>,
+    path: &Path,
+    rules_path: &Path,
+    errors: &mut Vec<FieldError>,
+) {
+    let Some(schema) = schema else {
+        return errors.push(FieldError::required(path, format!("because it is defined in {rules_path}")));
+    };
+    check_completeness(rules, Some(schema), path, rules_path, errors);
     if let Some(items) = rules.items() {
-        complete_nested(items, schema.items(), &path.child("items"), &rules_path.child("items"), errors);
+        check_nested_completeness(items, schema.items(), &path.child("items"), &rules_path.child("items"), errors);
     }
     let (properties, rules_properties) = (path.child("properties"), rules_path.child("properties"));
     for (name, nested) in rules.properties() {
         let (path, rules_path) = (properties.key(name), rules_properties.key(name));
-        complete_nested(nested, schema.property(name), &path, &rules_path, errors);
+        check_nested_completeness(nested, schema.property(name), &path, &rules_path, errors);
     }
 }

@@ -1,4 +1,4 @@
-//! Schemas end to end: from the JSON of a definition to what is pruned, filled in and complained of.
+//! End-to-end tests of CRD schema parsing, pruning, defaulting and validation.
 
 use proptest::prelude::*;
 
@@ -14,20 +14,20 @@ fn value(text: &str) -> Value {
 fn object(text: &str) -> Map {
     match value(text) {
         Value::Object(map) => map,
-        other => panic!("no object: {other}"),
+        other => panic!("not an object: {other}"),
     }
 }
 
-/// A schema whose `spec` has these properties.
+/// Builds a schema whose `spec` has these properties.
 fn schema(properties: &str) -> Schema {
     let root = format!(r#"{{"type":"object","properties":{{"spec":{{"type":"object","properties":{properties}}}}}}}"#);
     parse_structural(&value(&root), &Path::new("s")).unwrap_or_else(|errors| panic!("{errors:?}"))
 }
 
-fn texts(errors: &[FieldError]) -> Vec<String> {
-    let mut texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    texts.sort();
-    texts
+fn messages(errors: &[FieldError]) -> Vec<String> {
+    let mut messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
+    messages.sort();
+    messages
 }
 
 /// Checks the errors of an object with this `spec`, decoded and defaulted as on a create.
@@ -40,21 +40,21 @@ fn check(schema: &Schema, spec: &str, expect: &[&str]) {
     let found = validate(schema, &object);
     let mut expect: Vec<String> = expect.iter().map(|text| (*text).to_owned()).collect();
     expect.sort();
-    assert_eq!(texts(&found), expect, "{spec}");
+    assert_eq!(messages(&found), expect, "{spec}");
 }
 
-/// Checks what is wrong with a schema whose root is an object with these properties.
+/// Asserts the errors for a root schema with these properties.
 #[track_caller]
-fn refused(properties: &str, expect: &[&str]) {
+fn assert_schema_errors(properties: &str, expect: &[&str]) {
     let root = format!(r#"{{"type":"object","properties":{properties}}}"#);
     let found = parse_structural(&value(&root), &Path::new("s")).err().unwrap_or_default();
     let mut expect: Vec<String> = expect.iter().map(|text| format!("s.{text}")).collect();
     expect.sort();
-    assert_eq!(texts(&found), expect, "{properties}");
+    assert_eq!(messages(&found), expect, "{properties}");
 }
 
 #[test]
-fn unknown_members_are_pruned_and_their_paths_told() {
+fn prunes_and_reports_unknown_fields() {
     let schema = schema(
         r#"{"a":{"type":"string"},"o":{"type":"object","properties":{"x":{"type":"string"}}},
             "l":{"type":"array","items":{"type":"object","properties":{"x":{"type":"string"}}}},
@@ -62,52 +62,52 @@ fn unknown_members_are_pruned_and_their_paths_told() {
             "free":{"type":"object","x-kubernetes-preserve-unknown-fields":true,
                     "properties":{"known":{"type":"object","properties":{"y":{"type":"string"}}}}}}"#,
     );
-    let mut given = object(
+    let mut input = object(
         r#"{"apiVersion":"v1","kind":"K","metadata":{"odd":1},"extra":1,"spec":{"a":"1","b":2,"o":{"x":"1","y":2},
             "l":[{"y":2}],"m":{"k":{"y":2}},"free":{"any":{"z":1},"known":{"bad":1,"y":"1"}}}}"#,
     );
-    let unknown = prune(&schema, &mut given);
+    let unknown = prune(&schema, &mut input);
     assert_eq!(unknown, ["extra", "spec.b", "spec.free.known.bad", "spec.l[0].y", "spec.m.k.y", "spec.o.y"]);
     let expect = r#"{"apiVersion":"v1","kind":"K","metadata":{"odd":1},"spec":{"a":"1",
         "free":{"any":{"z":1},"known":{"y":"1"}},"l":[{}],"m":{"k":{}},"o":{"x":"1"}}}"#;
-    assert_eq!(given, object(expect));
+    assert_eq!(input, object(expect));
 }
 
 #[test]
-fn defaults_fill_in_what_is_absent_or_null_where_null_is_no_value() {
+fn defaults_absent_and_non_nullable_null_fields() {
     let schema = schema(
         r#"{"a":{"type":"string","default":"x"},"n":{"type":"string"},"nu":{"type":"string","nullable":true,"default":"d"},
             "o":{"type":"object","default":{},"properties":{"i":{"type":"integer","default":7}}},
             "p":{"type":"object","properties":{"i":{"type":"integer","default":8}}},
             "l":{"type":"array","items":{"type":"object","properties":{"k":{"type":"string","default":"dk"}}}}}"#,
     );
-    let mut given = object(r#"{"spec":{"a":null,"n":null,"nu":null,"l":[{},{"k":"v"}]}}"#);
-    apply_defaults(&schema, &mut given);
+    let mut input = object(r#"{"spec":{"a":null,"n":null,"nu":null,"l":[{},{"k":"v"}]}}"#);
+    apply_defaults(&schema, &mut input);
     let expect = r#"{"spec":{"a":"x","l":[{"k":"dk"},{"k":"v"}],"nu":null,"o":{"i":7}}}"#;
-    assert_eq!(given, object(expect));
+    assert_eq!(input, object(expect));
     let mut without = object("{}");
     apply_defaults(&schema, &mut without);
     assert_eq!(without, object("{}"));
 }
 
 #[test]
-fn wrong_types_name_the_path_and_both_types() {
+fn type_errors_include_path_and_types() {
     let schema = schema(
         r#"{"s":{"type":"string"},"i":{"type":"integer"},"n":{"type":"number"},"b":{"type":"boolean"},
             "o":{"type":"object"},"l":{"type":"array","items":{"type":"integer"}},
             "p":{"x-kubernetes-int-or-string":true},"q":{"x-kubernetes-int-or-string":true,"pattern":"^[0-9]+%?$",
             "anyOf":[{"type":"integer"},{"type":"string"}]}}"#,
     );
-    let wrong = |path: &str, expected: &str, found: &str| {
+    let type_error = |path: &str, expected: &str, found: &str| {
         format!("spec.{path}: Invalid value: \"{found}\": spec.{path} in body must be of type {expected}: \"{found}\"")
     };
     let each = [
-        wrong("s", "string", "integer"),
-        wrong("i", "integer", "string"),
-        wrong("n", "number", "string"),
-        wrong("b", "boolean", "string"),
-        wrong("o", "object", "array"),
-        wrong("l", "array", "object"),
+        type_error("s", "string", "integer"),
+        type_error("i", "integer", "string"),
+        type_error("n", "number", "string"),
+        type_error("b", "boolean", "string"),
+        type_error("o", "object", "array"),
+        type_error("l", "array", "object"),
     ];
     let each: Vec<&str> = each.iter().map(String::as_str).collect();
     check(&schema, r#"{"s":1,"i":"x","n":"y","b":"true","o":[],"l":{}}"#, &each);
@@ -116,35 +116,35 @@ fn wrong_types_name_the_path_and_both_types() {
         r#"{"i":1.5}"#,
         &[
             "<nil>: Invalid value: \"\": Checked value must be of type integer (default format) in spec.i",
-            &wrong("i", "integer", "number"),
+            &type_error("i", "integer", "number"),
         ],
     );
     check(&schema, r#"{"i":1.0,"n":100.0,"p":"x","q":"50%"}"#, &[]);
-    check(&schema, r#"{"l":[1,"x"]}"#, &[&wrong("l[1]", "integer", "string")]);
-    check(&schema, r#"{"p":1.5}"#, &[&wrong("p", "integer,string", "number")]);
-    check(&schema, r#"{"p":true}"#, &[&wrong("p", "integer,string", "boolean")]);
+    check(&schema, r#"{"l":[1,"x"]}"#, &[&type_error("l[1]", "integer", "string")]);
+    check(&schema, r#"{"p":1.5}"#, &[&type_error("p", "integer,string", "number")]);
+    check(&schema, r#"{"p":true}"#, &[&type_error("p", "integer,string", "boolean")]);
     check(&schema, r#"{"q":"zz"}"#, &["spec.q: Invalid value: \"zz\": spec.q in body should match '^[0-9]+%?$'"]);
 }
 
 #[test]
-fn numbers_have_to_fit_their_format() {
+fn numbers_must_fit_their_format() {
     let schema = schema(r#"{"i":{"type":"integer","format":"int32"},"j":{"type":"integer","format":"int64"}}"#);
-    let whole =
+    let root_error =
         |text: &str| format!("<nil>: Invalid value: \"\": Checked value must be of type integer with format {text}");
-    check(&schema, r#"{"i":2147483648}"#, &[&whole("int32 in spec.i")]);
+    check(&schema, r#"{"i":2147483648}"#, &[&root_error("int32 in spec.i")]);
     check(&schema, r#"{"i":-2147483648,"j":9223372036854775807}"#, &[]);
     check(
         &schema,
         r#"{"j":9223372036854775808}"#,
         &[
-            &whole("int64 in spec.j"),
+            &root_error("int64 in spec.j"),
             "spec.j: Invalid value: \"float64\": spec.j in body must be of type int64: \"float64\"",
         ],
     );
 }
 
 #[test]
-fn rules_about_values_have_the_texts_of_kubernetes() {
+fn value_validation_messages_match_kubernetes() {
     let schema = schema(
         r#"{"mi":{"type":"string","minLength":2},"ma":{"type":"string","maxLength":3},"p":{"type":"string","pattern":"^a+$"},
             "e":{"type":"string","enum":["x","y"]},"lo":{"type":"integer","minimum":2},
@@ -176,7 +176,7 @@ fn rules_about_values_have_the_texts_of_kubernetes() {
 }
 
 #[test]
-fn rules_that_combine_rules_tell_of_the_nearest_alternative() {
+fn junctors_report_the_closest_alternative() {
     let schema = schema(
         r#"{"a":{"type":"integer","anyOf":[{"minimum":10},{"enum":[1]}]},"o":{"type":"integer","oneOf":[{"minimum":1},{"maximum":9}]},
             "l":{"type":"integer","allOf":[{"minimum":5},{"maximum":9}]},"n":{"type":"string","not":{"enum":["bad"]}}}"#,
@@ -198,15 +198,15 @@ fn rules_that_combine_rules_tell_of_the_nearest_alternative() {
         ],
     );
     check(&schema, r#"{"n":"bad"}"#, &["<nil>: Invalid value: \"\": \"spec.n\" must not validate the schema (not)"]);
-    let mut given = object(r#"{"spec":{"a":2}}"#);
-    apply_defaults(&schema, &mut given);
-    let found = texts(&validate(&schema, &given));
+    let mut input = object(r#"{"spec":{"a":2}}"#);
+    apply_defaults(&schema, &mut input);
+    let found = messages(&validate(&schema, &input));
     assert_eq!(found[0], "<nil>: Invalid value: \"\": \"spec.a\" must validate at least one schema (anyOf)");
     assert_eq!(found.len(), 2, "{found:?}");
 }
 
 #[test]
-fn elements_of_sets_and_maps_differ() {
+fn rejects_duplicates_in_set_and_map_lists() {
     let schema = schema(
         r#"{"s":{"type":"array","items":{"type":"string"},"x-kubernetes-list-type":"set"},
             "m":{"type":"array","x-kubernetes-list-type":"map","x-kubernetes-list-map-keys":["k","q"],
@@ -218,7 +218,7 @@ fn elements_of_sets_and_maps_differ() {
 }
 
 #[test]
-fn unchanged_faults_pass_an_update_and_new_ones_do_not() {
+fn ratchets_unchanged_invalid_values() {
     let schema = schema(
         r#"{"old":{"type":"string","maxLength":1},"new":{"type":"string","maxLength":1},
             "m":{"type":"array","x-kubernetes-list-type":"map","x-kubernetes-list-map-keys":["k"],
@@ -226,7 +226,7 @@ fn unchanged_faults_pass_an_update_and_new_ones_do_not() {
     );
     let old = object(r#"{"spec":{"old":"long","new":"a","m":[{"k":"a","v":"long"},{"k":"b","v":"x"}]}}"#);
     let new = object(r#"{"spec":{"old":"long","new":"long","m":[{"k":"b","v":"wide"},{"k":"a","v":"long"}]}}"#);
-    let found = texts(&validate_update(&schema, &new, &old));
+    let found = messages(&validate_update(&schema, &new, &old));
     assert_eq!(
         found,
         ["spec.m[0].v: Too long: may not be more than 1 byte", "spec.new: Too long: may not be more than 1 byte"]
@@ -234,7 +234,7 @@ fn unchanged_faults_pass_an_update_and_new_ones_do_not() {
 }
 
 #[test]
-fn embedded_resources_say_what_they_are() {
+fn validates_embedded_resources() {
     let schema = schema(
         r#"{"e":{"type":"object","x-kubernetes-embedded-resource":true,"x-kubernetes-preserve-unknown-fields":true}}"#,
     );
@@ -243,8 +243,8 @@ fn embedded_resources_say_what_they_are() {
         r#"{"e":{"metadata":{"name":"x"}}}"#,
         &["spec.e.apiVersion: Required value", "spec.e.kind: Required value"],
     );
-    let mut given = object(r#"{"spec":{"e":{"apiVersion":"v1","kind":"Pod","metadata":{"name":"x","odd":1},"z":1}}}"#);
-    assert_eq!(prune(&schema, &mut given), ["spec.e.metadata.odd"]);
+    let mut input = object(r#"{"spec":{"e":{"apiVersion":"v1","kind":"Pod","metadata":{"name":"x","odd":1},"z":1}}}"#);
+    assert_eq!(prune(&schema, &mut input), ["spec.e.metadata.odd"]);
     let wrong = object(r#"{"spec":{"e":{"apiVersion":"v1","kind":"Pod","metadata":{"labels":"x"}}}}"#);
     assert_eq!(
         check_embedded_metadata(&schema, &wrong).expect_err("wrong type").to_string(),
@@ -254,20 +254,20 @@ fn embedded_resources_say_what_they_are() {
 }
 
 #[test]
-fn defaults_make_sound_resources() {
+fn defaults_must_yield_valid_resources() {
     let embedded = |properties: &str| {
         format!(
             r#"{{"e":{{"type":"object","x-kubernetes-embedded-resource":true,"x-kubernetes-preserve-unknown-fields":true,"properties":{properties}}}}}"#
         )
     };
-    refused(
+    assert_schema_errors(
         &embedded(r#"{"kind":{"type":"string","default":"A/B"},"apiVersion":{"type":"string","default":"v1"}}"#),
         &["properties[e].properties[kind].default: Invalid value: \"A/B\": must result in valid metadata: kind: \
            Invalid value: \"A/B\": may have mixed case, but should otherwise match: a DNS-1035 label must consist of \
            lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric \
            character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')"],
     );
-    refused(
+    assert_schema_errors(
         &embedded(r#"{"metadata":{"type":"object","default":{"name":1},"properties":{"name":{"type":"string"}}}}"#),
         &["properties[e].properties[metadata].default: Invalid value: {\"name\":1}: must result in valid metadata: \
            metadata: Invalid value: {\"name\":1}: json: cannot unmarshal number into Go struct field ObjectMeta.name of \
@@ -276,26 +276,29 @@ fn defaults_make_sound_resources() {
     let root =
         parse(br#"{"type":"object","default":{"spec":{}},"properties":{"spec":{"type":"object"}}}"#).expect("JSON");
     assert_eq!(
-        texts(&parse_structural(&root, &Path::new("s")).expect_err("no resource")),
+        messages(&parse_structural(&root, &Path::new("s")).expect_err("no resource")),
         ["s.default.apiVersion: Required value", "s.default.kind: Required value"]
     );
 }
 
 #[test]
-fn that_there_are_no_other_members_may_stand_among_alternatives() {
-    let given = r#"{"a":{"type":"object","oneOf":[{"additionalProperties":false},{"required":["k"]}]}}"#;
-    let _ = schema(given);
-    refused(
-        &given.replace("false", "true"),
+fn allows_additional_properties_false_in_junctors() {
+    let input = r#"{"a":{"type":"object","oneOf":[{"additionalProperties":false},{"required":["k"]}]}}"#;
+    let _ = schema(input);
+    assert_schema_errors(
+        &input.replace("false", "true"),
         &["properties[a].oneOf[0].additionalProperties: Forbidden: must be undefined to be structural"],
     );
 }
 
 #[test]
-fn what_is_not_structural_is_refused() {
-    refused(r#"{"a":{}}"#, &["properties[a].type: Required value: must not be empty for specified object fields"]);
-    refused(r#"{"a":{"type":"array"}}"#, &["properties[a].items: Required value: must be specified"]);
-    refused(
+fn rejects_non_structural_schemas() {
+    assert_schema_errors(
+        r#"{"a":{}}"#,
+        &["properties[a].type: Required value: must not be empty for specified object fields"],
+    );
+    assert_schema_errors(r#"{"a":{"type":"array"}}"#, &["properties[a].items: Required value: must be specified"]);
+    assert_schema_errors(
         r#"{"b":{"type":"null"}}"#,
         &[
             "properties[b].type: Forbidden: type cannot be set to null, use nullable as an alternative",
@@ -303,25 +306,25 @@ fn what_is_not_structural_is_refused() {
              \"number\", \"object\", \"string\"",
         ],
     );
-    refused(
+    assert_schema_errors(
         r##"{"a":{"type":"object","$ref":"#/x","id":"x"}}"##,
         &["properties[a].$ref: Forbidden: $ref is not supported", "properties[a].id: Forbidden: id is not supported"],
     );
-    refused(
+    assert_schema_errors(
         r#"{"metadata":{"type":"object","properties":{"labels":{"type":"object"}}}}"#,
         &["properties[metadata]: Forbidden: must not specify anything other than name and generateName, but metadata \
            is implicitly specified"],
     );
-    refused(
+    assert_schema_errors(
         r#"{"a":{"type":"string","pattern":"("}}"#,
         &["properties[a].pattern: Invalid value: \"(\": must be a valid regular expression, but isn't: error parsing \
            regexp: missing closing ): `(`"],
     );
-    refused(
+    assert_schema_errors(
         r#"{"a":{"type":"string","anyOf":[{"description":"x","properties":{"z":{"minLength":1}}}]}}"#,
         &["properties[a].anyOf[0].description: Forbidden: must be empty to be structural"],
     );
-    refused(
+    assert_schema_errors(
         r#"{"a":{"type":"string","default":5},"c":{"type":"object","default":{"y":1},"properties":{"x":{"type":"string"}}},
             "d":{"type":"string","default":null}}"#,
         &[
@@ -329,24 +332,25 @@ fn what_is_not_structural_is_refused() {
             "properties[c].default: Invalid value: {\"y\":1}: must not have unknown fields",
         ],
     );
-    refused(
+    assert_schema_errors(
         r#"{"a":{"type":"string","x-kubernetes-validations":[{"rule":"self != ''"}]}}"#,
-        &[
-            "properties[a].x-kubernetes-validations[0]: Forbidden: rules in CEL are not evaluated by this server; express \
-           the rule with other keywords of the schema",
-        ],
+        &["properties[a].x-kubernetes-validations[0]: Forbidden: CEL validation rules are not supported by \
+             this server; use other schema keywords instead"],
     );
 }
 
 #[test]
-fn rules_may_only_name_declared_members() {
+fn junctors_must_refer_to_declared_fields() {
     let root = value(r#"{"type":"object","anyOf":[{"required":["a"],"properties":{"z":{"minLength":1}}}]}"#);
-    let found = parse_structural(&root, &Path::new("s")).expect_err("refused");
-    assert_eq!(texts(&found), ["s.properties[z]: Required value: because it is defined in s.anyOf[0].properties[z]"]);
+    let found = parse_structural(&root, &Path::new("s")).expect_err("rejected");
+    assert_eq!(
+        messages(&found),
+        ["s.properties[z]: Required value: because it is defined in s.anyOf[0].properties[z]"]
+    );
 }
 
 #[test]
-fn a_value_made_to_be_slow_is_refused_in_bounded_time() {
+fn limits_validation_cost() {
     let alternatives: Vec<String> = (0..400).map(|count| format!(r#"{{"minLength":{}}}"#, count + 2)).collect();
     let text =
         format!(r#"{{"l":{{"type":"array","items":{{"type":"string","anyOf":[{}]}}}}}}"#, alternatives.join(","));
@@ -356,7 +360,7 @@ fn a_value_made_to_be_slow_is_refused_in_bounded_time() {
     assert!(!validate(&schema, &object).is_empty());
 }
 
-/// Any JSON value, not deep.
+/// Generates a shallow JSON value.
 fn any_value() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -373,7 +377,7 @@ fn any_value() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Some schema over the names that [`any_value`] uses.
+/// Generates a schema with the field names that [`any_value`] uses.
 fn any_schema() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(json!({"type": "string", "maxLength": 2_i64})),
@@ -399,10 +403,10 @@ fn any_schema() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn pruning_and_defaulting_again_changes_nothing(schema in any_schema(), given in any_value()) {
+    fn pruning_and_defaulting_are_idempotent(schema in any_schema(), input in any_value()) {
         let root = json!({"type": "object", "properties": {"spec": schema}});
         let schema = parse_structural(&root, &Path::new("s")).expect("structural");
-        let mut object = Map::from_iter([("spec".to_owned(), given)]);
+        let mut object = Map::from_iter([("spec".to_owned(), input)]);
         normalise_numbers(&mut object);
         prune(&schema, &mut object);
         prop_assert_eq!(prune(&schema, &mut object), Vec::<String>::new());
@@ -411,17 +415,17 @@ proptest! {
         apply_defaults(&schema, &mut object);
         prop_assert_eq!(&once, &object);
         prop_assert_eq!(prune(&schema, &mut object), Vec::<String>::new());
-        let wrong = validate(&schema, &object);
-        prop_assert_eq!(&validate(&schema, &once), &wrong);
-        let (wrong_still, clean) = (validate_update(&schema, &object, &object), Vec::new());
-        prop_assert_eq!(wrong_still, clean, "an object that has not changed is let pass");
+        let errors = validate(&schema, &object);
+        prop_assert_eq!(&validate(&schema, &once), &errors);
+        let (update_errors, clean) = (validate_update(&schema, &object, &object), Vec::new());
+        prop_assert_eq!(update_errors, clean, "an unchanged object is accepted");
     }
 
     #[test]
-    fn no_schema_text_makes_the_parser_panic(given in any_value(), text in "[a-z()\\[\\]*+?{}|\\\\^$.:&~-]{0,12}") {
-        let root = json!({"type": "object", "properties": {"a": (given.clone()), "b": {"type": "string", "pattern": (text.as_str())}}});
+    fn arbitrary_schemas_do_not_panic(input in any_value(), text in "[a-z()\\[\\]*+?{}|\\\\^$.:&~-]{0,12}") {
+        let root = json!({"type": "object", "properties": {"a": (input.clone()), "b": {"type": "string", "pattern": (text.as_str())}}});
         let _ = parse_structural(&root, &Path::new("s"));
-        let _ = parse_structural(&given, &Path::new("s"));
+        let _ = parse_structural(&input, &Path::new("s"));
         for format in ["date-time", "duration", "email", "uri", "cidr", "mac", "ssn", "hostname", "uuid", "byte", "creditcard"] {
             let root = json!({"type": "object", "properties": {"f": {"type": "string", "format": format}}});
             let schema = parse_structural(&root, &Path::new("s")).expect("structural");
@@ -431,7 +435,7 @@ proptest! {
 }
 
 #[test]
-fn a_write_of_the_status_is_told_of_as_seen_from_the_status() {
+fn status_errors_use_names_relative_to_status() {
     let root = r#"{"type":"object","properties":{"spec":{"type":"integer"},
         "status":{"type":"object","properties":{"s":{"type":"string"}}}}}"#;
     let schema = parse_structural(&value(root), &Path::new("s")).expect("structural");
@@ -439,6 +443,6 @@ fn a_write_of_the_status_is_told_of_as_seen_from_the_status() {
     let new = object(r#"{"spec":"wrong","status":{"s":1}}"#);
     let detail = "s in body must be of type string: \"integer\"";
     let expect = format!("status.s: Invalid value: \"integer\": {detail}");
-    assert_eq!(texts(&validate_status(&schema, &new, &old)), [expect.as_str()]);
-    assert!(validate_status(&schema, &new, &new).is_empty(), "what has not changed is let pass");
+    assert_eq!(messages(&validate_status(&schema, &new, &old)), [expect.as_str()]);
+    assert!(validate_status(&schema, &new, &new).is_empty(), "an unchanged status is accepted");
 }

@@ -1,94 +1,93 @@
-//! What is wrong with a custom resource.
+//! Validates custom resources against their schema.
 //!
-//! Texts, causes and quirks are those of `k8s.io/kube-openapi/pkg/validation` beneath
-//! `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`, since clients and their tests read them.
+//! Clients and their tests depend on the exact errors. Messages, causes and quirks therefore match
+//! `k8s.io/kube-openapi/pkg/validation`, as used by `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`.
 
-use super::lazy_path::Trail;
+use super::lazy_path::LazyPath;
 use super::node::{Junctors, ListType, Schema, Shape, ValueRules};
 use super::{embedded, format, lists};
 use crate::field::{FieldError, Path};
 use crate::gotext::go_quote;
 use crate::json::{Map, Number, Value};
 
-/// How many errors are told. The rest of an object with more is not looked at.
-const MOST_ERRORS: usize = 256;
+/// Number of errors after which validation stops.
+const MAX_ERRORS: usize = 256;
 
-/// How many steps a validation may take: nodes visited, values compared, characters matched. Enough for
-/// the largest object under any schema met in practice; a schema made to be slow is stopped by it.
-const MOST_STEPS: u64 = 50_000_000;
+/// Cost budget for one validation, counted in visited nodes, compared values and matched characters. It fits the
+/// largest object under any realistic schema and stops pathological schemas.
+const MAX_STEPS: u64 = 50_000_000;
 
-/// Everything that is wrong with an object, but for its own metadata.
+/// Validates an object, excluding its top-level metadata.
 pub fn validate(schema: &Schema, object: &Map) -> Vec<FieldError> {
-    let mut errors = values(schema, object, None);
+    let mut errors = validate_values(schema, object, None);
     errors.extend(validate_parts(schema, object, None));
-    errors.truncate(MOST_ERRORS);
+    errors.truncate(MAX_ERRORS);
     errors
 }
 
-/// As [`validate`], but what was wrong with a value before and has not changed is let pass (KEP-4008).
+/// Validates an update with ratcheting (KEP-4008): invalid values are accepted if they are unchanged.
 pub fn validate_update(schema: &Schema, object: &Map, old: &Map) -> Vec<FieldError> {
-    let mut errors = values(schema, object, Some(old));
+    let mut errors = validate_values(schema, object, Some(old));
     errors.extend(validate_parts(schema, object, Some(old)));
-    errors.truncate(MOST_ERRORS);
+    errors.truncate(MAX_ERRORS);
     errors
 }
 
-/// As [`validate_update`], for a write of the status alone. What else stands in the object is not looked
-/// at, and texts name values as seen from the status, not from the object.
+/// Validates a status update with ratcheting. Value validations apply only to `status`, and their messages name fields
+/// relative to it.
 pub fn validate_status(schema: &Schema, object: &Map, old: &Map) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    if let (Some(of_status), Some(status)) = (schema.property("status"), object.get("status")) {
+    if let (Some(status_schema), Some(status)) = (schema.property("status"), object.get("status")) {
         let base = Path::new("status");
-        let mut walk = Walk { base: &base, steps: MOST_STEPS, exhausted: false };
+        let mut validator = Validator { base: &base, steps: MAX_STEPS, exhausted: false };
         let mut outcome = Outcome::default();
-        walk.value(of_status, status, old.get("status"), Trail::Start, &mut outcome);
-        errors.extend(walk.finish(outcome));
+        validator.value(status_schema, status, old.get("status"), LazyPath::Root, &mut outcome);
+        errors.extend(validator.finish(outcome));
     }
     errors.extend(validate_parts(schema, object, Some(old)));
-    errors.truncate(MOST_ERRORS);
+    errors.truncate(MAX_ERRORS);
     errors
 }
 
-/// What is wrong with the resources in an object, and with lists whose elements have to differ, unless some of the
-/// object before did not differ either.
+/// Validates embedded resources and list uniqueness. Skips the uniqueness check if `old` already violates it.
 pub fn validate_parts(schema: &Schema, object: &Map, old: Option<&Map>) -> Vec<FieldError> {
-    let mut errors = embedded::check_members(schema, object);
+    let mut errors = embedded::check_object(schema, object);
     if old.is_none_or(|old| lists::check(schema, old).is_empty()) {
         errors.extend(lists::check(schema, object));
     }
     errors
 }
 
-fn values(schema: &Schema, object: &Map, old: Option<&Map>) -> Vec<FieldError> {
+fn validate_values(schema: &Schema, object: &Map, old: Option<&Map>) -> Vec<FieldError> {
     let base = Path::root();
-    let mut walk = Walk { base: &base, steps: MOST_STEPS, exhausted: false };
+    let mut validator = Validator { base: &base, steps: MAX_STEPS, exhausted: false };
     let mut outcome = Outcome::default();
     if schema.shape == Shape::Any || schema.shape == Shape::Object {
-        walk.members(schema, object, old, Trail::Start, &mut outcome);
+        validator.fields(schema, object, old, LazyPath::Root, &mut outcome);
     }
     if let Some(junctors) = schema.rules().and_then(|rules| rules.junctors.as_deref()) {
-        walk.junctors(junctors, &Value::Object(object.clone()), Trail::Start, &mut outcome);
+        validator.junctors(junctors, &Value::Object(object.clone()), LazyPath::Root, &mut outcome);
     }
-    walk.finish(outcome)
+    validator.finish(outcome)
 }
 
-/// What is wrong with a value at `path` of a schema's own definition.
+/// Validates a value that appears at `path` in a CRD, such as a default.
 pub(super) fn validate_value(schema: &Schema, value: &Value, path: &Path) -> Vec<FieldError> {
-    let mut walk = Walk { base: path, steps: MOST_STEPS, exhausted: false };
+    let mut validator = Validator { base: path, steps: MAX_STEPS, exhausted: false };
     let mut outcome = Outcome::default();
-    walk.value(schema, value, None, Trail::Start, &mut outcome);
-    let mut errors = walk.finish(outcome);
+    validator.value(schema, value, None, LazyPath::Root, &mut outcome);
+    let mut errors = validator.finish(outcome);
     if let Value::Object(map) = value {
         errors.extend(lists::check(schema, map));
     }
     errors
 }
 
-/// What a part of the walk found.
+/// The result of validating a subtree.
 #[derive(Default)]
 struct Outcome {
     errors: Vec<FieldError>,
-    /// How many checks applied: of alternatives none of which fits, the one with most is told about.
+    /// Number of checks that ran. If no alternative matches, the one with the most checks is reported.
     checks: usize,
 }
 
@@ -98,7 +97,7 @@ impl Outcome {
     }
 
     fn push(&mut self, error: FieldError) {
-        if self.errors.len() < MOST_ERRORS {
+        if self.errors.len() < MAX_ERRORS {
             self.errors.push(error);
         }
     }
@@ -111,23 +110,23 @@ impl Outcome {
     }
 }
 
-struct Walk<'a> {
-    /// What the names of values are under.
+struct Validator<'a> {
+    /// The prefix of all error paths.
     base: &'a Path,
     steps: u64,
     exhausted: bool,
 }
 
-impl Walk<'_> {
+impl Validator<'_> {
     fn finish(self, outcome: Outcome) -> Vec<FieldError> {
         if self.exhausted {
-            let detail = "the object takes too long to validate: make it smaller, or its schema simpler";
+            let detail = "validation exceeded its cost budget; reduce the size of the object or simplify its schema";
             return vec![FieldError::forbidden(self.base, detail)];
         }
         outcome.errors
     }
 
-    /// Takes `count` steps, if there are so many left.
+    /// Charges `count` steps to the budget. Returns `false` once the budget is exhausted.
     fn step(&mut self, count: usize) -> bool {
         match self.steps.checked_sub(count as u64) {
             Some(left) => self.steps = left,
@@ -136,37 +135,44 @@ impl Walk<'_> {
         !self.exhausted
     }
 
-    fn path(&self, name: Trail<'_>) -> Path {
+    fn path(&self, name: LazyPath<'_>) -> Path {
         name.path(self.base)
     }
 
-    fn invalid(&self, name: Trail<'_>, value: &Value, detail: &str) -> FieldError {
+    fn invalid(&self, name: LazyPath<'_>, value: &Value, detail: &str) -> FieldError {
         FieldError::invalid(&self.path(name), value, format!("{name} in body {detail}"))
     }
 
-    fn type_invalid(&self, name: Trail<'_>, expected: &str, found: &str) -> FieldError {
+    fn type_invalid(&self, name: LazyPath<'_>, expected: &str, found: &str) -> FieldError {
         let detail = format!("{name} in body must be of type {expected}: \"{found}\"");
         FieldError::type_invalid(&self.path(name), found, detail)
     }
 
-    /// An error of the object as a whole, as rules that combine rules give them.
-    fn overall(&self, detail: String) -> FieldError {
+    /// Creates an error at the root path, which is where junctor errors are reported.
+    fn root_error(&self, detail: String) -> FieldError {
         FieldError::invalid(self.base, "", detail)
     }
 
-    fn value(&mut self, schema: &Schema, value: &Value, old: Option<&Value>, name: Trail<'_>, outcome: &mut Outcome) {
-        if !self.step(1) || outcome.errors.len() >= MOST_ERRORS {
+    fn value(
+        &mut self,
+        schema: &Schema,
+        value: &Value,
+        old: Option<&Value>,
+        name: LazyPath<'_>,
+        outcome: &mut Outcome,
+    ) {
+        if !self.step(1) || outcome.errors.len() >= MAX_ERRORS {
             return;
         }
         let before = outcome.errors.len();
-        self.own_rules(schema, value, name, outcome);
+        self.check_node(schema, value, name, outcome);
         if outcome.errors.len() > before && old == Some(value) {
             outcome.errors.truncate(before);
             return;
         }
         match value {
             Value::Object(map) if matches!(schema.shape, Shape::Object | Shape::Any) => {
-                self.members(schema, map, old.and_then(Value::as_object), name, outcome);
+                self.fields(schema, map, old.and_then(Value::as_object), name, outcome);
             }
             Value::Array(items) if matches!(schema.shape, Shape::Array | Shape::Any) => {
                 self.items(schema, items, old.and_then(Value::as_array), name, outcome);
@@ -175,10 +181,10 @@ impl Walk<'_> {
         }
     }
 
-    /// What is said of the value itself, not of members and elements; junctors go below.
-    fn own_rules(&mut self, schema: &Schema, value: &Value, name: Trail<'_>, outcome: &mut Outcome) {
+    /// Validates the value itself. Only junctors descend into its fields and items.
+    fn check_node(&mut self, schema: &Schema, value: &Value, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
-        if let Some(error) = self.wrong_type(schema, value, name) {
+        if let Some(error) = self.type_error(schema, value, name) {
             outcome.push(error);
         }
         if value.is_null() && !schema.nullable && schema.shape != Shape::Any {
@@ -205,7 +211,7 @@ impl Walk<'_> {
         }
     }
 
-    fn wrong_type(&self, schema: &Schema, value: &Value, name: Trail<'_>) -> Option<FieldError> {
+    fn type_error(&self, schema: &Schema, value: &Value, name: LazyPath<'_>) -> Option<FieldError> {
         let expected = match schema.shape {
             Shape::Any => return None,
             Shape::IntOrString => "integer,string",
@@ -217,14 +223,14 @@ impl Walk<'_> {
             Value::Number(_) => ("number", "float64"),
             other => (other.type_name(), ""),
         };
-        let whole = matches!(value, Value::Number(number) if whole_float(number));
-        let fits = match schema.shape {
+        let integral = matches!(value, Value::Number(number) if is_exact_integer(number));
+        let valid = match schema.shape {
             Shape::Number => matches!(found, "integer" | "number"),
-            Shape::Integer => found == "integer" || whole,
-            Shape::IntOrString => matches!(found, "integer" | "string") || whole,
+            Shape::Integer => found == "integer" || integral,
+            Shape::IntOrString => matches!(found, "integer" | "string") || integral,
             _ => found == expected,
         };
-        if fits {
+        if valid {
             return None;
         }
         let format = format::effective(schema.shape.type_name(), schema.format());
@@ -236,26 +242,26 @@ impl Walk<'_> {
         })
     }
 
-    fn enumeration(&mut self, rules: &ValueRules, value: &Value, name: Trail<'_>, outcome: &mut Outcome) {
+    fn enumeration(&mut self, rules: &ValueRules, value: &Value, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
         if !self.step(rules.one_of_values.len()) || rules.one_of_values.contains(value) {
             return;
         }
-        let shown: Vec<String> = rules.one_of_values.iter().map(shown).collect();
-        let supported: Vec<&str> = shown.iter().map(String::as_str).collect();
+        let formatted: Vec<String> = rules.one_of_values.iter().map(format_enum_value).collect();
+        let supported: Vec<&str> = formatted.iter().map(String::as_str).collect();
         outcome.push(FieldError::not_supported(&self.path(name), value, &supported));
     }
 
-    /// Stops at the first rule that is broken, as Kubernetes does for strings.
-    fn text(&mut self, schema: &Schema, rules: &ValueRules, text: &str, name: Trail<'_>, outcome: &mut Outcome) {
+    /// Validates a string. As in Kubernetes, only the first length or pattern violation is reported.
+    fn text(&mut self, schema: &Schema, rules: &ValueRules, text: &str, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
         let value = || Value::from(text);
         let length = if rules.max_length.is_some() || rules.min_length.is_some() { text.chars().count() } else { 0 };
-        if let Some(most) = rules.max_length.filter(|most| exceeds(length, *most)) {
-            let most = usize::try_from(most).unwrap_or(usize::MAX);
-            outcome.push(FieldError::too_long(&self.path(name), most));
-        } else if let Some(least) = rules.min_length.filter(|least| falls_short(length, *least)) {
-            outcome.push(self.invalid(name, &value(), &format!("should be at least {least} chars long")));
+        if let Some(max) = rules.max_length.filter(|max| exceeds(length, *max)) {
+            let max = usize::try_from(max).unwrap_or(usize::MAX);
+            outcome.push(FieldError::too_long(&self.path(name), max));
+        } else if let Some(min) = rules.min_length.filter(|min| falls_short(length, *min)) {
+            outcome.push(self.invalid(name, &value(), &format!("should be at least {min} chars long")));
         } else if let Some(pattern) = &rules.pattern
             && self.step(text.len())
             && !pattern.is_match(text)
@@ -263,60 +269,60 @@ impl Walk<'_> {
             outcome.push(self.invalid(name, &value(), &format!("should match '{}'", pattern.source())));
         }
         let format = format::effective(schema.shape.type_name(), &rules.format);
-        let of_text = matches!(schema.shape, Shape::String | Shape::Any | Shape::IntOrString);
-        if !format.is_empty() && of_text && self.step(text.len()) && !format::matches(format, text) {
+        let allows_string = matches!(schema.shape, Shape::String | Shape::Any | Shape::IntOrString);
+        if !format.is_empty() && allows_string && self.step(text.len()) && !format::matches(format, text) {
             outcome.checks += 1;
             let detail = format!("{name} in body must be of type {format}: {}", go_quote(text));
             outcome.push(FieldError::type_invalid(&self.path(name), text, detail));
         }
     }
 
-    fn number(&self, rules: &ValueRules, number: &Number, name: Trail<'_>, outcome: &mut Outcome) {
+    fn number(&self, rules: &ValueRules, number: &Number, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
-        let shown = Value::Number(number.clone());
-        let mut complain = |detail: String| outcome.push(self.invalid(name, &shown, &detail));
+        let value = Value::Number(number.clone());
+        let mut report = |detail: String| outcome.push(self.invalid(name, &value, &detail));
         if let Some(step) = &rules.multiple_of
             && !is_multiple(number, step)
         {
-            complain(format!("should be a multiple of {step}"));
+            report(format!("should be a multiple of {step}"));
         }
         if let Some((limit, exclusive)) = &rules.maximum
             && over(number, limit, *exclusive)
         {
-            complain(format!("should be less than {}{limit}", if *exclusive { "" } else { "or equal to " }));
+            report(format!("should be less than {}{limit}", if *exclusive { "" } else { "or equal to " }));
         }
         if let Some((limit, exclusive)) = &rules.minimum
             && over(limit, number, *exclusive)
         {
-            complain(format!("should be greater than {}{limit}", if *exclusive { "" } else { "or equal to " }));
+            report(format!("should be greater than {}{limit}", if *exclusive { "" } else { "or equal to " }));
         }
     }
 
-    /// Numbers that the type's format cannot hold. Told of the object as a whole, without a value.
-    fn out_of_range(&self, schema: &Schema, number: &Number, name: Trail<'_>) -> Option<FieldError> {
+    /// Checks that a number fits its format. The error is reported at the root path, without a value.
+    fn out_of_range(&self, schema: &Schema, number: &Number, name: LazyPath<'_>) -> Option<FieldError> {
         let kind = schema.shape.type_name();
         let format = format::effective(kind, schema.format());
-        let fits = match (schema.shape, format) {
+        let valid = match (schema.shape, format) {
             (Shape::Integer, "int32") => number.as_i64().is_some_and(|value| i32::try_from(value).is_ok()),
             (Shape::Integer, _) => number.as_i64().is_some(),
             (Shape::Number, "float") => number.as_f64().abs() <= f64::from(f32::MAX),
             _ => true,
         };
-        if fits {
+        if valid {
             return None;
         }
         let format = if format.is_empty() { "(default format)".to_owned() } else { format!("with format {format}") };
-        Some(self.overall(format!("Checked value must be of type {kind} {format} in {name}")))
+        Some(self.root_error(format!("Checked value must be of type {kind} {format} in {name}")))
     }
 
-    fn item_count(&mut self, rules: &ValueRules, count: usize, name: Trail<'_>, outcome: &mut Outcome) {
+    fn item_count(&mut self, rules: &ValueRules, count: usize, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
-        if let Some(least) = rules.min_items.filter(|least| falls_short(count, *least)) {
-            let detail = format!("should have at least {least} items");
+        if let Some(min) = rules.min_items.filter(|min| falls_short(count, *min)) {
+            let detail = format!("should have at least {min} items");
             outcome.push(self.invalid(name, &counted(count), &detail));
         }
-        if let Some(most) = rules.max_items.filter(|most| exceeds(count, *most)) {
-            outcome.push(too_many(&self.path(name), count, most));
+        if let Some(max) = rules.max_items.filter(|max| exceeds(count, *max)) {
+            outcome.push(too_many(&self.path(name), count, max));
         }
     }
 
@@ -325,76 +331,76 @@ impl Walk<'_> {
         schema: &Schema,
         items: &[Value],
         old: Option<&[Value]>,
-        name: Trail<'_>,
+        name: LazyPath<'_>,
         outcome: &mut Outcome,
     ) {
-        let Some(of_items) = &schema.items else { return };
+        let Some(item_schema) = &schema.items else { return };
         let unchanged = old == Some(items);
         let old = old.map(|old| Correlated::new(&schema.list_type, old));
         for (index, item) in items.iter().enumerate() {
             let old = if unchanged { Some(item) } else { old.as_ref().and_then(|old| old.find(item)) };
-            self.value(of_items.get(), item, old, Trail::Index(&name, index), outcome);
+            self.value(item_schema.get(), item, old, LazyPath::Index(&name, index), outcome);
         }
     }
 
-    fn members(&mut self, schema: &Schema, map: &Map, old: Option<&Map>, name: Trail<'_>, outcome: &mut Outcome) {
+    fn fields(&mut self, schema: &Schema, map: &Map, old: Option<&Map>, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
         let before = outcome.errors.len();
-        if self.member_count(schema, map, name, outcome) {
-            self.required_members(schema, map, name, outcome);
+        if self.field_count(schema, map, name, outcome) {
+            self.required_fields(schema, map, name, outcome);
         }
         if outcome.errors.len() > before && old == Some(map) {
             outcome.errors.truncate(before);
         }
-        for (member, value) in map.iter() {
-            if let Some(member_schema) = schema.member(member) {
-                let old = old.and_then(|old| old.get(member));
-                self.value(member_schema, value, old, Trail::Member(&name, member), outcome);
+        for (field, value) in map.iter() {
+            if let Some(field_schema) = schema.field(field) {
+                let old = old.and_then(|old| old.get(field));
+                self.value(field_schema, value, old, LazyPath::Field(&name, field), outcome);
             }
         }
     }
 
-    /// Whether there are neither too few nor too many members.
-    fn member_count(&mut self, schema: &Schema, map: &Map, name: Trail<'_>, outcome: &mut Outcome) -> bool {
+    /// Validates `minProperties` and `maxProperties`. Returns whether both are satisfied.
+    fn field_count(&mut self, schema: &Schema, map: &Map, name: LazyPath<'_>, outcome: &mut Outcome) -> bool {
         let Some(rules) = schema.rules() else { return true };
-        if let Some(least) = rules.min_properties.filter(|least| falls_short(map.len(), *least)) {
-            let detail = format!("should have at least {least} properties");
+        if let Some(min) = rules.min_properties.filter(|min| falls_short(map.len(), *min)) {
+            let detail = format!("should have at least {min} properties");
             outcome.push(self.invalid(name, &counted(map.len()), &detail));
             return false;
         }
-        if let Some(most) = rules.max_properties.filter(|most| exceeds(map.len(), *most)) {
-            outcome.push(too_many(&self.path(name), map.len(), most));
+        if let Some(max) = rules.max_properties.filter(|max| exceeds(map.len(), *max)) {
+            outcome.push(too_many(&self.path(name), map.len(), max));
             return false;
         }
         true
     }
 
-    fn required_members(&self, schema: &Schema, map: &Map, name: Trail<'_>, outcome: &mut Outcome) {
+    fn required_fields(&self, schema: &Schema, map: &Map, name: LazyPath<'_>, outcome: &mut Outcome) {
         for required in schema.required.iter().filter(|required| !map.contains_key(required)) {
-            outcome.push(FieldError::required(&self.path(Trail::Member(&name, required)), ""));
+            outcome.push(FieldError::required(&self.path(LazyPath::Field(&name, required)), ""));
         }
     }
 
-    fn junctors(&mut self, junctors: &Junctors, value: &Value, name: Trail<'_>, outcome: &mut Outcome) {
+    fn junctors(&mut self, junctors: &Junctors, value: &Value, name: LazyPath<'_>, outcome: &mut Outcome) {
         outcome.checks += 1;
         if !junctors.any_of.is_empty() {
-            let tried = self.alternatives(&junctors.any_of, value, name, true);
-            if tried.fitting == 0 {
-                outcome.push(self.overall(format!("\"{name}\" must validate at least one schema (anyOf)")));
-                outcome.merge(tried.nearest);
+            let result = self.alternatives(&junctors.any_of, value, name, true);
+            if result.matched == 0 {
+                outcome.push(self.root_error(format!("\"{name}\" must validate at least one schema (anyOf)")));
+                outcome.merge(result.closest);
             }
         }
         if !junctors.one_of.is_empty() {
-            let tried = self.alternatives(&junctors.one_of, value, name, false);
-            if tried.fitting != 1 {
-                let how_many = match tried.fitting {
+            let result = self.alternatives(&junctors.one_of, value, name, false);
+            if result.matched != 1 {
+                let summary = match result.matched {
                     0 => "Found none valid".to_owned(),
                     count => format!("Found {count} valid alternatives"),
                 };
-                let detail = format!("\"{name}\" must validate one and only one schema (oneOf). {how_many}");
-                outcome.push(self.overall(detail));
-                if tried.fitting == 0 {
-                    outcome.merge(tried.nearest);
+                let detail = format!("\"{name}\" must validate one and only one schema (oneOf). {summary}");
+                outcome.push(self.root_error(detail));
+                if result.matched == 0 {
+                    outcome.merge(result.closest);
                 }
             }
         }
@@ -402,56 +408,62 @@ impl Walk<'_> {
         if let Some(not) = &junctors.not
             && self.try_one(not, value, name).is_valid()
         {
-            outcome.push(self.overall(format!("\"{name}\" must not validate the schema (not)")));
+            outcome.push(self.root_error(format!("\"{name}\" must not validate the schema (not)")));
         }
     }
 
-    fn all_of(&mut self, schemas: &[Schema], value: &Value, name: Trail<'_>, outcome: &mut Outcome) {
-        let mut fitting = 0;
+    fn all_of(&mut self, schemas: &[Schema], value: &Value, name: LazyPath<'_>, outcome: &mut Outcome) {
+        let mut matched = 0;
         for schema in schemas {
-            let tried = self.try_one(schema, value, name);
-            fitting += usize::from(tried.is_valid());
-            outcome.merge(tried);
+            let result = self.try_one(schema, value, name);
+            matched += usize::from(result.is_valid());
+            outcome.merge(result);
         }
-        if fitting < schemas.len() {
-            let none = if fitting == 0 { ". None validated" } else { "" };
-            outcome.push(self.overall(format!("\"{name}\" must validate all the schemas (allOf){none}")));
+        if matched < schemas.len() {
+            let none = if matched == 0 { ". None validated" } else { "" };
+            outcome.push(self.root_error(format!("\"{name}\" must validate all the schemas (allOf){none}")));
         }
     }
 
-    fn try_one(&mut self, schema: &Schema, value: &Value, name: Trail<'_>) -> Outcome {
+    fn try_one(&mut self, schema: &Schema, value: &Value, name: LazyPath<'_>) -> Outcome {
         let mut outcome = Outcome::default();
         self.value(schema, value, None, name, &mut outcome);
         outcome
     }
 
-    fn alternatives(&mut self, schemas: &[Schema], value: &Value, name: Trail<'_>, first_is_enough: bool) -> Tried {
-        let mut tried = Tried::default();
+    fn alternatives(
+        &mut self,
+        schemas: &[Schema],
+        value: &Value,
+        name: LazyPath<'_>,
+        stop_at_first: bool,
+    ) -> Alternatives {
+        let mut result = Alternatives::default();
         for schema in schemas {
             let outcome = self.try_one(schema, value, name);
             if outcome.is_valid() {
-                tried.fitting += 1;
-                if first_is_enough {
+                result.matched += 1;
+                if stop_at_first {
                     break;
                 }
-            } else if tried.nearest.is_valid() || outcome.checks > tried.nearest.checks {
-                tried.nearest = outcome;
+            } else if result.closest.is_valid() || outcome.checks > result.closest.checks {
+                result.closest = outcome;
             }
         }
-        tried
+        result
     }
 }
 
-/// How a value fared with alternatives.
+/// The result of validating a value against `anyOf` or `oneOf` alternatives.
 #[derive(Default)]
-struct Tried {
-    fitting: usize,
-    /// What is wrong in the eyes of the alternative that looked at most of the value.
-    nearest: Outcome,
+struct Alternatives {
+    matched: usize,
+    /// The errors of the failed alternative that ran the most checks.
+    closest: Outcome,
 }
 
-/// The elements of a list as they were, to be found by what tells them apart. Elements of other lists
-/// have no identity: where such a list has changed, all of it counts as changed.
+/// The old items of a map list, indexed by key for ratcheting. Items in other lists cannot be correlated, so any change
+/// to such a list counts as a change to every item.
 struct Correlated<'a> {
     keys: &'a [Box<str>],
     by_keys: std::collections::HashMap<Vec<Option<&'a Value>>, &'a Value>,
@@ -481,32 +493,31 @@ fn counted(count: usize) -> Value {
     Value::from(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
-fn too_many(path: &Path, count: usize, most: u64) -> FieldError {
-    FieldError::too_many(path, count, usize::try_from(most).unwrap_or(usize::MAX))
+fn too_many(path: &Path, count: usize, max: u64) -> FieldError {
+    FieldError::too_many(path, count, usize::try_from(max).unwrap_or(usize::MAX))
 }
 
-fn exceeds(length: usize, most: u64) -> bool {
-    length as u64 > most
+fn exceeds(length: usize, max: u64) -> bool {
+    length as u64 > max
 }
 
-fn falls_short(length: usize, least: u64) -> bool {
-    (length as u64) < least
+fn falls_short(length: usize, min: u64) -> bool {
+    (length as u64) < min
 }
 
-/// A supported value as the message lists it.
-fn shown(value: &Value) -> String {
+/// Formats an enum value for the list of supported values.
+fn format_enum_value(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// Whether a number that is written as a float, or does not fit 64 bits, is an integer that floats hold
-/// exactly (`swag.IsFloat64AJSONInteger`).
-fn whole_float(number: &Number) -> bool {
+/// Returns whether the number is an integer that an `f64` represents exactly (`swag.IsFloat64AJSONInteger`).
+fn is_exact_integer(number: &Number) -> bool {
     let value = number.as_f64();
     value.fract() == 0.0 && value.abs() < 9_007_199_254_740_992.0
 }
 
-/// Whether `left` is greater than `right`, or equal where that is excluded. Integers are compared as
-/// such: floats do not tell large ones apart.
+/// Returns `left > right`, or `left >= right` if `exclusive`. Integers are compared exactly, because floats lose
+/// precision for large values.
 fn over(left: &Number, right: &Number, exclusive: bool) -> bool {
     match (left.as_i64(), right.as_i64()) {
         (Some(left), Some(right)) => left > right || exclusive && left == right,
@@ -523,17 +534,17 @@ fn is_multiple(number: &Number, step: &Number) -> bool {
         (Some(value), Some(step)) => value.checked_rem(step).is_none_or(|rest| rest == 0),
         _ => {
             let (number, step) = (number.as_f64(), step.as_f64());
-            is_whole(if step < 1.0 { 1.0 / step * number } else { number / step })
+            is_nearly_integer(if step < 1.0 { 1.0 / step * number } else { number / step })
         }
     }
 }
 
-/// Whether a number is whole, but for what is lost in computing with floats
-/// (`github.com/go-openapi/swag`, `IsFloat64AJSONInteger`).
-fn is_whole(number: f64) -> bool {
+/// Returns whether a float is an integer within rounding error (`IsFloat64AJSONInteger` in
+/// `github.com/go-openapi/swag`).
+fn is_nearly_integer(number: f64) -> bool {
     const EPSILON: f64 = 1e-9;
-    /// The largest number up to which all whole ones are told apart.
-    const LARGEST: f64 = 9_007_199_254_740_991.0;
+    const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
     let below = number.trunc();
-    number.abs() <= LARGEST && (number == below || below > 0.0 && (number - below) / (number + below) < EPSILON)
+    number.abs() <= MAX_SAFE_INTEGER
+        && (number == below || below > 0.0 && (number - below) / (number + below) < EPSILON)
 }

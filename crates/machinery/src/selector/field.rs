@@ -1,10 +1,10 @@
-//! Field selectors: `metadata.name=a,status.phase!=Running`. Values may hold commas, equals signs and
-//! backslashes behind a backslash.
+//! Field selectors, such as `metadata.name=a,status.phase!=Running`. A backslash escapes commas, equals signs and
+//! backslashes in values.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A selector of objects by the values of fields: all its terms have to hold.
+/// A field selector. An object must match all of its terms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FieldSelector {
     terms: Vec<FieldTerm>,
@@ -13,57 +13,54 @@ pub struct FieldSelector {
 /// One condition on one field.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FieldTerm {
-    /// The name of the field: `metadata.name`.
+    /// The field path, such as `metadata.name`.
     pub field: String,
-    /// Whether the value must not be this one (`!=`).
+    /// Whether the operator is `!=`.
     pub negated: bool,
-    /// The value.
     pub value: String,
 }
 
-/// Why a text is no field selector.
+/// An error parsing a field selector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FieldSelectorError {
     /// A term without an operator.
     #[error("invalid selector: '{selector}'; can't understand '{term}'")]
     Term {
-        /// The whole text.
+        /// The full input.
         selector: String,
-        /// The term.
         term: String,
     },
-    /// A backslash before a character that needs none, or before none.
+    /// An unknown or incomplete escape sequence.
     #[error("invalid field selector: invalid escape sequence: {0}")]
     Escape(String),
-    /// A character that needs a backslash and has none; shown as its number, as Kubernetes does.
+    /// An unescaped special character. As in Kubernetes, the message shows its code point.
     #[error("invalid field selector: unescaped character in value: {}", u32::from(*.0))]
     Unescaped(char),
 }
 
 impl FieldSelector {
-    /// Selects the object of this name.
+    /// Creates a selector for `metadata.name=<name>`.
     pub fn of_name(name: &str) -> FieldSelector {
         let field = "metadata.name".to_owned();
         FieldSelector { terms: vec![FieldTerm { field, negated: false, value: name.to_owned() }] }
     }
 
-    /// The terms, in order.
+    /// Returns the terms in order.
     pub fn terms(&self) -> &[FieldTerm] {
         &self.terms
     }
 
-    /// Whether it selects every object.
+    /// Returns whether the selector matches every object.
     pub fn is_everything(&self) -> bool {
         self.terms.is_empty()
     }
 
-    /// Whether it selects an object whose fields have the values that `value_of` gives; fields that are
-    /// absent have the empty value.
+    /// Returns whether an object matches. `value_of` looks up a field and returns an empty string if it is absent.
     pub fn matches<'a>(&self, value_of: impl Fn(&str) -> &'a str) -> bool {
         self.terms.iter().all(|term| (value_of(&term.field) == term.value) != term.negated)
     }
 
-    /// The one value that `field` must have, if the selector asks for one.
+    /// Returns the exact value that the selector requires for `field`, if any.
     pub fn exact(&self, field: &str) -> Option<&str> {
         let term = self.terms.iter().find(|term| term.field == field && !term.negated)?;
         Some(&term.value)
@@ -74,7 +71,7 @@ impl FromStr for FieldSelector {
     type Err = FieldSelectorError;
 
     fn from_str(text: &str) -> Result<Self, FieldSelectorError> {
-        // In the order of their text, as in Kubernetes, where it decides which error is told.
+        // Sort the terms like Kubernetes does, so that the same error is reported first.
         let mut parts = split_terms(text);
         parts.sort_unstable();
         let mut terms = Vec::new();
@@ -99,7 +96,7 @@ impl fmt::Display for FieldSelector {
     }
 }
 
-/// Cuts at commas that have no backslash before them.
+/// Splits at unescaped commas.
 fn split_terms(text: &str) -> Vec<&str> {
     let mut terms = Vec::new();
     let (mut start, mut escaped) = (0, false);
@@ -118,7 +115,7 @@ fn split_terms(text: &str) -> Vec<&str> {
     terms
 }
 
-/// Field, whether negated, and value as written, cut at the first operator.
+/// Splits at the first operator. Returns the field, whether it is negated, and the escaped value.
 fn split_term(term: &str) -> Option<(&str, bool, &str)> {
     let bytes = term.as_bytes();
     let index = (0..bytes.len()).find(|index| bytes[*index] == b'=' || bytes[*index..].starts_with(b"!="))?;
@@ -146,7 +143,7 @@ fn unescape_value(value: &str) -> Result<String, FieldSelectorError> {
     Ok(out)
 }
 
-/// A value with a backslash before each character that needs one.
+/// Escapes a value for use in a field selector.
 pub fn escape_value(value: &str) -> String {
     let mut out = String::with_capacity(value.len());
     for character in value.chars() {

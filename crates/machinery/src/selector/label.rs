@@ -1,62 +1,62 @@
-//! Requirements on labels, from the query form, from a `LabelSelector` object, and matching.
+//! Label selectors: construction from strings and `metav1.LabelSelector` objects, validation and matching.
 
 use std::fmt;
 use std::str::FromStr;
 
 use super::parse::{self, SelectorParseError};
-use crate::field::{FieldError, Path, ShownValue};
+use crate::field::{BadValue, FieldError, Path};
 use crate::json::{Map, Value};
 use crate::metadata;
 use crate::names;
 
-/// How a label's value relates to the values of a requirement.
+/// The operator of a label requirement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operator {
     /// `k=v`
     Equals,
     /// `k==v`
     DoubleEquals,
-    /// `k!=v`; holds also where there is no such label.
+    /// `k!=v`. Also matches if the label is absent.
     NotEquals,
     /// `k in (v,w)`
     In,
-    /// `k notin (v,w)`; holds also where there is no such label.
+    /// `k notin (v,w)`. Also matches if the label is absent.
     NotIn,
     /// `k`
     Exists,
     /// `!k`
     DoesNotExist,
-    /// `k>1`, both being integers.
+    /// `k>1`. Both values must be integers.
     GreaterThan,
-    /// `k<1`, both being integers.
+    /// `k<1`. Both values must be integers.
     LessThan,
 }
 
-/// One condition on one label. Keys and values are valid.
+/// A validated condition on one label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requirement {
     key: String,
     operator: Operator,
-    /// Sorted, each once.
+    /// Sorted and deduplicated.
     values: Vec<String>,
 }
 
-/// What is wrong with a requirement: one error per fault, shown as Kubernetes shows an aggregate.
+/// The validation errors of a requirement, displayed like a Kubernetes aggregate error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequirementError {
-    /// The faults; at least one.
+    /// Never empty.
     pub errors: Vec<FieldError>,
 }
 
 impl fmt::Display for RequirementError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut texts: Vec<String> = Vec::new();
+        let mut messages: Vec<String> = Vec::new();
         for text in self.errors.iter().map(ToString::to_string) {
-            if !texts.contains(&text) {
-                texts.push(text);
+            if !messages.contains(&text) {
+                messages.push(text);
             }
         }
-        match texts.as_slice() {
+        match messages.as_slice() {
             [only] => f.write_str(only),
             several => write!(f, "[{}]", several.join(", ")),
         }
@@ -66,14 +66,14 @@ impl fmt::Display for RequirementError {
 impl std::error::Error for RequirementError {}
 
 impl Requirement {
-    /// A requirement, if key and values are valid and as many as the operator takes.
+    /// Creates a requirement, validating the key, the values and their number.
     pub fn new(key: &str, operator: Operator, mut values: Vec<String>) -> Result<Self, RequirementError> {
         values.sort();
         values.dedup();
         let mut errors = Vec::new();
-        let faults = names::qualified_name(key);
-        if !faults.is_empty() {
-            errors.push(FieldError::invalid(&Path::new("key"), key, faults.join("; ")));
+        let messages = names::qualified_name(key);
+        if !messages.is_empty() {
+            errors.push(FieldError::invalid(&Path::new("key"), key, messages.join("; ")));
         }
         check_count(operator, &values, &mut errors);
         for (index, value) in values.iter().enumerate() {
@@ -82,9 +82,9 @@ impl Requirement {
                 let detail = "for 'Gt', 'Lt' operators, the value must be an integer";
                 errors.push(FieldError::invalid(&path(), value, detail));
             }
-            let faults = names::label_value(value);
-            if !faults.is_empty() {
-                errors.push(FieldError::invalid(&path().key(key), value, faults.join("; ")));
+            let messages = names::label_value(value);
+            if !messages.is_empty() {
+                errors.push(FieldError::invalid(&path().key(key), value, messages.join("; ")));
             }
         }
         if errors.is_empty() {
@@ -94,22 +94,22 @@ impl Requirement {
         }
     }
 
-    /// The key of the label.
+    /// Returns the label key.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// The operator.
+    /// Returns the operator.
     pub fn operator(&self) -> Operator {
         self.operator
     }
 
-    /// The values in order, each once.
+    /// Returns the sorted, unique values.
     pub fn values(&self) -> &[String] {
         &self.values
     }
 
-    /// Whether it holds for an object with these labels (`metadata.labels`).
+    /// Returns whether `labels` (an object's `metadata.labels`) satisfy the requirement.
     pub fn matches(&self, labels: Option<&Map>) -> bool {
         let value = labels.and_then(|labels| labels.get(&self.key)).map(|value| value.as_str().unwrap_or_default());
         let listed = |value: &str| self.values.iter().any(|listed| listed == value);
@@ -141,8 +141,8 @@ fn check_count(operator: Operator, values: &[String], errors: &mut Vec<FieldErro
         }
         _ => return,
     };
-    let shown = Value::Array(values.iter().map(|value| Value::from(value.as_str())).collect());
-    errors.push(FieldError::invalid(&Path::new("values"), &shown, detail));
+    let bad_value = Value::Array(values.iter().map(|value| Value::from(value.as_str())).collect());
+    errors.push(FieldError::invalid(&Path::new("values"), &bad_value, detail));
 }
 
 impl fmt::Display for Requirement {
@@ -163,20 +163,20 @@ impl fmt::Display for Requirement {
     }
 }
 
-/// A selector of objects by their labels: all its requirements have to hold.
+/// A label selector. An object must satisfy all of its requirements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LabelSelector {
     /// Sorted by key. `None` selects nothing.
     requirements: Option<Vec<Requirement>>,
 }
 
-/// Why a `LabelSelector` object cannot be used.
+/// An error converting a `metav1.LabelSelector` object.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SelectorObjectError {
-    /// An operator that there is not.
+    /// The operator is unknown.
     #[error("{0:?} is not a valid label selector operator")]
     Operator(String),
-    /// A key, or values, that cannot be.
+    /// A key or value is invalid.
     #[error("{0}")]
     Requirement(#[from] RequirementError),
 }
@@ -192,14 +192,13 @@ impl LabelSelector {
         LabelSelector { requirements: None }
     }
 
-    /// Selects what meets all of `requirements`.
+    /// Selects the objects that satisfy all `requirements`.
     pub fn of(mut requirements: Vec<Requirement>) -> Self {
         requirements.sort_by(|left, right| left.key.cmp(&right.key));
         LabelSelector { requirements: Some(requirements) }
     }
 
-    /// The selector that an object of type `metav1.LabelSelector` stands for: none selects nothing, an
-    /// empty one everything.
+    /// Converts a `metav1.LabelSelector`. A missing selector matches nothing, and an empty one matches everything.
     pub fn from_object(object: Option<&Value>) -> Result<Self, SelectorObjectError> {
         let Some(object) = object.and_then(Value::as_object) else { return Ok(LabelSelector::nothing()) };
         let mut requirements = Vec::new();
@@ -225,22 +224,22 @@ impl LabelSelector {
         Ok(LabelSelector::of(requirements))
     }
 
-    /// Whether it selects every object.
+    /// Returns whether the selector matches every object.
     pub fn is_everything(&self) -> bool {
         self.requirements.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// The requirements, sorted by key; empty also for [`LabelSelector::nothing`].
+    /// Returns the requirements, sorted by key. The list is also empty for [`LabelSelector::nothing`].
     pub fn requirements(&self) -> &[Requirement] {
         self.requirements.as_deref().unwrap_or_default()
     }
 
-    /// Whether it selects an object with these labels (`metadata.labels`).
+    /// Returns whether the selector matches `labels` (an object's `metadata.labels`).
     pub fn matches(&self, labels: Option<&Map>) -> bool {
         self.requirements.as_ref().is_some_and(|all| all.iter().all(|requirement| requirement.matches(labels)))
     }
 
-    /// The keys of labels that whatever is selected has.
+    /// Returns the label keys that every matching object must have.
     pub fn required_keys(&self) -> impl Iterator<Item = &str> {
         let requires = |requirement: &&Requirement| {
             !matches!(requirement.operator, Operator::NotEquals | Operator::NotIn | Operator::DoesNotExist)
@@ -248,7 +247,7 @@ impl LabelSelector {
         self.requirements().iter().filter(requires).map(Requirement::key)
     }
 
-    /// The one value that label `key` must have, if the selector asks for one.
+    /// Returns the exact value that the selector requires for `key`, if any.
     pub fn exact(&self, key: &str) -> Option<&str> {
         let requirement = self.requirements().iter().find(|requirement| requirement.key == key)?;
         match (requirement.operator, requirement.values.as_slice()) {
@@ -261,7 +260,7 @@ impl LabelSelector {
 impl FromStr for LabelSelector {
     type Err = SelectorParseError;
 
-    /// Reads the query form: `a=b,c!=d,e in (f,g),!h`.
+    /// Parses the string syntax, such as `a=b,c!=d,e in (f,g),!h`.
     fn from_str(text: &str) -> Result<Self, SelectorParseError> {
         parse::requirements(text).map(LabelSelector::of)
     }
@@ -279,7 +278,7 @@ impl fmt::Display for LabelSelector {
     }
 }
 
-/// What is wrong with an object of type `metav1.LabelSelector` at `path`.
+/// Validates the `metav1.LabelSelector` at `path`.
 pub fn validate_object(selector: &Map, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
     if let Some(labels) = selector.get("matchLabels").and_then(Value::as_object) {
@@ -301,18 +300,18 @@ pub fn validate_object(selector: &Map, path: &Path) -> Vec<FieldError> {
             }
             ("In" | "NotIn" | "Exists" | "DoesNotExist", _) => {}
             (other, _) => {
-                let shown = ShownValue::from(other);
-                errors.push(FieldError::invalid(&path().child("operator"), shown, "not a valid selector operator"));
+                let bad_value = BadValue::from(other);
+                errors.push(FieldError::invalid(&path().child("operator"), bad_value, "not a valid selector operator"));
             }
         }
         let key = text("key");
-        let faults = names::qualified_name(key).into_iter();
-        errors.extend(faults.map(|fault| FieldError::invalid(&path().child("key"), key, fault)));
+        let messages = names::qualified_name(key).into_iter();
+        errors.extend(messages.map(|message| FieldError::invalid(&path().child("key"), key, message)));
         for (index, value) in values.iter().enumerate() {
             let value = value.as_str().unwrap_or_default();
             let path = || path().child("values").index(index);
-            let faults = names::label_value(value).into_iter();
-            errors.extend(faults.map(|fault| FieldError::invalid(&path(), value, fault)));
+            let messages = names::label_value(value).into_iter();
+            errors.extend(messages.map(|message| FieldError::invalid(&path(), value, message)));
         }
     }
     errors

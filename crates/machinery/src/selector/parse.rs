@@ -1,36 +1,28 @@
-//! The query form of label selectors. A byte at a time, no recursion; errors in the words of Kubernetes.
+//! A non-recursive parser for label selector strings, with the same error messages as Kubernetes.
 
 use super::label::{Operator, Requirement, RequirementError};
 use crate::field::{FieldError, Path};
 use crate::names;
 
-/// Why a text is no label selector.
+/// An error parsing a label selector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SelectorParseError {
-    /// Something stands where a requirement or the end should.
+    /// An unexpected token between requirements.
     #[error("found '{found}', expected: {expected}")]
-    Expected {
-        /// What stands there.
-        found: String,
-        /// What could.
-        expected: &'static str,
-    },
-    /// A requirement that has another shape.
+    Expected { found: String, expected: &'static str },
+    /// An unexpected token inside a requirement.
     #[error("unable to parse requirement: found '{found}'{}expected: {expected}", if *.comma { ", " } else { " " })]
     InRequirement {
-        /// What stands there.
         found: String,
-        /// What could.
         expected: &'static str,
         /// Whether the message has a comma before "expected".
         comma: bool,
     },
-    /// A requirement with a key or value that cannot be.
+    /// A requirement has an invalid key or value.
     #[error("unable to parse requirement: {0}")]
     Requirement(#[from] RequirementError),
 }
 
-/// A token; words carry their text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Token<'a> {
     End,
@@ -45,15 +37,15 @@ enum Token<'a> {
     Open,
     In,
     NotIn,
-    Word(&'a str),
+    Identifier(&'a str),
 }
 
 impl<'a> Token<'a> {
-    /// The token, `in` and `notin` being words where values may stand.
+    /// Treats the keywords `in` and `notin` as identifiers, for positions that expect a key or value.
     fn as_value(self) -> Token<'a> {
         match self {
-            Token::In => Token::Word("in"),
-            Token::NotIn => Token::Word("notin"),
+            Token::In => Token::Identifier("in"),
+            Token::NotIn => Token::Identifier("notin"),
             other => other,
         }
     }
@@ -72,7 +64,7 @@ impl<'a> Token<'a> {
             Token::Open => "(",
             Token::In => "in",
             Token::NotIn => "notin",
-            Token::Word(word) => word,
+            Token::Identifier(word) => word,
         }
         .to_owned()
     }
@@ -93,7 +85,7 @@ impl<'a> Lexer<'a> {
                 "" => Token::End,
                 "in" => Token::In,
                 "notin" => Token::NotIn,
-                word => Token::Word(word),
+                word => Token::Identifier(word),
             };
         }
         let (token, length) = match self.rest.as_bytes() {
@@ -122,20 +114,20 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// The requirements of a selector, in the order of the text.
+/// Parses a selector into its requirements, in input order.
 pub(super) fn requirements(text: &str) -> Result<Vec<Requirement>, SelectorParseError> {
     let mut lexer = Lexer { rest: text };
     let mut requirements = Vec::new();
     loop {
         match lexer.peek().as_value() {
             Token::End => return Ok(requirements),
-            Token::Word(_) | Token::Not => requirements.push(requirement(&mut lexer)?),
+            Token::Identifier(_) | Token::Not => requirements.push(requirement(&mut lexer)?),
             other => return Err(expected(other, "!, identifier, or 'end of string'")),
         }
         match lexer.next().as_value() {
             Token::End => return Ok(requirements),
             Token::Comma => match lexer.peek().as_value() {
-                Token::Word(_) | Token::Not => {}
+                Token::Identifier(_) | Token::Not => {}
                 other => return Err(expected(other, "identifier after ','")),
             },
             other => return Err(expected(other, "',' or 'end of string'")),
@@ -157,10 +149,10 @@ fn requirement(lexer: &mut Lexer<'_>) -> Result<Requirement, SelectorParseError>
     if negated {
         token = lexer.next().as_value();
     }
-    let Token::Word(key) = token else { return Err(in_requirement(token, "identifier")) };
-    let faults = names::qualified_name(key);
-    if !faults.is_empty() {
-        let error = FieldError::invalid(&Path::root(), key, faults.join("; "));
+    let Token::Identifier(key) = token else { return Err(in_requirement(token, "identifier")) };
+    let messages = names::qualified_name(key);
+    if !messages.is_empty() {
+        let error = FieldError::invalid(&Path::root(), key, messages.join("; "));
         return Err(RequirementError { errors: vec![error] }.into());
     }
     if negated {
@@ -191,12 +183,12 @@ fn exact_value(lexer: &mut Lexer<'_>) -> Result<String, SelectorParseError> {
         return Ok(String::new());
     }
     match lexer.next().as_value() {
-        Token::Word(value) => Ok(value.to_owned()),
+        Token::Identifier(value) => Ok(value.to_owned()),
         other => Err(in_requirement(other, "identifier")),
     }
 }
 
-/// `(a,b)`; nothing between commas, or between the parentheses, is the empty value.
+/// Parses a value list such as `(a,b)`. An omitted item is the empty string.
 fn value_set(lexer: &mut Lexer<'_>) -> Result<Vec<String>, SelectorParseError> {
     let open = lexer.next().as_value();
     if open != Token::Open {
@@ -204,13 +196,13 @@ fn value_set(lexer: &mut Lexer<'_>) -> Result<Vec<String>, SelectorParseError> {
         return Err(SelectorParseError::InRequirement { found, expected, comma: false });
     }
     match lexer.peek().as_value() {
-        Token::Word(_) | Token::Comma | Token::Close => {}
+        Token::Identifier(_) | Token::Comma | Token::Close => {}
         other => return Err(in_requirement(other, "',', ')' or identifier")),
     }
     let mut values = Vec::new();
     loop {
         match lexer.next().as_value() {
-            Token::Word(value) => {
+            Token::Identifier(value) => {
                 values.push(value.to_owned());
                 match lexer.next().as_value() {
                     Token::Comma => {}

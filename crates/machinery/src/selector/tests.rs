@@ -1,4 +1,4 @@
-//! Selectors: texts, matches and errors.
+//! Tests for parsing and matching selectors.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ fn labels(pairs: &[(&str, &str)]) -> Map {
     pairs.iter().map(|(key, value)| (String::from(*key), Value::from(*value))).collect()
 }
 
-/// Which of `a`..`c` a selector selects, or the message.
+/// Asserts which of the objects `a`, `b` and `c` match, or the parse error.
 #[track_caller]
 fn check(selector: &str, expect: &str) {
     let objects = [
@@ -23,8 +23,8 @@ fn check(selector: &str, expect: &str) {
     ];
     let actual = match selector.parse::<LabelSelector>() {
         Ok(parsed) => {
-            let again: LabelSelector = parsed.to_string().parse().expect("prints what it reads");
-            assert_eq!(again, parsed, "{selector}");
+            let reparsed: LabelSelector = parsed.to_string().parse().expect("the formatted selector parses");
+            assert_eq!(reparsed, parsed, "{selector}");
             objects.iter().filter(|(_, labels)| parsed.matches(Some(labels))).map(|(name, _)| *name).collect()
         }
         Err(error) => error.to_string(),
@@ -62,7 +62,7 @@ fn label_selectors_select_by_query() {
 }
 
 #[test]
-fn label_selectors_are_refused_in_the_words_of_kubernetes() {
+fn label_selector_errors_match_kubernetes() {
     for (selector, expect) in [
         (",", "found ',', expected: !, identifier, or 'end of string'"),
         ("a b", "unable to parse requirement: found 'b', expected: in, notin, =, ==, !=, gt, lt"),
@@ -94,11 +94,11 @@ fn label_selectors_are_refused_in_the_words_of_kubernetes() {
 }
 
 #[test]
-fn selector_objects_select_nothing_everything_or_by_requirement() {
-    let of = |object: Value| LabelSelector::from_object(Some(&object));
+fn converts_label_selector_objects() {
+    let convert = |object: Value| LabelSelector::from_object(Some(&object));
     assert!(!LabelSelector::from_object(None).expect("absent").matches(None));
-    assert!(of(Value::Null).is_ok_and(|selector| selector == LabelSelector::nothing()));
-    assert!(of(json!({})).is_ok_and(|selector| selector.is_everything() && selector.matches(None)));
+    assert!(convert(Value::Null).is_ok_and(|selector| selector == LabelSelector::nothing()));
+    assert!(convert(json!({})).is_ok_and(|selector| selector.is_everything() && selector.matches(None)));
     let object = json!({
         "matchLabels": {"b": "1"},
         "matchExpressions": [
@@ -106,14 +106,14 @@ fn selector_objects_select_nothing_everything_or_by_requirement() {
             {"key": "c", "operator": "Exists"}
         ]
     });
-    let selector = of(object).expect("valid");
+    let selector = convert(object).expect("valid");
     assert_eq!(selector.to_string(), "a notin (x,y),b=1,c");
     assert!(selector.matches(Some(&labels(&[("b", "1"), ("c", "")]))));
     assert!(!selector.matches(Some(&labels(&[("a", "x"), ("b", "1"), ("c", "")]))));
     assert_eq!((selector.exact("b"), selector.exact("a")), (Some("1"), None));
-    let error = of(json!({"matchExpressions": [{"key": "a", "operator": "Frob"}]})).expect_err("no such operator");
+    let error = convert(json!({"matchExpressions": [{"key": "a", "operator": "Frob"}]})).expect_err("no such operator");
     assert_eq!(error.to_string(), "\"Frob\" is not a valid label selector operator");
-    let error = of(json!({"matchExpressions": [{"key": "a", "operator": "In"}]})).expect_err("no values");
+    let error = convert(json!({"matchExpressions": [{"key": "a", "operator": "In"}]})).expect_err("no values");
     assert_eq!(error.to_string(), "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty");
 }
 
@@ -174,7 +174,7 @@ fn field_selectors_compare_fields_with_values() {
 }
 
 #[test]
-fn field_selectors_are_refused_in_the_words_of_kubernetes() {
+fn field_selector_errors_match_kubernetes() {
     for (selector, expect) in [
         ("metadata.name", "invalid selector: 'metadata.name'; can't understand 'metadata.name'"),
         ("b=1,a in (x)", "invalid selector: 'b=1,a in (x)'; can't understand 'a in (x)'"),
@@ -188,27 +188,27 @@ fn field_selectors_are_refused_in_the_words_of_kubernetes() {
 
 proptest! {
     #[test]
-    fn any_text_is_read_or_refused_and_what_is_read_prints_itself(text in "[ab/.!=<>(), inot1-]{0,24}") {
+    fn parsed_selectors_round_trip(text in "[ab/.!=<>(), inot1-]{0,24}") {
         if let Ok(selector) = text.parse::<LabelSelector>() {
             prop_assert_eq!(selector.to_string().parse::<LabelSelector>(), Ok(selector));
         }
     }
 
     #[test]
-    fn any_value_survives_escaping(value in any::<String>(), negated: bool) {
+    fn escaped_values_round_trip(value in any::<String>(), negated: bool) {
         let operator = if negated { "!=" } else { "=" };
         let selector: FieldSelector = format!("f{operator}{}", escape_value(&value)).parse().expect("parses");
         prop_assert_eq!(selector.terms(), [FieldTerm { field: "f".into(), negated, value }]);
     }
 
     #[test]
-    fn a_requirement_and_its_opposite_never_agree(key in "[ab]", values in proptest::collection::vec("[xy]", 1..3), label in "[xy]") {
+    fn in_and_notin_are_complementary(key in "[ab]", values in proptest::collection::vec("[xy]", 1..3), label in "[xy]") {
         let labels = labels(&[("a", &label)]);
-        let of = |operator| Requirement::new(&key, operator, values.clone()).expect("valid").matches(Some(&labels));
-        prop_assert_ne!(of(Operator::In), of(Operator::NotIn));
+        let matches = |operator| Requirement::new(&key, operator, values.clone()).expect("valid").matches(Some(&labels));
+        prop_assert_ne!(matches(Operator::In), matches(Operator::NotIn));
     }
     #[test]
-    fn whatever_is_selected_has_the_keys_that_are_required(
+    fn matching_labels_contain_required_keys(
         text in "(!?[ab]|[ab](=|!=| in | notin )[(]?[xy][)]?)(,!?[ab])?", label in prop::option::of("[xy]"),
     ) {
         if let Ok(selector) = text.parse::<LabelSelector>() {

@@ -1,4 +1,4 @@
-//! Reading: events of the YAML parser become values, with a stack of its own instead of recursion.
+//! Builds JSON values from YAML parser events, using an explicit stack instead of recursion.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use super::{Document, DuplicateKey, MAX_EXPANSION, YamlError, resolve};
 use crate::field::MAX_ERRORS;
 use crate::json::{self, MAX_DEPTH, Map, Value};
 
-/// The values of a text that is JSON, one after another; `None` if it is something else.
+/// Parses concatenated JSON values. Returns `None` if the input is not JSON.
 pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
     let mut documents = Vec::new();
     let mut rest = text.trim_start();
@@ -19,9 +19,9 @@ pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
     }
     while !rest.is_empty() {
         let (parsed, length) = json::parse_first(rest).ok()?;
-        let begin = text.len() - rest.len();
-        line += text[counted..begin].matches('\n').count();
-        counted = begin;
+        let start = text.len() - rest.len();
+        line += text[counted..start].matches('\n').count();
+        counted = start;
         let duplicates = parsed.duplicates.into_iter().map(|path| {
             let key = path.rsplit('.').next().unwrap_or_default().to_owned();
             DuplicateKey { line: 0, key, path }
@@ -34,7 +34,7 @@ pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
     Some(documents)
 }
 
-/// The documents of a YAML text.
+/// Parses a stream of YAML documents.
 pub(super) fn yaml_stream(text: &str) -> Result<Vec<Document>, YamlError> {
     let mut reader = Reader::default();
     let mut parser = Parser::new_from_str(text);
@@ -60,7 +60,7 @@ pub(super) fn yaml_stream(text: &str) -> Result<Vec<Document>, YamlError> {
             Event::Alias(anchor) => reader.alias(anchor)?,
             Event::Scalar(text, style, anchor, tag) => reader.scalar(text, style, anchor, tag.as_deref())?,
             Event::SequenceStart(anchor, _) => reader.open(Content::List(Vec::new()), anchor)?,
-            Event::MappingStart(anchor, _) => reader.open(Content::Map(Members::default()), anchor)?,
+            Event::MappingStart(anchor, _) => reader.open(Content::Map(Mapping::default()), anchor)?,
             Event::SequenceEnd | Event::MappingEnd => reader.close()?,
         }
     }
@@ -73,11 +73,11 @@ struct Reader {
     root: Option<Value>,
     anchors: BTreeMap<usize, Anchored>,
     duplicates: Vec<DuplicateKey>,
-    /// The line of the event at hand.
+    /// The line of the current event.
     line: usize,
-    /// Nodes and bytes so far, aliases included.
+    /// Nodes and bytes produced so far, including aliases.
     produced: usize,
-    /// Nodes and bytes that anchors hold and aliases added.
+    /// Nodes and bytes stored for anchors or added by aliases.
     expansion: usize,
 }
 
@@ -90,18 +90,18 @@ struct Anchored {
 struct Frame {
     content: Content,
     anchor: usize,
-    /// [`Reader::produced`] when it began.
-    began: usize,
+    /// The value of [`Reader::produced`] when this collection started.
+    produced_at_start: usize,
 }
 
 enum Content {
     List(Vec<Value>),
-    Map(Members),
+    Map(Mapping),
 }
 
 #[derive(Default)]
-struct Members {
-    members: Vec<(String, Value)>,
+struct Mapping {
+    entries: Vec<(String, Value)>,
     seen: BTreeSet<String>,
     key: Option<Key>,
     merged: Vec<Map>,
@@ -121,18 +121,18 @@ impl Reader {
         if self.stack.len() >= MAX_DEPTH {
             return self.error(format!("nested deeper than {MAX_DEPTH} levels"));
         }
-        self.stack.push(Frame { content, anchor, began: self.produced });
+        self.stack.push(Frame { content, anchor, produced_at_start: self.produced });
         self.produced += 1;
         Ok(())
     }
 
     fn close(&mut self) -> Result<(), YamlError> {
-        let Some(frame) = self.stack.pop() else { return self.error("nothing is open") };
+        let Some(frame) = self.stack.pop() else { return self.error("unexpected end of a mapping or sequence") };
         let value = match frame.content {
             Content::List(items) => Value::Array(items),
-            Content::Map(members) => Value::Object(members.finish()),
+            Content::Map(mapping) => Value::Object(mapping.finish()),
         };
-        self.keep(frame.anchor, &value, self.produced - frame.began)?;
+        self.store_anchor(frame.anchor, &value, self.produced - frame.produced_at_start)?;
         self.value(value, false)
     }
 
@@ -150,18 +150,18 @@ impl Reader {
         let value = match tag {
             None if plain => match resolve::plain(&text) {
                 Some(value) => value,
-                None => return self.error(format!("{text} is a number that JSON does not have")),
+                None => return self.error(format!("{text} cannot be represented in JSON")),
             },
             None => Value::String(text.into_owned()),
             Some(tag) => self.tagged(text, tag)?,
         };
-        self.keep(anchor, &value, cost)?;
+        self.store_anchor(anchor, &value, cost)?;
         self.value(value, is_merge)
     }
 
     fn tagged(&self, text: Cow<'_, str>, tag: &Tag) -> Result<Value, YamlError> {
         if !tag.is_yaml_core_schema() {
-            // Tags of one's own tell nothing that JSON could say.
+            // Custom tags have no JSON equivalent.
             return Ok(Value::String(text.into_owned()));
         }
         let value = resolve::plain(&text).unwrap_or_default();
@@ -174,8 +174,8 @@ impl Reader {
         }
     }
 
-    /// Keeps an anchored value for its aliases.
-    fn keep(&mut self, anchor: usize, value: &Value, cost: usize) -> Result<(), YamlError> {
+    /// Stores an anchored value for later aliases.
+    fn store_anchor(&mut self, anchor: usize, value: &Value, cost: usize) -> Result<(), YamlError> {
         if anchor == 0 {
             return Ok(());
         }
@@ -186,9 +186,9 @@ impl Reader {
     }
 
     fn alias(&mut self, anchor: usize) -> Result<(), YamlError> {
-        // An alias within what it stands for has no value yet.
+        // A recursive alias refers to an anchor that has no value yet.
         let Some(anchored) = self.anchors.get(&anchor) else {
-            return self.error("an alias stands for a value that is not complete");
+            return self.error("alias refers to an undefined or enclosing anchor");
         };
         let (cost, depth) = (anchored.cost, anchored.depth);
         if self.stack.len() + depth > MAX_DEPTH {
@@ -208,28 +208,28 @@ impl Reader {
         Ok(())
     }
 
-    /// Puts a complete value where it belongs.
+    /// Adds a completed value to the enclosing collection, or makes it the root.
     fn value(&mut self, value: Value, is_merge_key: bool) -> Result<(), YamlError> {
         let line = self.line;
         let Some(frame) = self.stack.last_mut() else {
             self.root = Some(value);
             return Ok(());
         };
-        let members = match &mut frame.content {
+        let mapping = match &mut frame.content {
             Content::List(items) => {
                 items.push(value);
                 return Ok(());
             }
-            Content::Map(members) => members,
+            Content::Map(mapping) => mapping,
         };
-        match members.key.take() {
-            None if is_merge_key => members.key = Some(Key::Merge),
+        match mapping.key.take() {
+            None if is_merge_key => mapping.key = Some(Key::Merge),
             None => {
                 let Some(key) = key_text(value) else {
-                    return self.error("a key has to be a text, a number or a boolean");
+                    return self.error("map key must be a string, number or boolean");
                 };
-                let duplicate = !members.seen.insert(key.clone());
-                members.key = Some(Key::Name(key.clone()));
+                let duplicate = !mapping.seen.insert(key.clone());
+                mapping.key = Some(Key::Name(key.clone()));
                 if duplicate && self.duplicates.len() < MAX_ERRORS {
                     let path = self.path();
                     self.duplicates.push(DuplicateKey { line, key, path });
@@ -239,20 +239,20 @@ impl Reader {
                 let Some(maps) = mergeable(value) else {
                     return self.error("map merge requires map or sequence of maps as the value");
                 };
-                members.merged.extend(maps);
+                mapping.merged.extend(maps);
             }
-            Some(Key::Name(key)) => members.members.push((key, value)),
+            Some(Key::Name(key)) => mapping.entries.push((key, value)),
         }
         Ok(())
     }
 
-    /// Where the reader is: the keys and positions that are open.
+    /// Returns the path of the current position.
     fn path(&self) -> String {
         let mut path = String::new();
         for frame in &self.stack {
             match &frame.content {
                 Content::List(items) => path.push_str(&format!("[{}]", items.len())),
-                Content::Map(Members { key: Some(Key::Name(key)), .. }) => {
+                Content::Map(Mapping { key: Some(Key::Name(key)), .. }) => {
                     if !path.is_empty() {
                         path.push('.');
                     }
@@ -265,14 +265,14 @@ impl Reader {
     }
 }
 
-impl Members {
-    /// Own members go before merged ones, of which the first counts.
+impl Mapping {
+    /// Builds the map. Explicit keys override merged ones, and earlier merges override later ones.
     fn finish(self) -> Map {
         if self.merged.is_empty() {
-            return Map::from_iter(self.members);
+            return Map::from_iter(self.entries);
         }
         let merged = self.merged.into_iter().rev().flatten();
-        merged.chain(self.members).collect()
+        merged.chain(self.entries).collect()
     }
 }
 

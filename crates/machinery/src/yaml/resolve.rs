@@ -1,8 +1,8 @@
-//! What plain scalars mean to go-yaml v2.
+//! Resolves plain scalars like go-yaml v2.
 
 use crate::json::{Number, Value};
 
-/// What a plain scalar stands for; `None` for numbers that JSON does not have.
+/// Resolves a plain scalar. Returns `None` for NaN and infinities, which JSON cannot represent.
 pub(super) fn plain(text: &str) -> Option<Value> {
     Some(match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
@@ -32,7 +32,7 @@ fn number(text: &str) -> Option<Number> {
     integer(text).or_else(|| float(text))
 }
 
-/// Integers with the prefixes of Go, a leading zero meaning eights.
+/// Parses an integer with Go's base prefixes. A leading zero means octal.
 fn integer(text: &str) -> Option<Number> {
     let (sign, digits) = match text.as_bytes().first()? {
         b'-' => ("-", &text[1..]),
@@ -56,7 +56,7 @@ fn integer(text: &str) -> Option<Number> {
     Number::parse(&[sign, &value.to_string()].concat())
 }
 
-/// Decimal floats; the text is kept, but for what JSON does not allow in it.
+/// Parses a decimal float, changing the literal only where JSON requires it.
 fn float(text: &str) -> Option<Number> {
     let (sign, unsigned) = match text.as_bytes().first()? {
         b'-' => ("-", &text[1..]),
@@ -71,16 +71,15 @@ fn float(text: &str) -> Option<Number> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // A number such as 08 is no octal one and is read as a decimal.
+    // An invalid octal number such as 08 is read as decimal.
     let whole = whole.trim_start_matches('0');
     let whole = if whole.is_empty() { "0" } else { whole };
     let point = if fraction.is_empty() { "" } else { "." };
     Number::parse(&[sign, whole, point, fraction, exponent].concat())
 }
 
-/// Whether go-yaml reads or once read a text as a time or as a number with base 60, so that a writer
-/// quotes it.
-pub(super) fn was_special(text: &str) -> bool {
+/// Returns whether some version of go-yaml would read `text` as a timestamp or base-60 number, so it needs quoting.
+pub(super) fn is_timestamp_or_base60(text: &str) -> bool {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = text.splitn(3, '-');
     let is_date = parts.next().is_some_and(|year| year.len() == 4 && digits(year))

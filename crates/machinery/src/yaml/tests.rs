@@ -1,4 +1,4 @@
-//! YAML in and out: documents, scalars and limits.
+//! Tests for YAML parsing, serialization and limits.
 
 use proptest::prelude::*;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::json;
 
 #[track_caller]
-fn reads(yaml: &str, expect: &str) {
+fn assert_parses(yaml: &str, expect: &str) {
     let actual = match parse(yaml) {
         Ok(value) => value.to_string(),
         Err(error) => error.to_string(),
@@ -15,7 +15,7 @@ fn reads(yaml: &str, expect: &str) {
 }
 
 #[test]
-fn plain_scalars_mean_what_they_mean_to_go_yaml() {
+fn resolves_plain_scalars_like_go_yaml() {
     for (yaml, expect) in [
         ("a", "\"a\""),
         ("yes", "true"),
@@ -47,34 +47,34 @@ fn plain_scalars_mean_what_they_mean_to_go_yaml() {
         ("!!int 1", "1"),
         ("!own 1", "\"1\""),
         ("!!int a", "yaml: line 1: cannot read \"a\" as !!int"),
-        (".inf", "yaml: line 1: .inf is a number that JSON does not have"),
+        (".inf", "yaml: line 1: .inf cannot be represented in JSON"),
         ("", "null"),
     ] {
-        reads(yaml, expect);
+        assert_parses(yaml, expect);
     }
 }
 
 #[test]
 fn collections_become_objects_and_lists() {
-    reads("a:\n- 1\n- b: c\n  d: [e, {f: g}]\n", r#"{"a":[1,{"b":"c","d":["e",{"f":"g"}]}]}"#);
-    reads("1: a\ntrue: b\nx: |\n  one\n  two\n", r#"{"1":"a","true":"b","x":"one\ntwo\n"}"#);
-    reads("? [a]\n: b\n", "yaml: line 1: a key has to be a text, a number or a boolean");
-    reads("a: b: c\n", &parse("a: b: c\n").expect_err("not YAML").to_string());
+    assert_parses("a:\n- 1\n- b: c\n  d: [e, {f: g}]\n", r#"{"a":[1,{"b":"c","d":["e",{"f":"g"}]}]}"#);
+    assert_parses("1: a\ntrue: b\nx: |\n  one\n  two\n", r#"{"1":"a","true":"b","x":"one\ntwo\n"}"#);
+    assert_parses("? [a]\n: b\n", "yaml: line 1: map key must be a string, number or boolean");
+    assert_parses("a: b: c\n", &parse("a: b: c\n").expect_err("not YAML").to_string());
     assert_eq!(parse("a:\n  - b\n c").expect_err("not YAML").line, 3);
 }
 
 #[test]
-fn aliases_and_merge_keys_are_followed() {
-    reads("a: &x {b: 1}\nc: *x\n", r#"{"a":{"b":1},"c":{"b":1}}"#);
-    reads("a: &x {b: 1, c: 2}\nd:\n  b: 3\n  <<: *x\n", r#"{"a":{"b":1,"c":2},"d":{"b":3,"c":2}}"#);
-    reads("- &x {a: 1}\n- &y {a: 2, b: 2}\n- <<: [*x, *y]\n", r#"[{"a":1},{"a":2,"b":2},{"a":1,"b":2}]"#);
-    reads("<<: 1\n", "yaml: line 1: map merge requires map or sequence of maps as the value");
-    reads("a: &x [*x]\n", "yaml: line 1: an alias stands for a value that is not complete");
-    reads("\"<<\": 1\n", r#"{"<<":1}"#);
+fn resolves_aliases_and_merge_keys() {
+    assert_parses("a: &x {b: 1}\nc: *x\n", r#"{"a":{"b":1},"c":{"b":1}}"#);
+    assert_parses("a: &x {b: 1, c: 2}\nd:\n  b: 3\n  <<: *x\n", r#"{"a":{"b":1,"c":2},"d":{"b":3,"c":2}}"#);
+    assert_parses("- &x {a: 1}\n- &y {a: 2, b: 2}\n- <<: [*x, *y]\n", r#"[{"a":1},{"a":2,"b":2},{"a":1,"b":2}]"#);
+    assert_parses("<<: 1\n", "yaml: line 1: map merge requires map or sequence of maps as the value");
+    assert_parses("a: &x [*x]\n", "yaml: line 1: alias refers to an undefined or enclosing anchor");
+    assert_parses("\"<<\": 1\n", r#"{"<<":1}"#);
 }
 
 #[test]
-fn aliases_cannot_make_much_of_little() {
+fn limits_alias_expansion_and_depth() {
     let mut bomb = String::from("a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
     for level in 1..12 {
         let previous = format!("*a{}, ", level - 1).repeat(10);
@@ -95,21 +95,21 @@ fn aliases_cannot_make_much_of_little() {
 }
 
 #[test]
-fn streams_have_documents_of_which_empty_ones_are_left_out() {
+fn skips_empty_documents() {
     let documents = parse_stream("# nothing\n---\na: 1\n---\n---\nnull\n...\n---\nb: 2\n").expect("parses");
-    let shown: Vec<String> = documents.iter().map(|document| document.value.to_string()).collect();
-    assert_eq!(shown, [r#"{"a":1}"#, r#"{"b":2}"#]);
+    let actual: Vec<String> = documents.iter().map(|document| document.value.to_string()).collect();
+    assert_eq!(actual, [r#"{"a":1}"#, r#"{"b":2}"#]);
     assert!(documents[0].number < documents[1].number);
     let documents = parse_stream("{\"a\":1}\n{\"b\":2}[3]").expect("parses");
-    let shown: Vec<(usize, usize)> = documents.iter().map(|document| (document.number, document.line)).collect();
-    assert_eq!(shown, [(1, 1), (2, 2), (3, 2)]);
-    assert_eq!(parse("a: 1\n---\nb: 2").expect_err("two").problem, "there is more than one document");
+    let actual: Vec<(usize, usize)> = documents.iter().map(|document| (document.number, document.line)).collect();
+    assert_eq!(actual, [(1, 1), (2, 2), (3, 2)]);
+    assert_eq!(parse("a: 1\n---\nb: 2").expect_err("two").problem, "expected a single document");
     assert!(parse_stream("").expect("nothing").is_empty());
-    reads("{a: 1, b: [x]}", r#"{"a":1,"b":["x"]}"#);
+    assert_parses("{a: 1, b: [x]}", r#"{"a":1,"b":["x"]}"#);
 }
 
 #[test]
-fn keys_that_stand_twice_are_told_with_their_place() {
+fn reports_duplicate_keys_with_line_and_path() {
     let documents = parse_stream("metadata:\n  name: a\nitems:\n- k: 1\n  k: 2\nmetadata: {}\n").expect("parses");
     let found: Vec<(usize, &str)> =
         documents[0].duplicates.iter().map(|found| (found.line, found.path.as_str())).collect();
@@ -121,7 +121,7 @@ fn keys_that_stand_twice_are_told_with_their_place() {
 }
 
 #[test]
-fn objects_are_written_as_kubectl_shows_them() {
+fn output_matches_kubectl() {
     let value = json!({
         "apiVersion": "v1",
         "metadata": {"creationTimestamp": "2020-01-01T00:00:00Z", "labels": {"a": "true", "b": "", "c": "1.5", "d": "x y"}},
@@ -164,11 +164,11 @@ text: |
   three
 ";
     assert_eq!(to_string(&value), expect);
-    reads(expect, &value.to_string());
+    assert_parses(expect, &value.to_string());
 }
 
 #[test]
-fn keys_of_any_length_and_kind_can_be_written() {
+fn long_and_special_keys_round_trip() {
     for key in ["k".repeat(5_000), "\u{1}".repeat(300), "- x".repeat(60), "yes".into(), "1".into(), "<<".into()] {
         let key = key.as_str();
         let nested = json!({key: {key: [{key: "v"}], "b": "one\ntwo\n"}});
@@ -195,7 +195,7 @@ fn any_value() -> impl Strategy<Value = Value> {
         prop_oneof![
             proptest::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
             proptest::collection::btree_map(text.clone(), inner, 0..4)
-                .prop_map(|members| Value::Object(members.into_iter().collect())),
+                .prop_map(|entries| Value::Object(entries.into_iter().collect())),
         ]
     })
 }
@@ -204,13 +204,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1024))]
 
     #[test]
-    fn what_is_written_reads_the_same(value in any_value()) {
+    fn yaml_round_trips(value in any_value()) {
         let text = to_string(&value);
         prop_assert_eq!(parse(&text), Ok(value), "{}", text);
     }
 
     #[test]
-    fn json_reads_what_it_writes(value in any_value()) {
+    fn json_round_trips(value in any_value()) {
         prop_assert_eq!(json::parse(value.to_string().as_bytes()), Ok(value.clone()));
         let spaced = format!(" [\t{value} ,\n{value}] ");
         prop_assert_eq!(json::parse(spaced.as_bytes()), Ok(Value::Array(vec![value.clone(), value])));
@@ -224,7 +224,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_it_panic(text in "[-:#'\"\n\t,{}\\[\\]&*!|>%a1<. ]{0,40}") {
+    fn arbitrary_input_does_not_panic(text in "[-:#'\"\n\t,{}\\[\\]&*!|>%a1<. ]{0,40}") {
         let _ = parse_stream(&text);
     }
 }

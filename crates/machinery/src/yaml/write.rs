@@ -1,71 +1,70 @@
-//! Writing, as `kubectl -o yaml` looks: lists as far left as their key, text plain where it can be, blocks
-//! for text of several lines.
+//! YAML output in the style of `kubectl -o yaml`: unindented lists, plain scalars where possible, and literal blocks
+//! for multi-line strings.
 
 use super::resolve;
 use crate::json::{Map, Value, write_string};
 
-/// How long a key may be that stands before its colon in one line, in bytes: YAML allows 1024 characters
-/// with quotes and escapes.
-const LONGEST_SIMPLE_KEY: usize = 128;
+/// Maximum length of an implicit key. YAML allows 1024 characters, including quotes and escapes.
+const MAX_SIMPLE_KEY_BYTES: usize = 128;
 
-/// `value` as one YAML document without a marker, ending in a line break.
+/// Serializes `value` as one YAML document, with a trailing newline and no `---` marker.
 pub fn to_string(value: &Value) -> String {
     let mut out = String::new();
     write(value, &mut out);
     out
 }
 
-/// Appends `value` as one YAML document without a marker, ending in a line break.
+/// Appends `value` as one YAML document, with a trailing newline and no `---` marker.
 pub fn write(value: &Value, out: &mut String) {
     match value {
-        Value::Object(map) if !map.is_empty() => members(map, 0, out),
-        Value::Array(items) if !items.is_empty() => elements(items, 0, out),
+        Value::Object(map) if !map.is_empty() => write_mapping(map, 0, out),
+        Value::Array(items) if !items.is_empty() => write_sequence(items, 0, out),
         other => {
-            scalar(other, 0, out);
+            write_scalar(other, 0, out);
             out.push('\n');
         }
     }
 }
 
-/// The members of a map, the first where the writer is, the others `indent` from the left.
-fn members(map: &Map, indent: usize, out: &mut String) {
+/// Writes a mapping. The first entry continues the current line, and later ones are indented by `indent`.
+fn write_mapping(map: &Map, indent: usize, out: &mut String) {
     for (index, (key, value)) in map.iter().enumerate() {
         if index > 0 {
             pad(indent, out);
         }
-        member_key(key, indent, out);
+        write_key(key, indent, out);
         match value {
             Value::Object(map) if !map.is_empty() => {
                 out.push('\n');
                 pad(indent + 2, out);
-                members(map, indent + 2, out);
+                write_mapping(map, indent + 2, out);
             }
             Value::Array(items) if !items.is_empty() => {
                 out.push('\n');
                 pad(indent, out);
-                elements(items, indent, out);
+                write_sequence(items, indent, out);
             }
             other => {
                 out.push(' ');
-                scalar(other, indent + 2, out);
+                write_scalar(other, indent + 2, out);
                 out.push('\n');
             }
         }
     }
 }
 
-/// The elements of a list, the first where the writer is, the others `indent` from the left.
-fn elements(items: &[Value], indent: usize, out: &mut String) {
+/// Writes a sequence. The first item continues the current line, and later ones are indented by `indent`.
+fn write_sequence(items: &[Value], indent: usize, out: &mut String) {
     for (index, item) in items.iter().enumerate() {
         if index > 0 {
             pad(indent, out);
         }
         out.push_str("- ");
         match item {
-            Value::Object(map) if !map.is_empty() => members(map, indent + 2, out),
-            Value::Array(items) if !items.is_empty() => elements(items, indent + 2, out),
+            Value::Object(map) if !map.is_empty() => write_mapping(map, indent + 2, out),
+            Value::Array(items) if !items.is_empty() => write_sequence(items, indent + 2, out),
             other => {
-                scalar(other, indent + 2, out);
+                write_scalar(other, indent + 2, out);
                 out.push('\n');
             }
         }
@@ -76,26 +75,26 @@ fn pad(indent: usize, out: &mut String) {
     out.extend(std::iter::repeat_n(' ', indent));
 }
 
-/// A value on one line, or a block whose lines are `indent` from the left.
-fn scalar(value: &Value, indent: usize, out: &mut String) {
+/// Writes a scalar or an empty collection. `indent` applies to the lines of a literal block.
+fn write_scalar(value: &Value, indent: usize, out: &mut String) {
     match value {
         Value::Null => out.push_str("null"),
         Value::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
         Value::Number(number) => out.push_str(number.as_str()),
-        Value::String(text) if fits_block(text) => block(text, indent, out),
-        Value::String(text) => flow_text(text, out),
+        Value::String(text) if fits_block(text) => write_block(text, indent, out),
+        Value::String(text) => write_flow_string(text, out),
         Value::Array(_) => out.push_str("[]"),
         Value::Object(_) => out.push_str("{}"),
     }
 }
 
-/// A key and its colon. Readers look only so far for the colon; behind a question mark they need not.
-fn member_key(key: &str, indent: usize, out: &mut String) {
-    let is_long = key.len() > LONGEST_SIMPLE_KEY;
+/// Writes a key and its colon. Long keys use the explicit `? ` syntax, because parsers limit their lookahead.
+fn write_key(key: &str, indent: usize, out: &mut String) {
+    let is_long = key.len() > MAX_SIMPLE_KEY_BYTES;
     if is_long {
         out.push_str("? ");
     }
-    flow_text(key, out);
+    write_flow_string(key, out);
     if is_long {
         out.push('\n');
         pad(indent, out);
@@ -103,9 +102,10 @@ fn member_key(key: &str, indent: usize, out: &mut String) {
     out.push(':');
 }
 
-fn flow_text(text: &str, out: &mut String) {
-    let means_text = matches!(resolve::plain(text), Some(Value::String(_))) && !resolve::was_special(text);
-    if !text.chars().all(is_plain_character) || !means_text {
+fn write_flow_string(text: &str, out: &mut String) {
+    let resolves_to_string =
+        matches!(resolve::plain(text), Some(Value::String(_))) && !resolve::is_timestamp_or_base60(text);
+    if !text.chars().all(is_plain_character) || !resolves_to_string {
         double_quoted(text, out);
     } else if is_plain(text) {
         out.push_str(text);
@@ -116,7 +116,7 @@ fn flow_text(text: &str, out: &mut String) {
     }
 }
 
-/// What YAML shows as it is in one line.
+/// Returns whether the character can appear unescaped in a single-line scalar.
 fn is_plain_character(character: char) -> bool {
     !character.is_control() && !is_special_break(character)
 }
@@ -125,17 +125,17 @@ fn is_special_break(character: char) -> bool {
     matches!(character, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Whether a text of plain characters that means a text needs no quotes.
+/// Returns whether a printable string is syntactically valid as a plain scalar.
 fn is_plain(text: &str) -> bool {
     let bytes = text.as_bytes();
-    let begins = match bytes {
+    let safe_start = match bytes {
         [b'-', second, ..] => second.is_ascii_graphic() && !text.starts_with("---"),
         [first, ..] => first.is_ascii_alphanumeric() || b"_/.$(+^;~\\<".contains(first) || !first.is_ascii(),
         [] => false,
     };
-    // What marks or merges is kept apart from what only looks so.
+    // Quote strings that resemble special keys or document markers.
     let reserved = matches!(text, "<<" | "=") || text.starts_with("...");
-    begins
+    safe_start
         && !reserved
         && !text.ends_with([' ', ':'])
         && !text.contains(": ")
@@ -145,7 +145,7 @@ fn is_plain(text: &str) -> bool {
 }
 
 fn double_quoted(text: &str, out: &mut String) {
-    if text.chars().any(is_unsafe_in_json) {
+    if text.chars().any(needs_yaml_escape) {
         out.push('"');
         for character in text.chars() {
             match character {
@@ -153,7 +153,7 @@ fn double_quoted(text: &str, out: &mut String) {
                 '\\' => out.push_str("\\\\"),
                 '\n' => out.push_str("\\n"),
                 '\t' => out.push_str("\\t"),
-                special if is_unsafe_in_json(special) || special.is_control() => {
+                special if needs_yaml_escape(special) || special.is_control() => {
                     out.push_str(&format!("\\u{:04x}", u32::from(special)));
                 }
                 plain => out.push(plain),
@@ -167,12 +167,12 @@ fn double_quoted(text: &str, out: &mut String) {
     out.push_str(&String::from_utf8_lossy(&bytes));
 }
 
-/// Characters that JSON shows as they are and YAML does not.
-fn is_unsafe_in_json(character: char) -> bool {
+/// Returns whether YAML requires an escape for a character that JSON leaves unescaped.
+fn needs_yaml_escape(character: char) -> bool {
     is_special_break(character) || matches!(character, '\u{7f}'..='\u{9f}')
 }
 
-/// Whether a text of several lines can be a literal block: no line that a reader would change.
+/// Returns whether a multi-line string round-trips as a literal block.
 fn fits_block(text: &str) -> bool {
     text.contains('\n')
         && !text.starts_with([' ', '\n'])
@@ -180,7 +180,7 @@ fn fits_block(text: &str) -> bool {
         && text.lines().all(|line| !line.ends_with(' ') && !line.starts_with(['\t', '\u{a0}']))
 }
 
-fn block(text: &str, indent: usize, out: &mut String) {
+fn write_block(text: &str, indent: usize, out: &mut String) {
     let body = text.trim_end_matches('\n');
     out.push('|');
     match text.len() - body.len() {
@@ -195,6 +195,6 @@ fn block(text: &str, indent: usize, out: &mut String) {
             out.push_str(line);
         }
     }
-    // The line break behind a block is the writer's; further ones are the text's.
+    // The caller writes the first trailing newline.
     out.extend(std::iter::repeat_n('\n', (text.len() - body.len()).saturating_sub(1)));
 }

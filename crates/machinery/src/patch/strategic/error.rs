@@ -1,20 +1,19 @@
-//! Why a strategic merge patch cannot be applied, in the words of Kubernetes.
+//! Strategic merge patch errors, with the same messages as Kubernetes.
 
 use crate::gotext::{go_plain, go_type};
 use crate::json::{Map, Value};
 
-/// Why a strategic merge patch cannot be applied.
+/// An error applying a strategic merge patch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StrategicError {
-    /// A `$patch` that there is not.
+    /// A `$patch` directive has an unknown value.
     #[error("unknown patch type: {directive} in map: {map}")]
     UnknownDirective {
-        /// Its value.
         directive: String,
-        /// The object that holds it.
+        /// The object that contains the directive.
         map: String,
     },
-    /// `$retainKeys` that is no list, or leaves out what the patch sets.
+    /// `$retainKeys` is not a list, or omits a field that the patch sets.
     #[error("invalid patch format of retainKeys")]
     BadRetainKeys,
     /// `$deleteFromPrimitiveList` without a field.
@@ -23,46 +22,41 @@ pub enum StrategicError {
     /// `$setElementOrder` without a field.
     #[error("invalid patch format of setElementOrder list")]
     BadElementOrder,
-    /// The patch has elements that its `$setElementOrder` lacks or orders otherwise.
+    /// The patch's items are not a subsequence of its `$setElementOrder` list.
     #[error("The order in patch list:\n{patch}\n doesn't match $setElementOrder list:\n{order}\n")]
-    OrderMismatch {
-        /// The elements of the patch.
-        patch: String,
-        /// The order.
-        order: String,
-    },
-    /// An element lacks the member by which it is found.
+    OrderMismatch { patch: String, order: String },
+    /// A list item lacks the merge key.
     #[error("map: {map} does not contain declared merge key: {key}")]
     NoMergeKey {
-        /// The element.
+        /// The list item.
         map: String,
-        /// The member.
+        /// The merge key.
         key: String,
     },
-    /// A list of objects is to be merged, but by which member is not said.
+    /// The schema defines no merge key for a merged list of objects.
     #[error("cannot merge lists without merge key")]
     UnknownMergeKey,
-    /// A list of lists is to be merged.
+    /// A merged list contains lists.
     #[error("lists of lists are not supported")]
     ListOfLists,
-    /// A list with elements of several types is to be merged.
+    /// A merged list contains items of different types.
     #[error("list element types are not identical: {0}")]
     MixedElements(String),
     /// `$patch: merge` in a list.
     #[error("merging lists cannot yet be specified in the patch")]
     MergeDirective,
-    /// Another type than one that merging needs.
+    /// A value has the wrong type.
     #[error("expected a {expected}, but received a {actual}")]
     Type {
-        /// What is needed, as a type of Go.
+        /// The expected Go type.
         expected: &'static str,
-        /// What is there, as a type of Go.
+        /// The actual Go type.
         actual: &'static str,
     },
 }
 
 impl StrategicError {
-    /// The HTTP status that kube-apiserver answers with.
+    /// Returns the HTTP status code that kube-apiserver uses for this error.
     pub fn status(&self) -> u16 {
         match self {
             StrategicError::BadRetainKeys | StrategicError::BadPrimitiveList | StrategicError::BadElementOrder => 400,

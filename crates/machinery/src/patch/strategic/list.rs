@@ -1,20 +1,19 @@
-//! Merging lists. Elements are found by an index over their merge keys, so that long lists do not cost
-//! the square of their length.
+//! List merging. Items are indexed by merge key to avoid quadratic time on long lists.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{DIRECTIVE, PatchSchema, StrategicError, clean, objects};
+use super::{DIRECTIVE, PatchSchema, StrategicError, clean, merge_objects};
 use crate::gotext::go_plain;
 use crate::json::{Map, Value};
 
-/// `items` without those that are among `gone`.
-pub(super) fn without(items: Vec<Value>, gone: &[Value]) -> Vec<Value> {
-    let gone: BTreeSet<Cow<'_, str>> = gone.iter().map(identity).collect();
-    items.into_iter().filter(|item| !gone.contains(&identity(item))).collect()
+/// Returns `items` without the values in `deleted`.
+pub(super) fn without(items: Vec<Value>, deleted: &[Value]) -> Vec<Value> {
+    let deleted: BTreeSet<Cow<'_, str>> = deleted.iter().map(identity).collect();
+    items.into_iter().filter(|item| !deleted.contains(&identity(item))).collect()
 }
 
-/// The list after the patch, by the strategy of its type.
+/// Merges or replaces a list according to its patch strategy.
 pub(super) fn merge<S: PatchSchema>(
     old: Vec<Value>,
     new: Vec<Value>,
@@ -24,14 +23,14 @@ pub(super) fn merge<S: PatchSchema>(
         None => Ok(new.into_iter().filter_map(clean).collect()),
         Some(_) if old.is_empty() && new.is_empty() => Ok(old),
         Some(schema) => {
-            let server_order = Keys::of(&old, schema.merge_key())?;
+            let server_order = KeyIndex::new(&old, schema.merge_key())?;
             let (merged, patch_order) = merge_elements(old, new, schema)?;
-            arrange(merged, schema.merge_key(), &patch_order, &server_order)
+            normalize_order(merged, schema.merge_key(), &patch_order, &server_order)
         }
     }
 }
 
-/// The list after a patch with `$setElementOrder`; `None` where neither side has one.
+/// Merges a list and applies `$setElementOrder`. Returns `None` if neither side has the list.
 pub(super) fn merge_in_order<S: PatchSchema>(
     old: Option<Value>,
     new: Option<Value>,
@@ -48,17 +47,17 @@ pub(super) fn merge_in_order<S: PatchSchema>(
     if let Some(new) = &new {
         check_order(new, &order, key)?;
     }
-    let server_order = Keys::of(old.as_deref().unwrap_or_default(), key)?;
+    let server_order = KeyIndex::new(old.as_deref().unwrap_or_default(), key)?;
     let merged = match (old, new) {
         (None, None) => return Ok(None),
         (Some(old), None) => old,
         (None, Some(new)) => new.into_iter().filter_map(clean).collect(),
         (Some(old), Some(new)) => merge(old, new, schema)?,
     };
-    arrange(merged, key, &Keys::of(&order, key)?, &server_order).map(|items| Some(Value::Array(items)))
+    normalize_order(merged, key, &KeyIndex::new(&order, key)?, &server_order).map(|items| Some(Value::Array(items)))
 }
 
-/// The elements of the patch, but for deletions, have to be a part of `order`, in its order.
+/// Checks that the patch's items, excluding directives, are a subsequence of `order`.
 fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result<(), StrategicError> {
     if patch.is_empty() || order.is_empty() {
         return Ok(());
@@ -71,31 +70,31 @@ fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result<(), Strate
                 continue;
             }
         }
-        let wanted = key_of(element, key)?;
+        let expected = key_of(element, key)?;
         let mut found = false;
         for candidate in rest.by_ref() {
-            if key_of(candidate, key)? == wanted {
+            if key_of(candidate, key)? == expected {
                 found = true;
                 break;
             }
         }
         if !found {
-            let show = |items: &[Value]| go_plain(&Value::Array(items.to_vec()));
-            return Err(StrategicError::OrderMismatch { patch: show(patch), order: show(order) });
+            let format_list = |items: &[Value]| go_plain(&Value::Array(items.to_vec()));
+            return Err(StrategicError::OrderMismatch { patch: format_list(patch), order: format_list(order) });
         }
     }
     Ok(())
 }
 
-/// The elements of both lists, each once, and the order of those of the patch.
+/// Returns the merged items and the order of the patch's items.
 fn merge_elements<S: PatchSchema>(
     old: Vec<Value>,
     new: Vec<Value>,
     schema: &S,
-) -> Result<(Vec<Value>, Keys), StrategicError> {
+) -> Result<(Vec<Value>, KeyIndex), StrategicError> {
     check_types(&old, &new)?;
     if !old.iter().chain(&new).any(|element| element.as_object().is_some()) {
-        let order = Keys::of(&new, "")?;
+        let order = KeyIndex::new(&new, "")?;
         let mut seen = BTreeSet::new();
         let mut both: Vec<Value> = old.into_iter().chain(new).collect();
         both.retain(|item| seen.insert(identity(item).into_owned()));
@@ -106,21 +105,21 @@ fn merge_elements<S: PatchSchema>(
         return Err(StrategicError::UnknownMergeKey);
     }
     let (old, new) = apply_directives(old, new, key)?;
-    let order = Keys::of(&new, key)?;
-    let mut places = Keys::of(&old, key)?;
+    let order = KeyIndex::new(&new, key)?;
+    let mut positions = KeyIndex::new(&old, key)?;
     let mut merged: Vec<Value> = old;
     for element in new {
         let Value::Object(element) = element else { continue };
-        match places.place_of_object(&element, key)? {
-            Some(place) => {
-                let found = std::mem::take(&mut merged[place]);
+        match positions.position_of_object(&element, key)? {
+            Some(position) => {
+                let found = std::mem::take(&mut merged[position]);
                 let Value::Object(found) = found else { return Err(StrategicError::expected_object(&found)) };
-                merged[place] = Value::Object(objects(found, element, schema.items())?);
+                merged[position] = Value::Object(merge_objects(found, element, schema.items())?);
             }
             None => {
-                // Directives within a new element stay what they are: fields that its type does not know.
+                // As in Kubernetes, directives in a new item remain as unknown fields.
                 let element = Value::Object(element);
-                places.add(&element, key, merged.len())?;
+                positions.add(&element, key, merged.len())?;
                 merged.push(element);
             }
         }
@@ -128,13 +127,13 @@ fn merge_elements<S: PatchSchema>(
     Ok((merged, order))
 }
 
-/// Does what elements with `$patch` say, and gives both lists without them.
+/// Applies the items that have a `$patch` directive and returns both lists without them.
 fn apply_directives(
     mut old: Vec<Value>,
     new: Vec<Value>,
     key: &str,
 ) -> Result<(Vec<Value>, Vec<Value>), StrategicError> {
-    let (mut kept, mut gone, mut replace) = (Vec::with_capacity(new.len()), BTreeSet::new(), false);
+    let (mut kept, mut deleted, mut replace) = (Vec::with_capacity(new.len()), BTreeSet::new(), false);
     for element in new {
         let Some(directive) = element.get(DIRECTIVE) else {
             kept.push(element);
@@ -142,7 +141,7 @@ fn apply_directives(
         };
         match (directive.as_str(), &element) {
             (Some("delete"), _) => {
-                gone.insert(key_of(&element, key)?.into_owned());
+                deleted.insert(key_of(&element, key)?.into_owned());
             }
             (Some("replace"), _) => replace = true,
             (Some("merge"), _) => return Err(StrategicError::MergeDirective),
@@ -153,13 +152,13 @@ fn apply_directives(
     if replace {
         return Ok((kept.into_iter().filter_map(clean).collect(), Vec::new()));
     }
-    if !gone.is_empty() {
-        old.retain(|element| element.get(key).is_none_or(|value| !gone.contains(&*identity(value))));
+    if !deleted.is_empty() {
+        old.retain(|element| element.get(key).is_none_or(|value| !deleted.contains(&*identity(value))));
     }
     Ok((old, kept))
 }
 
-/// All elements have to be of one type, and not lists.
+/// Checks that all items have the same type and are not lists.
 fn check_types(old: &[Value], new: &[Value]) -> Result<(), StrategicError> {
     let mut all = old.iter().chain(new);
     let Some(first) = all.next() else { return Ok(()) };
@@ -169,52 +168,52 @@ fn check_types(old: &[Value], new: &[Value]) -> Result<(), StrategicError> {
     if all.all(|element| std::mem::discriminant(element) == std::mem::discriminant(first)) {
         return Ok(());
     }
-    let show = |items: &[Value]| go_plain(&Value::Array(items.to_vec()));
-    Err(StrategicError::MixedElements(format!("[{} {}]", show(old), show(new))))
+    let format_list = |items: &[Value]| go_plain(&Value::Array(items.to_vec()));
+    Err(StrategicError::MixedElements(format!("[{} {}]", format_list(old), format_list(new))))
 }
 
-/// Orders the elements: those that `patch_order` names in its order, among the others, which keep the
-/// order of the server. An element of the server stands before the first named one that the server has
-/// behind it.
-fn arrange(
+/// Sorts the items in `patch_order` by that order and interleaves the server-only items. A server-only item goes before
+/// the first patch item that followed it on the server.
+fn normalize_order(
     items: Vec<Value>,
     key: &str,
-    patch_order: &Keys,
-    server_order: &Keys,
+    patch_order: &KeyIndex,
+    server_order: &KeyIndex,
 ) -> Result<Vec<Value>, StrategicError> {
-    let (mut named, mut others) = (Vec::new(), Vec::new());
+    let (mut patch_items, mut server_only) = (Vec::new(), Vec::new());
     for item in items {
-        let server = server_order.place(&item, key)?;
-        match patch_order.place(&item, key)? {
-            Some(place) => named.push((place, server, item)),
-            None => others.push((server, item)),
+        let server = server_order.position(&item, key)?;
+        match patch_order.position(&item, key)? {
+            Some(position) => patch_items.push((position, server, item)),
+            None => server_only.push((server, item)),
         }
     }
-    named.sort_by_key(|(place, ..)| *place);
-    sort_as_go(&mut others);
-    let mut out = Vec::with_capacity(named.len() + others.len());
-    let mut others = others.into_iter().peekable();
-    for (_, server, item) in named {
+    patch_items.sort_by_key(|(position, ..)| *position);
+    sort_like_go(&mut server_only);
+    let mut out = Vec::with_capacity(patch_items.len() + server_only.len());
+    let mut server_only = server_only.into_iter().peekable();
+    for (_, server, item) in patch_items {
         let before = |(other, _): &(Option<usize>, Value)| matches!((other, server), (Some(other), Some(server)) if *other < server);
-        while let Some((_, other)) = others.next_if(before) {
+        while let Some((_, other)) = server_only.next_if(before) {
             out.push(other);
         }
         out.push(item);
     }
-    out.extend(others.map(|(_, other)| other));
+    out.extend(server_only.map(|(_, other)| other));
     Ok(out)
 }
 
-/// Lists up to this length are sorted by insertion in Go.
-const INSERTION_LENGTH: usize = 20;
+/// Maximum length for which Go's stable sort is a plain insertion sort.
+const MAX_INSERTION_SORT_LEN: usize = 20;
 
-/// Sorts elements by their places on the server. Those that the server lacks, as there are some beside an
-/// empty `$setElementOrder`, end where Go's insertion sort leaves them: they are less than any element, and
-/// any is less than they are.
-fn sort_as_go(items: &mut [(Option<usize>, Value)]) {
-    let unknown_last = |place: Option<usize>| (place.is_none(), place);
-    if items.len() > INSERTION_LENGTH || items.iter().all(|(place, _)| place.is_some()) {
-        return items.sort_by_key(|(place, _)| unknown_last(*place));
+/// Sorts items by their position on the server.
+///
+/// An empty `$setElementOrder` can leave items that have no position. Upstream's comparison always returns true for
+/// them, so this reproduces Go's insertion sort to get the same order.
+fn sort_like_go(items: &mut [(Option<usize>, Value)]) {
+    let unknown_last = |position: Option<usize>| (position.is_none(), position);
+    if items.len() > MAX_INSERTION_SORT_LEN || items.iter().all(|(position, _)| position.is_some()) {
+        return items.sort_by_key(|(position, _)| unknown_last(*position));
     }
     for end in 1..items.len() {
         let mut at = end;
@@ -232,35 +231,35 @@ fn sort_as_go(items: &mut [(Option<usize>, Value)]) {
     }
 }
 
-/// Where the elements of a list stand, by what tells them apart.
-struct Keys(BTreeMap<String, usize>);
+/// The position of each list item, indexed by merge key.
+struct KeyIndex(BTreeMap<String, usize>);
 
-impl Keys {
-    fn of(items: &[Value], key: &str) -> Result<Keys, StrategicError> {
-        let mut keys = Keys(BTreeMap::new());
-        for (place, item) in items.iter().enumerate() {
-            keys.add(item, key, place)?;
+impl KeyIndex {
+    fn new(items: &[Value], key: &str) -> Result<KeyIndex, StrategicError> {
+        let mut keys = KeyIndex(BTreeMap::new());
+        for (position, item) in items.iter().enumerate() {
+            keys.add(item, key, position)?;
         }
         Ok(keys)
     }
 
-    /// Of equal elements the first counts.
-    fn add(&mut self, item: &Value, key: &str, place: usize) -> Result<(), StrategicError> {
-        self.0.entry(key_of(item, key)?.into_owned()).or_insert(place);
+    /// Records a position. If a key repeats, the first position wins.
+    fn add(&mut self, item: &Value, key: &str, position: usize) -> Result<(), StrategicError> {
+        self.0.entry(key_of(item, key)?.into_owned()).or_insert(position);
         Ok(())
     }
 
-    fn place(&self, item: &Value, key: &str) -> Result<Option<usize>, StrategicError> {
+    fn position(&self, item: &Value, key: &str) -> Result<Option<usize>, StrategicError> {
         Ok(self.0.get(&*key_of(item, key)?).copied())
     }
 
-    fn place_of_object(&self, item: &Map, key: &str) -> Result<Option<usize>, StrategicError> {
+    fn position_of_object(&self, item: &Map, key: &str) -> Result<Option<usize>, StrategicError> {
         let value = item.get(key).ok_or_else(|| StrategicError::no_merge_key(&Value::Object(item.clone()), key))?;
         Ok(self.0.get(&*identity(value)).copied())
     }
 }
 
-/// What tells an element from others: its merge key, or itself where there is none.
+/// Returns the item's merge key value, or the item itself if `key` is empty.
 fn key_of<'a>(element: &'a Value, key: &str) -> Result<Cow<'a, str>, StrategicError> {
     if key.is_empty() {
         return Ok(identity(element));
@@ -269,7 +268,7 @@ fn key_of<'a>(element: &'a Value, key: &str) -> Result<Cow<'a, str>, StrategicEr
     map.get(key).map(identity).ok_or_else(|| StrategicError::no_merge_key(element, key))
 }
 
-/// A text that is the same for equal values only. Strings that look like other values are quoted.
+/// Returns a string that uniquely identifies `value`. Strings that could be mistaken for other types are quoted.
 fn identity(value: &Value) -> Cow<'_, str> {
     match value {
         Value::String(text) if text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '/') => {

@@ -1,4 +1,4 @@
-//! Strategic merge patches, by tables and laws.
+//! Table and property tests for strategic merge patch.
 
 use proptest::prelude::*;
 
@@ -78,7 +78,7 @@ fn objects_are_merged_replaced_and_deleted() {
 }
 
 #[test]
-fn retained_keys_clear_the_others() {
+fn retain_keys_removes_other_fields() {
     let original = r#"{"inner":{"type":"A","a":{"x":1}}}"#;
     check(original, r#"{"inner":{"$retainKeys":["type"],"type":"B"}}"#, r#"{"inner":{"type":"B"}}"#);
     check(
@@ -133,7 +133,7 @@ fn lists_of_objects_are_merged_by_key() {
 }
 
 #[test]
-fn of_elements_with_one_key_the_first_is_merged() {
+fn merges_first_item_with_duplicate_key() {
     check(
         r#"{"ports":[{"port":53,"p":"T"},{"port":53,"p":"U"}]}"#,
         r#"{"ports":[{"port":53,"p":"U","n":"dns"}]}"#,
@@ -142,7 +142,7 @@ fn of_elements_with_one_key_the_first_is_merged() {
 }
 
 #[test]
-fn lists_of_scalars_are_united_and_others_replaced() {
+fn unions_scalar_lists_and_replaces_atomic_lists() {
     check(r#"{"names":["a","b"]}"#, r#"{"names":["c","a"]}"#, r#"{"names":["c","a","b"]}"#);
     check(r#"{"names":["a","b"]}"#, r#"{"$deleteFromPrimitiveList/names":["a","x"]}"#, r#"{"names":["b"]}"#);
     check("{}", r#"{"$deleteFromPrimitiveList/names":["a"]}"#, "{}");
@@ -158,7 +158,7 @@ fn lists_of_scalars_are_united_and_others_replaced() {
 }
 
 #[test]
-fn element_order_orders_what_is_merged() {
+fn applies_set_element_order() {
     let original = r#"{"ports":[{"port":1},{"port":2}]}"#;
     check(
         original,
@@ -182,7 +182,7 @@ fn element_order_orders_what_is_merged() {
         r#"{"$setElementOrder/ports":[{"port":2}],"ports":[{"port":1,"$patch":"delete"}]}"#,
         r#"{"ports":[{"port":2}]}"#,
     );
-    // An empty order names nothing; elements that the server lacks come behind the others.
+    // With an empty order, new items go after the existing ones.
     check(
         original,
         r#"{"$setElementOrder/ports":[],"ports":[{"port":5},{"port":6}]}"#,
@@ -193,8 +193,8 @@ fn element_order_orders_what_is_merged() {
 }
 
 #[test]
-fn elements_of_the_server_stay_where_they_were_among_others() {
-    // The server has a, x, b, y; the patch names b and a: x and y are the server's alone.
+fn server_only_items_keep_relative_position() {
+    // x and y exist only on the server.
     check(
         r#"{"names":["a","x","b","y"]}"#,
         r#"{"$setElementOrder/names":["b","a"],"names":["b"]}"#,
@@ -203,7 +203,7 @@ fn elements_of_the_server_stay_where_they_were_among_others() {
 }
 
 #[test]
-fn the_schema_of_a_type_says_how_to_merge() {
+fn reads_patch_strategy_from_schema() {
     use crate::schema::{Patch, Shape};
     let patch = Patch { strategies: ["merge".into()].into(), merge_key: "uid".into() };
     let owners = Schema::array(Schema::object([("uid", Schema::of(Shape::String).into())])).with_patch(patch);
@@ -217,9 +217,9 @@ fn the_schema_of_a_type_says_how_to_merge() {
 }
 
 #[test]
-fn errors_have_the_status_that_kubernetes_answers_with() {
+fn error_status_codes_match_kubernetes() {
     let status = |patch: &str| {
-        apply(read(r#"{"names":[[1]]}"#), read(patch), Some(&Node::Object)).expect_err("refused").status()
+        apply(read(r#"{"names":[[1]]}"#), read(patch), Some(&Node::Object)).expect_err("rejected").status()
     };
     assert_eq!(status(r#"{"$retainKeys":1}"#), 400);
     assert_eq!(status(r#"{"names":[[2]]}"#), 422);
@@ -228,15 +228,15 @@ fn errors_have_the_status_that_kubernetes_answers_with() {
 
 proptest! {
     #[test]
-    fn without_lists_a_strategic_patch_is_a_merge_patch(original in object(), patch in object()) {
-        fn listless(value: Value) -> Value {
+    fn equals_merge_patch_without_lists(original in object(), patch in object()) {
+        fn without_lists(value: Value) -> Value {
             match value {
                 Value::Array(_) => Value::from("list"),
-                Value::Object(map) => map.into_iter().map(|(key, value)| (key, listless(value))).collect::<Map>().into(),
+                Value::Object(map) => map.into_iter().map(|(key, value)| (key, without_lists(value))).collect::<Map>().into(),
                 other => other,
             }
         }
-        let (original, patch) = (listless(original.into()), listless(patch.into()));
+        let (original, patch) = (without_lists(original.into()), without_lists(patch.into()));
         let (Value::Object(left), Value::Object(right)) = (original.clone(), patch.clone()) else { panic!("objects") };
         let strategic = apply::<Node>(left, right, None).expect("no directives");
         prop_assert_eq!(Value::Object(strategic), crate::patch::merge::apply(original, patch));
@@ -249,7 +249,7 @@ proptest! {
         let merged = apply(field(&old), field(&new), Some(&Node::Object)).expect("merges");
         let merged = merged.get("names").and_then(Value::as_array).expect("a list").to_vec();
         for item in old.iter().chain(&new) {
-            let count = merged.iter().filter(|have| have.as_str() == Some(item.as_str())).count();
+            let count = merged.iter().filter(|value| value.as_str() == Some(item.as_str())).count();
             prop_assert_eq!(count, 1);
         }
     }
