@@ -1,6 +1,7 @@
-//! Issues a client certificate, as whoever has a cluster's certificate authority can: for tests by real
-//! clients. `client_certificate DIR USER GROUP` reads `ca.crt` and `ca.key` in DIR, and writes `client.crt` and
-//! `client.key` there, valid for a day.
+//! Issues a client certificate from a cluster's CA, for tests with real clients.
+//!
+//! `client_certificate DIR USER GROUP` reads `ca.crt` and `ca.key` from `DIR` and writes `client.crt` and `client.key`
+//! to it. The certificate is valid for one day.
 
 use std::path::PathBuf;
 
@@ -13,8 +14,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut argument = || arguments.next().ok_or("usage: client_certificate DIR USER GROUP");
     let (dir, user, group) = (PathBuf::from(argument()?), argument()?, argument()?);
     let read = |name: &str| std::fs::read_to_string(dir.join(name));
-    let authority = CertificateAuthority::from_pem(&read("ca.crt")?, &read("ca.key")?)?;
-    #[expect(clippy::disallowed_methods, reason = "an example lives in real time")]
+    let ca = CertificateAuthority::from_pem(&read("ca.crt")?, &read("ca.key")?)?;
+    #[expect(clippy::disallowed_methods, reason = "this example does not run in the simulation")]
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?.as_secs();
     let leaf = Leaf {
         common_name: user,
@@ -23,7 +24,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         usage: LeafUsage::Client,
         lifetime_secs: DAY_SECS,
     };
-    let pair = authority.issue(&leaf, RandomKeys.generate()?, i64::try_from(now)?)?;
+    let pair = ca.issue(&leaf, RandomKeys.generate()?, i64::try_from(now)?)?;
     std::fs::write(dir.join("client.crt"), pair.certificate_pem())?;
     std::fs::write(dir.join("client.key"), pair.key_pem().as_bytes())?;
     Ok(())

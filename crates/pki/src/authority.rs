@@ -1,4 +1,4 @@
-//! CAs: made, read back, and the leaves that they issue.
+//! Creates and loads certificate authorities (CAs), and issues leaf certificates.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,62 +12,61 @@ use rustls_pki_types::CertificateDer;
 
 use crate::{CaBundle, Certificate, CertificatePair, PkiError, PrivateKey};
 
-/// How long before `now` a new certificate begins to hold: room for clocks that go a little slow.
+/// Number of seconds by which `notBefore` is backdated, to tolerate clock skew.
 pub const BACKDATE_SECS: i64 = 300;
 
-/// The last second that a certificate can express: the end of the year 9999.
-const LAST_SECOND: u64 = 253_402_300_799;
+/// The latest Unix time that X.509 can represent: the end of the year 9999.
+const MAX_UNIX_TIME: u64 = 253_402_300_799;
 
-/// A name that a server certificate is for.
+/// A subject alternative name (SAN).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SubjectName {
     /// A DNS name.
     Dns(String),
-    /// An address.
+    /// An IP address.
     Ip(IpAddr),
 }
 
 impl From<&str> for SubjectName {
-    /// An address if it reads as one, else a DNS name.
+    /// Parses `text` as an IP address, falling back to a DNS name.
     fn from(text: &str) -> Self {
         text.parse().map_or_else(|_| SubjectName::Dns(text.to_owned()), SubjectName::Ip)
     }
 }
 
-/// What a leaf is for.
+/// The extended key usage of a leaf certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeafUsage {
-    /// To serve TLS.
+    /// TLS server authentication.
     Server,
-    /// To be a client.
+    /// TLS client authentication.
     Client,
-    /// Both, as etcd peers need.
+    /// Both server and client authentication, as etcd peers require.
     Peer,
 }
 
-/// A leaf certificate to be issued.
+/// The parameters of a leaf certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaf {
-    /// The common name: of a client its user name.
+    /// The common name, which Kubernetes uses as a client's user name.
     pub common_name: String,
-    /// The organization: of a client its group. One at most.
+    /// The organization, which Kubernetes uses as a client's group.
     pub organization: Option<String>,
-    /// What it is for.
     pub usage: LeafUsage,
-    /// The names it is for; of clients usually none.
+    /// The subject alternative names. Usually empty for clients.
     pub names: Vec<SubjectName>,
-    /// How long it holds from now on, in seconds; never beyond the CA.
+    /// The validity period, capped at the CA's expiry.
     pub lifetime_secs: i64,
 }
 
-/// A CA that can issue: certificate and private key.
+/// A CA certificate and its private key.
 #[derive(Clone, Debug)]
 pub struct CertificateAuthority {
     pair: CertificatePair,
 }
 
 impl CertificateAuthority {
-    /// Makes a self-signed CA that holds for `lifetime_secs` from `now` (seconds since 1970) on.
+    /// Creates a self-signed CA that expires `lifetime_secs` after `now` (Unix seconds).
     pub fn new(common_name: &str, key: PrivateKey, now: i64, lifetime_secs: i64) -> Result<Self, PkiError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = distinguished_name(common_name, None);
@@ -76,45 +75,45 @@ impl CertificateAuthority {
             vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         set_validity(&mut params, now - BACKDATE_SECS, now.saturating_add(lifetime_secs))?;
         params.serial_number = Some(serial(&params, &key, &[], common_name));
-        let signed = params.self_signed(&key).map_err(refused("signing a CA certificate"))?;
+        let signed = params.self_signed(&key).map_err(crypto_error("signing a CA certificate"))?;
         let pair = CertificatePair::new(vec![Certificate::from_der(signed.der())?], key)?;
         Ok(CertificateAuthority { pair })
     }
 
-    /// Takes an existing CA.
+    /// Wraps an existing CA certificate and key.
     ///
     /// # Errors
-    /// The certificate is no CA.
+    /// Fails if the certificate is not a CA.
     pub fn from_pair(pair: CertificatePair) -> Result<Self, PkiError> {
-        if !pair.certificate().is_authority() {
+        if !pair.certificate().is_ca() {
             return Err(PkiError::NotAnAuthority { subject: pair.certificate().common_name().to_owned() });
         }
         Ok(CertificateAuthority { pair })
     }
 
-    /// Reads `tls.crt` and `tls.key` of a CA.
+    /// Loads a CA from the contents of `tls.crt` and `tls.key`.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, PkiError> {
         CertificateAuthority::from_pair(CertificatePair::from_pem(certificate, key)?)
     }
 
-    /// Certificate and key.
+    /// Returns the CA's certificate and private key.
     pub fn pair(&self) -> &CertificatePair {
         &self.pair
     }
 
-    /// The certificate.
+    /// Returns the CA certificate.
     pub fn certificate(&self) -> &Certificate {
         self.pair.certificate()
     }
 
-    /// What verifies certificates of this CA.
+    /// Returns a bundle that trusts only this CA.
     pub fn bundle(&self) -> CaBundle {
         CaBundle::new(vec![self.certificate().clone()])
     }
 
-    /// Issues a leaf for `key` at `now`, in seconds since 1970.
+    /// Issues a leaf certificate for `key` at `now` (Unix seconds).
     pub fn issue(&self, leaf: &Leaf, key: PrivateKey, now: i64) -> Result<CertificatePair, PkiError> {
-        let authority = self.certificate();
+        let ca = self.certificate();
         let mut params = CertificateParams::default();
         params.distinguished_name = distinguished_name(&leaf.common_name, leaf.organization.as_deref());
         params.is_ca = IsCa::ExplicitNoCa;
@@ -126,19 +125,19 @@ impl CertificateAuthority {
         };
         params.subject_alt_names = leaf.names.iter().map(alternative_name).collect::<Result<_, _>>()?;
         params.use_authority_key_identifier_extension = true;
-        let not_before = (now - BACKDATE_SECS).max(authority.not_before());
-        let not_after = now.saturating_add(leaf.lifetime_secs).min(authority.not_after());
+        let not_before = (now - BACKDATE_SECS).max(ca.not_before());
+        let not_after = now.saturating_add(leaf.lifetime_secs).min(ca.not_after());
         set_validity(&mut params, not_before, not_after)?;
-        params.serial_number = Some(serial(&params, &key, authority.public_key().der(), &format!("{leaf:?}")));
-        let issuer_der = CertificateDer::from(authority.der());
-        let issuer =
-            Issuer::from_ca_cert_der(&issuer_der, self.pair.key()).map_err(refused("reading the CA certificate"))?;
-        let signed = params.signed_by(&key, &issuer).map_err(refused("signing a certificate"))?;
+        params.serial_number = Some(serial(&params, &key, ca.public_key().der(), &format!("{leaf:?}")));
+        let issuer_der = CertificateDer::from(ca.der());
+        let issuer = Issuer::from_ca_cert_der(&issuer_der, self.pair.key())
+            .map_err(crypto_error("reading the CA certificate"))?;
+        let signed = params.signed_by(&key, &issuer).map_err(crypto_error("signing a certificate"))?;
         CertificatePair::new(vec![Certificate::from_der(signed.der())?], key)
     }
 }
 
-fn refused(operation: &'static str) -> impl Fn(rcgen::Error) -> PkiError {
+fn crypto_error(operation: &'static str) -> impl Fn(rcgen::Error) -> PkiError {
     move |_| PkiError::Crypto { operation }
 }
 
@@ -156,9 +155,9 @@ fn alternative_name(name: &SubjectName) -> Result<SanType, PkiError> {
         SubjectName::Ip(address) => Ok(SanType::IpAddress(*address)),
         SubjectName::Dns(text) => {
             let bad = || PkiError::BadSubjectName { name: text.clone() };
-            let plain = rustls_pki_types::DnsName::try_from(text.trim_start_matches("*.")).is_ok();
+            let valid = rustls_pki_types::DnsName::try_from(text.trim_start_matches("*.")).is_ok();
             let encoded = text.as_str().try_into().map_err(|_| bad())?;
-            if plain { Ok(SanType::DnsName(encoded)) } else { Err(bad()) }
+            if valid { Ok(SanType::DnsName(encoded)) } else { Err(bad()) }
         }
     }
 }
@@ -166,7 +165,7 @@ fn alternative_name(name: &SubjectName) -> Result<SanType, PkiError> {
 fn set_validity(params: &mut CertificateParams, not_before: i64, not_after: i64) -> Result<(), PkiError> {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let since_epoch = |seconds: i64| match u64::try_from(seconds) {
-        Ok(seconds) if seconds <= LAST_SECOND => Ok(Duration::from_secs(seconds)),
+        Ok(seconds) if seconds <= MAX_UNIX_TIME => Ok(Duration::from_secs(seconds)),
         _ => Err(PkiError::TimeOutOfRange),
     };
     params.not_before = epoch + since_epoch(not_before)?;
@@ -174,8 +173,8 @@ fn set_validity(params: &mut CertificateParams, not_before: i64, not_after: i64)
     Ok(())
 }
 
-/// A serial number without a source of randomness: 160 bits of a hash over what tells certificates of one
-/// issuer apart. What is asked for twice has one serial number, different things never.
+/// Derives a 160-bit serial number from a hash of the issuer, key, validity and content. This needs no random source,
+/// and only identical requests get the same serial number.
 fn serial(params: &CertificateParams, key: &PrivateKey, issuer: &[u8], content: &str) -> SerialNumber {
     let mut context = Context::new(&SHA256);
     let validity = format!("{}-{}", params.not_before.unix_timestamp(), params.not_after.unix_timestamp());
@@ -184,7 +183,7 @@ fn serial(params: &CertificateParams, key: &PrivateKey, issuer: &[u8], content: 
         context.update(part);
     }
     let mut bytes = context.finish().as_ref()[..20].to_vec();
-    // Positive and of full length, as RFC 5280, section 4.1.2.2 wants it.
+    // Make the number positive and 20 bytes long (RFC 5280, section 4.1.2.2).
     bytes[0] = (bytes[0] & 0x7f) | 0x40;
     SerialNumber::from(bytes)
 }

@@ -1,5 +1,4 @@
-//! Certificates as they are read: what they say about their subject and when they hold. Whether to
-//! believe it is the business of [`crate::CaBundle`].
+//! Parsed X.509 certificates. Parsing does not establish trust: use [`crate::CaBundle`] to verify a chain.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -12,21 +11,21 @@ use zeroize::Zeroizing;
 use crate::key::encode_pem;
 use crate::{PkiError, PrivateKey, PublicKey};
 
-/// A certificate, read. Cheap to clone.
+/// A parsed certificate. Cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
     der: Arc<[u8]>,
-    facts: Arc<Facts>,
+    fields: Arc<Fields>,
 }
 
 #[derive(PartialEq, Eq)]
-struct Facts {
+struct Fields {
     common_name: String,
     organizations: Vec<String>,
     serial: Vec<u8>,
     not_before: i64,
     not_after: i64,
-    is_authority: bool,
+    is_ca: bool,
     dns_names: Vec<String>,
     ip_addresses: Vec<IpAddr>,
     public_key: PublicKey,
@@ -36,15 +35,15 @@ struct Facts {
 impl fmt::Debug for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Certificate")
-            .field("common_name", &self.facts.common_name)
-            .field("organizations", &self.facts.organizations)
-            .field("not_after", &self.facts.not_after)
+            .field("common_name", &self.fields.common_name)
+            .field("organizations", &self.fields.organizations)
+            .field("not_after", &self.fields.not_after)
             .finish_non_exhaustive()
     }
 }
 
 impl Certificate {
-    /// Reads a DER certificate.
+    /// Parses a DER certificate.
     pub fn from_der(der: &[u8]) -> Result<Self, PkiError> {
         let malformed = |reason: &dyn fmt::Display| PkiError::malformed("certificate", reason);
         let (rest, parsed) = X509Certificate::from_der(der).map_err(|error| malformed(&error))?;
@@ -53,113 +52,113 @@ impl Certificate {
         }
         let subject = parsed.subject();
         let text = |attribute: &x509_parser::x509::AttributeTypeAndValue<'_>| attribute.as_str().map(str::to_owned);
-        // The last common name counts, as in Go's crypto/x509.
+        // The last common name wins, as in Go's crypto/x509.
         let common_name = subject.iter_common_name().last().map(text).transpose();
         let organizations = subject.iter_organization().map(text).collect::<Result<Vec<_>, _>>();
         let (mut dns_names, mut ip_addresses) = (Vec::new(), Vec::new());
-        let alternative = parsed.subject_alternative_name().map_err(|error| malformed(&error))?;
-        for name in alternative.iter().flat_map(|extension| &extension.value.general_names) {
+        let san = parsed.subject_alternative_name().map_err(|error| malformed(&error))?;
+        for name in san.iter().flat_map(|extension| &extension.value.general_names) {
             match name {
                 GeneralName::DNSName(name) => dns_names.push((*name).to_owned()),
                 GeneralName::IPAddress(bytes) => ip_addresses.extend(address(bytes)),
                 _ => {}
             }
         }
-        let authority = parsed.basic_constraints().map_err(|error| malformed(&error))?;
-        let facts = Facts {
+        let constraints = parsed.basic_constraints().map_err(|error| malformed(&error))?;
+        let fields = Fields {
             common_name: common_name.map_err(|error| malformed(&error))?.unwrap_or_default(),
             organizations: organizations.map_err(|error| malformed(&error))?,
             serial: parsed.tbs_certificate.raw_serial().to_vec(),
             not_before: parsed.validity().not_before.timestamp(),
             not_after: parsed.validity().not_after.timestamp(),
-            is_authority: authority.is_some_and(|extension| extension.value.ca),
+            is_ca: constraints.is_some_and(|extension| extension.value.ca),
             dns_names,
             ip_addresses,
             public_key: PublicKey::from_der(parsed.public_key().raw)?,
             self_issued: parsed.subject().as_raw() == parsed.issuer().as_raw(),
         };
-        Ok(Certificate { der: Arc::from(der), facts: Arc::new(facts) })
+        Ok(Certificate { der: Arc::from(der), fields: Arc::new(fields) })
     }
 
-    /// Reads the first certificate of a PEM file.
+    /// Parses the first certificate in a PEM file.
     pub fn from_pem(text: &str) -> Result<Self, PkiError> {
         let all = Certificate::all_from_pem(text)?;
         all.into_iter().next().ok_or(PkiError::NoPemBlock { wanted: "CERTIFICATE" })
     }
 
-    /// Reads every certificate of a PEM file.
+    /// Parses every certificate in a PEM file.
     pub fn all_from_pem(text: &str) -> Result<Vec<Self>, PkiError> {
         let blocks = pem::parse_many(text).map_err(|_| PkiError::malformed("certificate", "not PEM"))?;
         let certificates = blocks.iter().filter(|block| block.tag() == "CERTIFICATE");
         certificates.map(|block| Certificate::from_der(block.contents())).collect()
     }
 
-    /// The certificate as PEM.
+    /// Encodes the certificate as PEM.
     pub fn to_pem(&self) -> String {
         encode_pem(&pem::Pem::new("CERTIFICATE", self.der.to_vec()))
     }
 
-    /// The certificate as DER.
+    /// Returns the DER encoding.
     pub fn der(&self) -> &[u8] {
         &self.der
     }
 
-    /// The common name of the subject: the user name of a client. Empty if there is none.
+    /// Returns the subject's common name (a client's user name), or an empty string.
     pub fn common_name(&self) -> &str {
-        &self.facts.common_name
+        &self.fields.common_name
     }
 
-    /// The organizations of the subject: the groups of a client.
+    /// Returns the subject's organizations (a client's groups).
     pub fn organizations(&self) -> &[String] {
-        &self.facts.organizations
+        &self.fields.organizations
     }
 
-    /// The serial number, big-endian.
+    /// Returns the big-endian serial number.
     pub fn serial(&self) -> &[u8] {
-        &self.facts.serial
+        &self.fields.serial
     }
 
-    /// When it begins to hold, in seconds since 1970.
+    /// Returns the start of the validity period, in Unix seconds.
     pub fn not_before(&self) -> i64 {
-        self.facts.not_before
+        self.fields.not_before
     }
 
-    /// The last second in which it holds, since 1970.
+    /// Returns the inclusive end of the validity period, in Unix seconds.
     pub fn not_after(&self) -> i64 {
-        self.facts.not_after
+        self.fields.not_after
     }
 
-    /// Whether it holds at `now`, in seconds since 1970.
-    pub fn holds_at(&self, now: i64) -> bool {
-        (self.facts.not_before..=self.facts.not_after).contains(&now)
+    /// Returns whether `now` (Unix seconds) is within the validity period.
+    pub fn is_valid_at(&self, now: i64) -> bool {
+        (self.fields.not_before..=self.fields.not_after).contains(&now)
     }
 
-    /// Whether it may be used as a CA.
-    pub fn is_authority(&self) -> bool {
-        self.facts.is_authority
+    /// Returns whether the basic constraints mark the certificate as a CA.
+    pub fn is_ca(&self) -> bool {
+        self.fields.is_ca
     }
 
-    /// Whether subject and issuer have the same name, as roots do.
+    /// Returns whether the subject equals the issuer, as in a root certificate.
     pub fn is_self_issued(&self) -> bool {
-        self.facts.self_issued
+        self.fields.self_issued
     }
 
-    /// The DNS names that it is for.
+    /// Returns the DNS subject alternative names.
     pub fn dns_names(&self) -> &[String] {
-        &self.facts.dns_names
+        &self.fields.dns_names
     }
 
-    /// The addresses that it is for.
+    /// Returns the IP subject alternative names.
     pub fn ip_addresses(&self) -> &[IpAddr] {
-        &self.facts.ip_addresses
+        &self.fields.ip_addresses
     }
 
-    /// The public key that it is about.
+    /// Returns the subject's public key.
     pub fn public_key(&self) -> &PublicKey {
-        &self.facts.public_key
+        &self.fields.public_key
     }
 
-    /// SHA-256 of the DER form, in lower-case hex.
+    /// Returns the SHA-256 digest of the DER encoding, in lowercase hex.
     pub fn fingerprint(&self) -> String {
         digest(&SHA256, &self.der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
     }
@@ -173,7 +172,7 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// A certificate with its chain and private key, as a Secret of type `kubernetes.io/tls` holds it.
+/// A certificate chain and its private key, as stored in a `kubernetes.io/tls` Secret.
 #[derive(Clone, Debug)]
 pub struct CertificatePair {
     chain: Vec<Certificate>,
@@ -181,10 +180,10 @@ pub struct CertificatePair {
 }
 
 impl CertificatePair {
-    /// Puts a certificate and its key together; intermediate certificates follow in `chain`.
+    /// Pairs a chain, leaf first, with the leaf's private key.
     ///
     /// # Errors
-    /// The chain is empty, or the key does not belong to the first certificate.
+    /// Fails if the chain is empty or the key does not match the leaf.
     pub fn new(chain: Vec<Certificate>, key: PrivateKey) -> Result<Self, PkiError> {
         let leaf = chain.first().ok_or(PkiError::NoPemBlock { wanted: "CERTIFICATE" })?;
         if leaf.public_key() != key.public_key() {
@@ -193,32 +192,32 @@ impl CertificatePair {
         Ok(CertificatePair { chain, key })
     }
 
-    /// Reads `tls.crt` and `tls.key`.
+    /// Parses the contents of `tls.crt` and `tls.key`.
     pub fn from_pem(certificates: &str, key: &str) -> Result<Self, PkiError> {
         CertificatePair::new(Certificate::all_from_pem(certificates)?, PrivateKey::from_pem(key)?)
     }
 
-    /// The certificate itself.
+    /// Returns the leaf certificate.
     pub fn certificate(&self) -> &Certificate {
         &self.chain[0]
     }
 
-    /// The certificate and what was sent along with it.
+    /// Returns the leaf followed by any intermediate certificates.
     pub fn chain(&self) -> &[Certificate] {
         &self.chain
     }
 
-    /// Its private key.
+    /// Returns the leaf's private key.
     pub fn key(&self) -> &PrivateKey {
         &self.key
     }
 
-    /// `tls.crt`
+    /// Encodes the chain for `tls.crt`.
     pub fn certificate_pem(&self) -> String {
         self.chain.iter().map(Certificate::to_pem).collect()
     }
 
-    /// `tls.key`
+    /// Encodes the private key for `tls.key`.
     pub fn key_pem(&self) -> Zeroizing<String> {
         self.key.to_pem()
     }

@@ -1,4 +1,4 @@
-//! Whether a certificate is to be believed: chains are checked against the CAs of one bundle.
+//! Verification of certificate chains against a CA bundle.
 
 use std::time::Duration;
 
@@ -7,92 +7,87 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use crate::Certificate;
 
-/// Why a chain was not believed.
+/// A chain verification failure.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChainError {
-    /// No certificate was shown.
+    /// The peer presented no certificate.
     #[error("no certificate")]
     NoCertificate,
-    /// The bundle is empty: nobody is believed.
-    #[error("there is no CA to check the certificate against")]
+    /// The bundle contains no currently valid CA.
+    #[error("no valid CA is available to verify the certificate")]
     NoAuthority,
-    /// It is not valid any more, or not yet.
-    #[error("the certificate is not valid at this time")]
+    /// The certificate has expired or is not yet valid.
+    #[error("the certificate has expired or is not yet valid")]
     OutsideValidity,
-    /// No path leads from it to a CA of the bundle.
-    #[error("the certificate was not issued by a CA that is trusted here")]
+    /// The chain does not lead to a CA in the bundle.
+    #[error("the certificate is not signed by a trusted CA")]
     UnknownIssuer,
-    /// It must not be used for this.
-    #[error("the certificate does not allow this use")]
+    /// The certificate lacks the required extended key usage.
+    #[error("the certificate lacks the required extended key usage")]
     WrongUsage,
-    /// Something else about it is wrong.
+    /// Verification failed for another reason.
     #[error("the certificate cannot be verified: {reason}")]
-    Invalid {
-        /// What.
-        reason: String,
-    },
+    Invalid { reason: String },
 }
 
-/// The CAs that certificates are checked against: one, or several while one replaces another.
+/// A set of trusted CAs. It contains more than one during CA rotation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CaBundle {
     authorities: Vec<Certificate>,
 }
 
 impl CaBundle {
-    /// A bundle of these CAs.
+    /// Creates a bundle that trusts `authorities`.
     pub fn new(authorities: Vec<Certificate>) -> Self {
         CaBundle { authorities }
     }
 
-    /// Reads a PEM file of CA certificates.
+    /// Parses a PEM file of CA certificates.
     pub fn from_pem(text: &str) -> Result<Self, crate::PkiError> {
         Ok(CaBundle { authorities: Certificate::all_from_pem(text)? })
     }
 
-    /// The CAs.
+    /// Returns the CA certificates.
     pub fn authorities(&self) -> &[Certificate] {
         &self.authorities
     }
 
-    /// The bundle as PEM.
+    /// Encodes the bundle as PEM.
     pub fn to_pem(&self) -> String {
         self.authorities.iter().map(Certificate::to_pem).collect()
     }
 
-    /// Whether `chain` (the leaf first, as DER) proves a client at `now`, in seconds since 1970.
+    /// Verifies a client's chain, leaf first, at `now` (Unix seconds).
     pub fn verify_client(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), ChainError> {
         self.verify(chain, now, KeyUsage::client_auth())
     }
 
-    /// Whether `chain` (the leaf first, as DER) proves a server at `now`, in seconds since 1970. That the
-    /// server's name is the one wanted is not checked.
+    /// Verifies a server's chain, leaf first, at `now` (Unix seconds). Does not verify the host name.
     pub fn verify_server(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), ChainError> {
         self.verify(chain, now, KeyUsage::server_auth())
     }
 
     fn verify(&self, chain: &[CertificateDer<'_>], now: i64, usage: KeyUsage) -> Result<(), ChainError> {
         let (leaf, intermediates) = chain.split_first().ok_or(ChainError::NoCertificate)?;
-        let roots: Vec<CertificateDer<'_>> =
-            self.authorities.iter().map(|authority| CertificateDer::from(authority.der())).collect();
-        // An expired CA is no anchor: webpki leaves the validity of anchors to its caller.
-        let holding = self.authorities.iter().zip(&roots).filter(|(authority, _)| authority.holds_at(now));
-        let anchors = holding
-            .filter(|(authority, _)| authority.is_authority())
+        let roots: Vec<CertificateDer<'_>> = self.authorities.iter().map(|ca| CertificateDer::from(ca.der())).collect();
+        // Exclude expired CAs, because webpki does not check the validity period of trust anchors.
+        let valid = self.authorities.iter().zip(&roots).filter(|(ca, _)| ca.is_valid_at(now));
+        let anchors = valid
+            .filter(|(ca, _)| ca.is_ca())
             .filter_map(|(_, root)| webpki::anchor_from_trusted_cert(root).ok())
             .collect::<Vec<_>>();
         if anchors.is_empty() {
             return Err(ChainError::NoAuthority);
         }
-        let end_entity = EndEntityCert::try_from(leaf).map_err(explain)?;
+        let end_entity = EndEntityCert::try_from(leaf).map_err(to_chain_error)?;
         let at = UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(now).unwrap_or(0)));
         let checked =
             end_entity.verify_for_usage(webpki::ALL_VERIFICATION_ALGS, &anchors, intermediates, at, usage, None, None);
-        checked.map(|_| ()).map_err(explain)
+        checked.map(|_| ()).map_err(to_chain_error)
     }
 }
 
-fn explain(error: webpki::Error) -> ChainError {
+fn to_chain_error(error: webpki::Error) -> ChainError {
     match error {
         webpki::Error::CertExpired { .. }
         | webpki::Error::CertNotValidYet { .. }

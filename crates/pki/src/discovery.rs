@@ -1,5 +1,5 @@
-//! What others verify tokens with: the key set (RFC 7517) and the issuer's metadata (OpenID Connect
-//! Discovery 1.0), as kube-apiserver publishes them.
+//! Service account issuer discovery, as served by kube-apiserver: the JSON Web Key Set (RFC 7517) and the issuer
+//! metadata (OpenID Connect Discovery 1.0).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,18 +10,18 @@ use crate::PublicKey;
 use crate::key::PublicKeyKind;
 use crate::token::algorithm;
 
-/// Where the metadata lies, below the issuer.
+/// Path of the discovery document, relative to the issuer URL.
 pub const ISSUER_DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
-/// Where the key set lies.
+/// Path of the JSON Web Key Set.
 pub const JWKS_PATH: &str = "/openid/v1/jwks";
 
-/// The key set document.
+/// Renders the JSON Web Key Set for `keys`.
 pub fn jwks(keys: &[PublicKey]) -> String {
     let keys: Vec<Value> = keys.iter().filter_map(json_web_key).collect();
     json!({ "keys": keys }).to_string()
 }
 
-/// The metadata of an issuer whose key set is at `jwks_uri`.
+/// Renders the discovery document of an issuer whose key set is at `jwks_uri`.
 pub fn issuer_metadata(issuer: &str, jwks_uri: &str, keys: &[PublicKey]) -> String {
     let mut algorithms: Vec<&str> = keys.iter().filter_map(|key| algorithm(key).map(algorithm_name)).collect();
     algorithms.sort_unstable();

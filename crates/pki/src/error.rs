@@ -1,49 +1,43 @@
-//! What can go wrong with keys and certificates. No variant carries key material.
+//! Errors for keys and certificates. No variant contains key material.
 
-/// An operation on keys or certificates that failed.
+/// An error from a key or certificate operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PkiError {
-    /// A PEM file without a block of the kind looked for.
+    /// The PEM file has no block of the expected type.
     #[error("no PEM block of type {wanted} found")]
     NoPemBlock {
-        /// `CERTIFICATE`, `PRIVATE KEY`, `PUBLIC KEY`.
+        /// The expected type: `CERTIFICATE`, `PRIVATE KEY` or `PUBLIC KEY`.
         wanted: &'static str,
     },
-    /// Bytes that are no such thing.
+    /// The input cannot be parsed.
     #[error("malformed {what}: {reason}")]
     Malformed {
-        /// `certificate`, `private key`, …
+        /// The kind of input, such as `certificate` or `private key`.
         what: &'static str,
-        /// Why, without quoting the bytes.
+        /// The cause. It never quotes the input.
         reason: String,
     },
-    /// A key of a kind that is not supported.
+    /// The key's algorithm or size is not supported.
     #[error("unsupported key: want ECDSA P-256 or P-384, or RSA of 2048 to 8192 bits")]
     UnsupportedKey,
-    /// Certificate and private key do not belong together.
+    /// The private key does not match the certificate's public key.
     #[error("the private key does not belong to the certificate")]
     KeyMismatch,
-    /// The issuer is no CA, or may not sign certificates.
+    /// The issuer is not a CA that may sign certificates.
     #[error("the certificate of {subject} is not a CA that may sign certificates")]
     NotAnAuthority {
-        /// The common name of the would-be issuer.
+        /// The issuer's common name.
         subject: String,
     },
-    /// A name that no certificate can carry.
-    #[error("{name:?} cannot stand in a certificate as a DNS name or IP address")]
-    BadSubjectName {
-        /// The name.
-        name: String,
-    },
-    /// A time that certificates cannot express.
-    #[error("the validity of a certificate lies out of range")]
+    /// A subject alternative name is invalid.
+    #[error("subject alternative name {name:?} is not a valid DNS name or IP address")]
+    BadSubjectName { name: String },
+    /// The validity period cannot be encoded.
+    #[error("the certificate's validity period must be within the years 1970 to 9999")]
     TimeOutOfRange,
-    /// The cryptographic library refused.
+    /// The cryptographic library returned an error.
     #[error("{operation} failed")]
-    Crypto {
-        /// What was being done.
-        operation: &'static str,
-    },
+    Crypto { operation: &'static str },
 }
 
 impl PkiError {

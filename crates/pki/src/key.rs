@@ -1,5 +1,4 @@
-//! Private and public keys: made, read, written. Private keys are wiped from memory when dropped and
-//! shown nowhere.
+//! Key generation, parsing and encoding. Private keys are zeroized on drop and omitted from `Debug` output.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,13 +18,13 @@ use zeroize::Zeroizing;
 
 use crate::PkiError;
 
-/// Gives new private keys.
+/// A source of private keys.
 pub trait KeySource: fmt::Debug + Send + Sync + 'static {
-    /// A key that nobody else has.
+    /// Generates a unique private key.
     fn generate(&self) -> Result<PrivateKey, PkiError>;
 }
 
-/// New ECDSA P-256 keys from the system's randomness.
+/// A source of ECDSA P-256 keys that uses the system's random number generator.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RandomKeys;
 
@@ -33,11 +32,11 @@ impl KeySource for RandomKeys {
     fn generate(&self) -> Result<PrivateKey, PkiError> {
         let failed = |_| PkiError::Crypto { operation: "generating an ECDSA key" };
         let pair = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).map_err(failed)?;
-        PrivateKey::of(Pair::P256(pair))
+        PrivateKey::from_pair(Pair::P256(pair))
     }
 }
 
-/// A private key: ECDSA P-256, or, where somebody supplies it, P-384 or RSA. Cheap to clone.
+/// A private key. Generated keys are ECDSA P-256, and imported keys may also be P-384 or RSA. Cheap to clone.
 #[derive(Clone)]
 pub struct PrivateKey {
     shared: Arc<Shared>,
@@ -62,7 +61,7 @@ impl fmt::Debug for PrivateKey {
 }
 
 impl PrivateKey {
-    fn of(pair: Pair) -> Result<Self, PkiError> {
+    fn from_pair(pair: Pair) -> Result<Self, PkiError> {
         let failed = |_| PkiError::Crypto { operation: "encoding a private key" };
         let pkcs8 = match &pair {
             Pair::P256(pair) | Pair::P384(pair) => Zeroizing::new(pair.to_pkcs8v1().map_err(failed)?.as_ref().to_vec()),
@@ -79,8 +78,8 @@ impl PrivateKey {
         Ok(PrivateKey { shared: Arc::new(Shared { pair, pkcs8, public }) })
     }
 
-    /// Reads a key in PKCS #8, SEC 1 (`EC PRIVATE KEY`) or PKCS #1 (`RSA PRIVATE KEY`) form; other blocks
-    /// of the file, certificates and EC parameters, are passed over.
+    /// Parses a PKCS #8, SEC 1 (`EC PRIVATE KEY`) or PKCS #1 (`RSA PRIVATE KEY`) key. Ignores other PEM blocks, such as
+    /// certificates and EC parameters.
     pub fn from_pem(text: &str) -> Result<Self, PkiError> {
         let blocks = pem::parse_many(text).map_err(|_| PkiError::malformed("private key", "not PEM"))?;
         let block = blocks.into_iter().find(|block| block.tag().ends_with("PRIVATE KEY"));
@@ -93,27 +92,27 @@ impl PrivateKey {
             EcdsaKeyPair::from_pkcs8(algorithm, der).or_else(|_| EcdsaKeyPair::from_private_key_der(algorithm, der))
         };
         if let Ok(pair) = ecdsa(&ECDSA_P256_SHA256_ASN1_SIGNING) {
-            return PrivateKey::of(Pair::P256(pair));
+            return PrivateKey::from_pair(Pair::P256(pair));
         }
         if let Ok(pair) = ecdsa(&ECDSA_P384_SHA384_ASN1_SIGNING) {
-            return PrivateKey::of(Pair::P384(pair));
+            return PrivateKey::from_pair(Pair::P384(pair));
         }
         let rsa = RsaKeyPair::from_pkcs8(der).or_else(|_| RsaKeyPair::from_der(der));
-        PrivateKey::of(Pair::Rsa(rsa.map_err(|_| PkiError::UnsupportedKey)?))
+        PrivateKey::from_pair(Pair::Rsa(rsa.map_err(|_| PkiError::UnsupportedKey)?))
     }
 
-    /// The key in PKCS #8 form as PEM.
+    /// Encodes the key as PKCS #8 PEM.
     pub fn to_pem(&self) -> Zeroizing<String> {
         let block = pem::Pem::new("PRIVATE KEY", self.shared.pkcs8.to_vec());
         Zeroizing::new(encode_pem(&block))
     }
 
-    /// The key in PKCS #8 form.
+    /// Returns the PKCS #8 DER encoding.
     pub fn pkcs8(&self) -> &[u8] {
         &self.shared.pkcs8
     }
 
-    /// Its public half.
+    /// Returns the matching public key.
     pub fn public_key(&self) -> &PublicKey {
         &self.shared.public
     }
@@ -165,12 +164,12 @@ pub struct PublicKey {
     kind: PublicKeyKind,
 }
 
-/// What kind of key, and the key itself as its kind writes it.
+/// A public key's algorithm and raw components.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum PublicKeyKind {
-    /// The point, uncompressed: 4, x, y.
+    /// The uncompressed point: `0x04`, x, y.
     P256(Arc<[u8]>),
-    /// The point, uncompressed.
+    /// The uncompressed point.
     P384(Arc<[u8]>),
     /// Modulus and exponent, big-endian without leading zeros.
     Rsa { modulus: Arc<[u8]>, exponent: Arc<[u8]> },
@@ -183,7 +182,7 @@ impl fmt::Debug for PublicKey {
 }
 
 impl PublicKey {
-    /// Reads a SubjectPublicKeyInfo (RFC 5280, section 4.1).
+    /// Parses a SubjectPublicKeyInfo (RFC 5280, section 4.1).
     pub fn from_der(spki: &[u8]) -> Result<Self, PkiError> {
         let (rest, parsed) =
             SubjectPublicKeyInfo::from_der(spki).map_err(|error| PkiError::malformed("public key", error))?;
@@ -206,14 +205,14 @@ impl PublicKey {
         Ok(PublicKey { spki: Arc::from(spki), kind })
     }
 
-    /// Reads the first public key of a PEM file: a `PUBLIC KEY`, or that of a `CERTIFICATE`.
+    /// Returns the first key that [`PublicKey::all_from_pem`] finds.
     pub fn from_pem(text: &str) -> Result<Self, PkiError> {
         let keys = PublicKey::all_from_pem(text)?;
         keys.into_iter().next().ok_or(PkiError::NoPemBlock { wanted: "PUBLIC KEY" })
     }
 
-    /// Reads every public key of a PEM file, those of private keys and certificates included, as
-    /// kube-apiserver's `--service-account-key-file` does.
+    /// Parses every public key in a PEM file, including those in private keys and certificates, like kube-apiserver's
+    /// `--service-account-key-file`.
     pub fn all_from_pem(text: &str) -> Result<Vec<Self>, PkiError> {
         let blocks = pem::parse_many(text).map_err(|_| PkiError::malformed("public key", "not PEM"))?;
         let mut keys = Vec::new();
@@ -230,18 +229,18 @@ impl PublicKey {
         Ok(keys)
     }
 
-    /// The key as PEM (`PUBLIC KEY`).
+    /// Encodes the key as a `PUBLIC KEY` PEM block.
     pub fn to_pem(&self) -> String {
         encode_pem(&pem::Pem::new("PUBLIC KEY", self.spki.to_vec()))
     }
 
-    /// The key as SubjectPublicKeyInfo.
+    /// Returns the DER-encoded SubjectPublicKeyInfo.
     pub fn der(&self) -> &[u8] {
         &self.spki
     }
 
-    /// The `kid` of tokens signed with its private half: SHA-256 of the SubjectPublicKeyInfo, base64url, as
-    /// `k8s.io/kubernetes/pkg/serviceaccount` computes it.
+    /// Returns the JWT `kid`: the base64url SHA-256 digest of the SubjectPublicKeyInfo, as in
+    /// `k8s.io/kubernetes/pkg/serviceaccount`.
     pub fn key_id(&self) -> String {
         URL_SAFE_NO_PAD.encode(digest(&SHA256, &self.spki))
     }
@@ -251,7 +250,7 @@ impl PublicKey {
     }
 }
 
-/// The SHA-256 of `bytes`: for names that are to be told apart, not for secrets.
+/// Returns the SHA-256 digest of `bytes`. Use it to derive unique names, not to protect secrets.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     let mut out = [0; 32];
     out.copy_from_slice(digest(&SHA256, bytes).as_ref());
@@ -263,7 +262,7 @@ fn without_leading_zeros(bytes: &[u8]) -> &[u8] {
     &bytes[start..]
 }
 
-/// PEM with the line ends that every tool takes.
+/// Encodes a PEM block with LF line endings, which all tools accept.
 pub(crate) fn encode_pem(block: &pem::Pem) -> String {
     pem::encode_config(block, pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF))
 }

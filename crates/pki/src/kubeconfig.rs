@@ -1,4 +1,4 @@
-//! Kubeconfig files as they are written: one cluster, one user, one context.
+//! Renders kubeconfig files with one cluster, one user and one context.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -12,36 +12,33 @@ use crate::CertificatePair;
 /// A kubeconfig with one context.
 #[derive(Clone, Debug)]
 pub struct Kubeconfig {
-    /// What cluster, user and context are called.
+    /// The name of the cluster, user and context.
     pub name: String,
-    /// The URL, with path prefix if there is one.
+    /// The API server URL, including any path prefix.
     pub server: String,
-    /// The CAs of the server's certificate as PEM; `None` leaves it to the system's.
+    /// The PEM CA bundle for the server. `None` uses the system's trust store.
     pub ca_pem: Option<String>,
-    /// The name to ask for and expect in TLS, where it is not the URL's host.
+    /// The name for SNI and certificate verification, if it differs from the URL's host.
     pub tls_server_name: Option<String>,
-    /// The namespace of the context.
+    /// The context's default namespace.
     pub namespace: Option<String>,
-    /// How to prove who one is.
     pub user: KubeconfigUser,
 }
 
-/// The user of a kubeconfig.
+/// The credentials in a kubeconfig.
 #[derive(Clone)]
 pub enum KubeconfigUser {
     /// A bearer token.
     Token(Zeroizing<String>),
     /// A client certificate.
     ClientCertificate(CertificatePair),
-    /// A program that prints an ExecCredential (`client.authentication.k8s.io/v1`).
+    /// A credential plugin that prints an ExecCredential (`client.authentication.k8s.io/v1`).
     Exec {
-        /// The program.
         command: String,
-        /// Its arguments.
         args: Vec<String>,
-        /// Whether it may ask the user for something, where there is one to be asked.
+        /// Whether the plugin may prompt the user when a terminal is available.
         interactive: bool,
-        /// What to tell a user who lacks the program.
+        /// The message to show if the plugin is not installed.
         install_hint: Option<String>,
     },
 }
@@ -59,8 +56,8 @@ impl fmt::Debug for KubeconfigUser {
 }
 
 impl KubeconfigUser {
-    /// A user of an OpenID Connect issuer: kubectl's plugin `oidc-login` (github.com/int128/kubelogin) has them
-    /// log in there and keeps what it is given.
+    /// Returns credentials that use the kubectl plugin `oidc-login` (github.com/int128/kubelogin) to log in to an
+    /// OpenID Connect issuer and cache the token.
     pub fn oidc(issuer: &str, client_id: &str, extra_scopes: &[String]) -> Self {
         let mut args = vec!["oidc-login".to_owned(), "get-token".to_owned()];
         args.push(format!("--oidc-issuer-url={issuer}"));
@@ -78,24 +75,24 @@ impl KubeconfigUser {
 }
 
 impl Kubeconfig {
-    /// The file, as YAML.
+    /// Renders the kubeconfig as YAML.
     pub fn to_yaml(&self) -> Zeroizing<String> {
         let mut out = Zeroizing::new(String::with_capacity(4096));
         let name = quote(&self.name);
         out.push_str("apiVersion: v1\nkind: Config\nclusters:\n- cluster:\n");
-        member(&mut out, "server", &self.server);
+        write_field(&mut out, "server", &self.server);
         if let Some(ca) = &self.ca_pem {
-            member(&mut out, "certificate-authority-data", &STANDARD.encode(ca));
+            write_field(&mut out, "certificate-authority-data", &STANDARD.encode(ca));
         }
         if let Some(server_name) = &self.tls_server_name {
-            member(&mut out, "tls-server-name", server_name);
+            write_field(&mut out, "tls-server-name", server_name);
         }
         out.extend(["  name: ", &name, "\ncontexts:\n- context:\n"]);
-        member(&mut out, "cluster", &self.name);
+        write_field(&mut out, "cluster", &self.name);
         if let Some(namespace) = &self.namespace {
-            member(&mut out, "namespace", namespace);
+            write_field(&mut out, "namespace", namespace);
         }
-        member(&mut out, "user", &self.name);
+        write_field(&mut out, "user", &self.name);
         out.extend(["  name: ", &name, "\ncurrent-context: ", &name]);
         out.push_str("\npreferences: {}\nusers:\n- name: ");
         out.extend([&name, "\n  user:\n"]);
@@ -107,11 +104,11 @@ impl Kubeconfig {
 impl KubeconfigUser {
     fn write(&self, out: &mut Zeroizing<String>) {
         match self {
-            KubeconfigUser::Token(token) => member(out, "token", token),
+            KubeconfigUser::Token(token) => write_field(out, "token", token),
             KubeconfigUser::ClientCertificate(pair) => {
-                member(out, "client-certificate-data", &STANDARD.encode(pair.certificate_pem()));
+                write_field(out, "client-certificate-data", &STANDARD.encode(pair.certificate_pem()));
                 let key = Zeroizing::new(STANDARD.encode(pair.key_pem().as_bytes()));
-                member(out, "client-key-data", &key);
+                write_field(out, "client-key-data", &key);
             }
             KubeconfigUser::Exec { command, args, interactive, install_hint } => {
                 out.push_str("    exec:\n      apiVersion: client.authentication.k8s.io/v1\n");
@@ -130,20 +127,19 @@ impl KubeconfigUser {
     }
 }
 
-fn member(out: &mut Zeroizing<String>, key: &str, value: &str) {
+fn write_field(out: &mut Zeroizing<String>, key: &str, value: &str) {
     out.extend(["    ", key, ": "]);
     let quoted = Zeroizing::new(quote(value));
     out.extend([quoted.as_str(), "\n"]);
 }
 
-/// A scalar that every YAML reader takes for text: plain where nothing in it has a meaning, else quoted as
-/// in JSON, which YAML contains.
+/// Formats `text` so that every YAML parser reads it as a string. Uses JSON quoting unless a plain scalar is safe.
 fn quote(text: &str) -> String {
-    let harmless = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./=+:".contains(&byte);
-    let begins_well = text.bytes().next().is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'/');
+    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./=+:".contains(&byte);
+    let safe_start = text.bytes().next().is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'/');
     let reserved = ["null", "true", "false", "yes", "no", "on", "off", "y", "n"];
-    let plain = begins_well
-        && text.bytes().all(harmless)
+    let plain = safe_start
+        && text.bytes().all(is_safe)
         && !text.ends_with(':')
         && !reserved.contains(&text.to_ascii_lowercase().as_str());
     if plain {

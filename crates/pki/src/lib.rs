@@ -1,12 +1,12 @@
-//! Keys, certificates, service-account tokens and kubeconfigs.
+//! Keys, certificates, service account tokens and kubeconfigs.
 //!
-//! Everything here is a function of its arguments: the time is handed in, and new keys come from a
-//! [`KeySource`], so a simulation can supply both. Where credentials are kept, when they are renewed and
-//! who may have them is decided elsewhere.
+//! Callers pass in the current time and generate keys through a [`KeySource`], so a simulation can control both.
+//! Storage, rotation and authorization of credentials are outside this crate.
 
 mod authority;
 mod certificate;
 mod chain;
+mod deprecated;
 mod discovery;
 mod error;
 mod key;

@@ -1,5 +1,5 @@
-//! Service-account tokens: JSON web tokens (RFC 7519) with Kubernetes' claims, signed with ES256 (or RS256
-//! where the key is RSA). Whether the account that a token names still exists is for the caller to ask.
+//! Service account tokens: JSON Web Tokens (RFC 7519) with Kubernetes claims, signed with ECDSA or RSA. The caller must
+//! check that the ServiceAccount still exists.
 
 use std::fmt;
 
@@ -13,26 +13,26 @@ use zeroize::Zeroizing;
 use crate::key::{Pair, PublicKeyKind};
 use crate::{PkiError, PrivateKey, PublicKey};
 
-/// Longer tokens are refused before they are parsed: Kubernetes' own stay below 2 KiB, and headers are
-/// bounded anyhow.
+/// Size above which a token is rejected without parsing. Kubernetes tokens are smaller than 2 KiB, and HTTP headers
+/// have their own limit.
 const MAX_TOKEN_BYTES: usize = 16 << 10;
 
-/// The issuer of tokens that lie in Secrets, whatever the issuer of others is called.
+/// The fixed issuer of legacy, Secret-based tokens.
 pub const SECRET_TOKEN_ISSUER: &str = "kubernetes/serviceaccount";
 
-/// Why a token was not believed. The token itself is in none of them.
+/// A token verification failure. No variant contains the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// It is no JSON web token, or one without the claims of a service-account token.
+    /// The token is not a JWT or lacks the service account claims.
     #[error("the token is malformed")]
     Malformed,
-    /// None of the keys made its signature.
-    #[error("the token was not signed by a key that is trusted here")]
+    /// No trusted key matches the signature.
+    #[error("the token is not signed by a trusted key")]
     BadSignature,
-    /// Its time is over.
+    /// The `exp` time has been reached.
     #[error("service account token has expired")]
     Expired,
-    /// Its time has not come.
+    /// The `nbf` time is in the future.
     #[error("service account token is not valid yet")]
     NotYetValid,
 }
@@ -40,31 +40,31 @@ pub enum TokenError {
 /// The claims of a service-account token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
-    /// Whom it is for.
+    /// The intended audiences.
     #[serde(deserialize_with = "one_or_many", default)]
     pub aud: Vec<String>,
-    /// When it ends, in seconds since 1970.
+    /// The expiration time, in Unix seconds.
     pub exp: i64,
-    /// When it was issued, in seconds since 1970.
+    /// The issue time, in Unix seconds.
     pub iat: i64,
-    /// Who issued it.
+    /// The issuer.
     pub iss: String,
-    /// Its own id.
+    /// The unique token ID.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub jti: String,
-    /// What it is about.
+    /// The Kubernetes private claims.
     #[serde(rename = "kubernetes.io")]
     pub kubernetes: KubernetesClaims,
-    /// When it begins, in seconds since 1970.
+    /// The start of the validity period, in Unix seconds.
     pub nbf: i64,
     /// The user name: `system:serviceaccount:NAMESPACE:NAME`.
     pub sub: String,
 }
 
-/// What a service-account token is about and bound to (KEP-1205).
+/// The ServiceAccount and bound objects of a token (KEP-1205).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KubernetesClaims {
-    /// The namespace of the account.
+    /// The ServiceAccount's namespace.
     pub namespace: String,
     /// The node that the pod runs on, or that the token is bound to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,36 +75,33 @@ pub struct KubernetesClaims {
     /// The Secret that the token is bound to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<BoundObject>,
-    /// The account.
     pub serviceaccount: BoundObject,
 }
 
-/// An object that a token stands or falls with.
+/// A reference to an object whose deletion invalidates the token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundObject {
-    /// Its name.
     pub name: String,
-    /// Its UID.
     pub uid: String,
 }
 
-/// The claims of a token that lies in a Secret. It has no end: it holds as long as the Secret has it
-/// (`k8s.io/kubernetes/pkg/serviceaccount`, legacy claims).
+/// The claims of a legacy, Secret-based token (`k8s.io/kubernetes/pkg/serviceaccount`). The token does not expire and
+/// is valid while the Secret contains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SecretTokenClaims {
-    /// [`SECRET_TOKEN_ISSUER`].
+    /// Always [`SECRET_TOKEN_ISSUER`].
     pub iss: String,
-    /// The namespace of the account and the Secret.
+    /// The namespace of the ServiceAccount and the Secret.
     #[serde(rename = "kubernetes.io/serviceaccount/namespace")]
     pub namespace: String,
-    /// The Secret.
+    /// The Secret's name.
     #[serde(rename = "kubernetes.io/serviceaccount/secret.name")]
     pub secret: String,
-    /// The account.
+    /// The ServiceAccount's name.
     #[serde(rename = "kubernetes.io/serviceaccount/service-account.name")]
     pub account: String,
-    /// The account's UID.
+    /// The ServiceAccount's UID.
     #[serde(rename = "kubernetes.io/serviceaccount/service-account.uid")]
     pub account_uid: String,
     /// The user name: `system:serviceaccount:NAMESPACE:NAME`.
@@ -112,7 +109,7 @@ pub struct SecretTokenClaims {
 }
 
 impl SecretTokenClaims {
-    /// The same as other tokens say it: without end and audience, bound to a Secret whose UID is unknown.
+    /// Converts to [`Claims`] with no expiry or audience, bound to a Secret with an empty UID.
     fn into_claims(self) -> Claims {
         let secret = BoundObject { name: self.secret, uid: String::new() };
         let serviceaccount = BoundObject { name: self.account, uid: self.account_uid };
@@ -149,12 +146,12 @@ fn one_or_many<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Er
 }
 
 impl Claims {
-    /// Whether they are those of a token that lies in a Secret, and so holds only while it lies there.
-    pub fn is_of_secret(&self) -> bool {
+    /// Returns whether this is a legacy token, which is valid only while its Secret contains it.
+    pub fn is_legacy(&self) -> bool {
         self.iss == SECRET_TOKEN_ISSUER
     }
 
-    /// Whether they hold at `now`, in seconds since 1970.
+    /// Checks `exp` and `nbf` against `now` (Unix seconds).
     pub fn check_time(&self, now: i64) -> Result<(), TokenError> {
         match () {
             () if now >= self.exp => Err(TokenError::Expired),
@@ -164,8 +161,7 @@ impl Claims {
     }
 }
 
-/// The keys of one token issuer: one signs, all of them verify, so that a key can be replaced while tokens
-/// of the one before are about.
+/// The keys of a token issuer. One key signs and all keys verify, so existing tokens survive key rotation.
 #[derive(Clone)]
 pub struct ServiceAccountKeys {
     signing: PrivateKey,
@@ -179,10 +175,10 @@ impl fmt::Debug for ServiceAccountKeys {
 }
 
 impl ServiceAccountKeys {
-    /// Signs with `signing`; verifies with it and with `also_verifying`.
+    /// Creates a key set that signs with `signing` and also accepts tokens from `also_verifying`.
     ///
     /// # Errors
-    /// A key is of a kind that tokens are not signed with.
+    /// Fails if a key has no supported JWT algorithm.
     pub fn new(signing: PrivateKey, also_verifying: &[PublicKey]) -> Result<Self, PkiError> {
         let mut verifying = vec![signing.public_key().clone()];
         for key in also_verifying {
@@ -196,17 +192,17 @@ impl ServiceAccountKeys {
         Ok(ServiceAccountKeys { signing, verifying })
     }
 
-    /// The public keys, the one that signs first.
+    /// Returns the verification keys, starting with the signing key's public key.
     pub fn verifying(&self) -> &[PublicKey] {
         &self.verifying
     }
 
-    /// The key that signs.
+    /// Returns the signing key.
     pub fn signing(&self) -> &PrivateKey {
         &self.signing
     }
 
-    /// A token with these claims.
+    /// Signs a token with the given claims.
     pub fn sign(&self, claims: &impl Serialize) -> Result<Zeroizing<String>, PkiError> {
         let public = self.signing.public_key();
         let algorithm = algorithm(public).ok_or(PkiError::UnsupportedKey)?;
@@ -216,13 +212,14 @@ impl ServiceAccountKeys {
             Pair::P256(_) | Pair::P384(_) => {
                 jsonwebtoken::encode(&header, claims, &EncodingKey::from_ec_der(self.signing.pkcs8())).ok()
             }
-            // The library takes RSA keys in PKCS #1 form only, which we do not keep.
-            Pair::Rsa(_) => signed_with_rsa(&self.signing, &header, claims),
+            // `jsonwebtoken` accepts RSA keys only as PKCS #1, but `PrivateKey` stores PKCS #8.
+            Pair::Rsa(_) => sign_with_rsa(&self.signing, &header, claims),
         };
         token.map(Zeroizing::new).ok_or_else(failed)
     }
 
-    /// The claims of a token that one of the keys signed, those of tokens in Secrets included. Neither time, issuer nor audience are looked at.
+    /// Verifies the signature of a bound or legacy token and returns its claims. The caller must check the time, issuer
+    /// and audience.
     pub fn verify(&self, token: &str) -> Result<Claims, TokenError> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(TokenError::Malformed);
@@ -233,10 +230,10 @@ impl ServiceAccountKeys {
         if candidates.is_empty() {
             candidates = self.verifying.iter().collect();
         }
-        // The algorithm follows from the key, never from what the token says of itself.
-        let tries = candidates.into_iter().filter(|key| algorithm(key) == Some(header.alg));
+        // The key determines the algorithm. The token's `alg` header is untrusted.
+        let matching_keys = candidates.into_iter().filter(|key| algorithm(key) == Some(header.alg));
         let mut outcome = TokenError::BadSignature;
-        for key in tries {
+        for key in matching_keys {
             match jsonwebtoken::decode::<Claims>(token, &decoding_key(key), &signature_only(header.alg)) {
                 Ok(data) => return Ok(data.claims),
                 Err(error) if matches!(error.kind(), jsonwebtoken::errors::ErrorKind::InvalidSignature) => {}
@@ -256,7 +253,7 @@ fn secret_token_claims(token: &str, key: &PublicKey, algorithm: Algorithm) -> Op
     Some(data.claims).filter(|claims| claims.iss == SECRET_TOKEN_ISSUER).map(SecretTokenClaims::into_claims)
 }
 
-fn signed_with_rsa(key: &PrivateKey, header: &Header, claims: &impl Serialize) -> Option<String> {
+fn sign_with_rsa(key: &PrivateKey, header: &Header, claims: &impl Serialize) -> Option<String> {
     let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
     let header = serde_json::to_vec(header).ok()?;
     let claims = serde_json::to_vec(claims).ok()?;
@@ -265,7 +262,7 @@ fn signed_with_rsa(key: &PrivateKey, header: &Header, claims: &impl Serialize) -
     Some(format!("{message}.{}", encode(&signature)))
 }
 
-/// The algorithm that tokens signed with a key use; absent where there is none.
+/// Returns the JWT algorithm for `key`, or `None` if the key is unsupported.
 pub(crate) fn algorithm(key: &PublicKey) -> Option<Algorithm> {
     match key.kind() {
         PublicKeyKind::P256(_) => Some(Algorithm::ES256),
@@ -282,8 +279,7 @@ fn decoding_key(key: &PublicKey) -> DecodingKey {
     }
 }
 
-/// Time, issuer and audience are checked against what the caller hands in, not against a clock of the
-/// library's own.
+/// Returns settings that verify only the signature. The caller checks the claims, using the injected clock.
 fn signature_only(algorithm: Algorithm) -> Validation {
     let mut validation = Validation::new(algorithm);
     validation.required_spec_claims.clear();
@@ -293,7 +289,7 @@ fn signature_only(algorithm: Algorithm) -> Validation {
     validation
 }
 
-/// SHA-256 of a secret, to find it in a table without comparing the secret itself byte by byte.
+/// Returns the SHA-256 digest of a secret, for table lookups that do not compare the secret itself.
 pub fn token_digest(secret: &[u8]) -> [u8; 32] {
     let mut out = [0; 32];
     out.copy_from_slice(digest(&SHA256, secret).as_ref());

@@ -1,4 +1,4 @@
-//! CAs, leaves, chains.
+//! Tests for issuing and verifying certificates.
 
 use std::io::Write as _;
 use std::process::Command;
@@ -9,7 +9,7 @@ use allotment_pki::{
 };
 use rustls_pki_types::CertificateDer;
 
-use crate::{DAY, NOW, authority, key};
+use crate::{DAY, NOW, key, new_ca};
 
 fn leaf(usage: LeafUsage, lifetime_secs: i64) -> Leaf {
     Leaf {
@@ -30,26 +30,26 @@ fn verify(bundle: &CaBundle, pair: &CertificatePair, now: i64) -> Result<(), Cha
 }
 
 #[test]
-fn a_client_certificate_says_who_it_is_and_is_believed_only_by_its_own_ca() {
-    let (ours, theirs) = (authority("ours"), authority("theirs"));
-    let pair = ours.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
+fn client_certificate_is_trusted_only_by_its_ca() {
+    let (issuer, other_ca) = (new_ca("issuer"), new_ca("other"));
+    let pair = issuer.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
     assert_eq!(pair.certificate().common_name(), "alice");
     assert_eq!(pair.certificate().organizations(), ["system:masters"]);
-    assert_eq!(verify(&ours.bundle(), &pair, NOW), Ok(()));
-    assert_eq!(verify(&theirs.bundle(), &pair, NOW), Err(ChainError::UnknownIssuer));
-    let both = CaBundle::new(vec![theirs.certificate().clone(), ours.certificate().clone()]);
-    assert_eq!(verify(&both, &pair, NOW), Ok(()), "while one CA replaces another, both count");
+    assert_eq!(verify(&issuer.bundle(), &pair, NOW), Ok(()));
+    assert_eq!(verify(&other_ca.bundle(), &pair, NOW), Err(ChainError::UnknownIssuer));
+    let both = CaBundle::new(vec![other_ca.certificate().clone(), issuer.certificate().clone()]);
+    assert_eq!(verify(&both, &pair, NOW), Ok(()), "both CAs are trusted during rotation");
 }
 
 #[test]
-fn a_ca_of_the_same_name_with_another_key_is_not_believed() {
-    let (real, forged) = (authority("cluster-ca"), authority("cluster-ca"));
+fn rejects_ca_with_same_name_and_different_key() {
+    let (real, forged) = (new_ca("cluster-ca"), new_ca("cluster-ca"));
     let pair = forged.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
     assert!(verify(&real.bundle(), &pair, NOW).is_err());
 }
 
 #[test]
-fn certificates_hold_only_within_their_time_and_never_beyond_their_ca() {
+fn validity_is_enforced_and_capped_by_the_ca() {
     let ca = CertificateAuthority::new("short", key(), NOW, DAY).expect("a CA");
     let pair = ca.issue(&leaf(LeafUsage::Client, 10 * DAY), key(), NOW).expect("a leaf");
     assert_eq!(pair.certificate().not_after(), NOW + DAY);
@@ -66,8 +66,8 @@ fn certificates_hold_only_within_their_time_and_never_beyond_their_ca() {
 }
 
 #[test]
-fn a_server_certificate_is_no_client_certificate() {
-    let ca = authority("ca");
+fn enforces_extended_key_usage() {
+    let ca = new_ca("ca");
     let server = ca.issue(&leaf(LeafUsage::Server, DAY), key(), NOW).expect("a leaf");
     assert_eq!(verify(&ca.bundle(), &server, NOW), Err(ChainError::WrongUsage));
     assert_eq!(ca.bundle().verify_server(&chain(&server), NOW), Ok(()));
@@ -77,18 +77,18 @@ fn a_server_certificate_is_no_client_certificate() {
 }
 
 #[test]
-fn a_leaf_issues_nothing() {
-    let ca = authority("ca");
+fn leaf_cannot_act_as_ca() {
+    let ca = new_ca("ca");
     let leaf_pair = ca.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
-    let refused = CertificateAuthority::from_pair(leaf_pair.clone()).expect_err("a leaf is no CA");
-    assert!(matches!(refused, PkiError::NotAnAuthority { .. }));
+    let error = CertificateAuthority::from_pair(leaf_pair.clone()).expect_err("a leaf is not a CA");
+    assert!(matches!(error, PkiError::NotAnAuthority { .. }));
     let bundle = CaBundle::new(vec![leaf_pair.certificate().clone()]);
     assert_eq!(verify(&bundle, &leaf_pair, NOW), Err(ChainError::NoAuthority));
 }
 
 #[test]
-fn nobody_is_believed_without_a_ca_or_without_a_certificate() {
-    let ca = authority("ca");
+fn rejects_missing_ca_or_certificate() {
+    let ca = new_ca("ca");
     let pair = ca.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
     assert_eq!(verify(&CaBundle::default(), &pair, NOW), Err(ChainError::NoAuthority));
     assert_eq!(ca.bundle().verify_client(&[], NOW), Err(ChainError::NoCertificate));
@@ -97,11 +97,11 @@ fn nobody_is_believed_without_a_ca_or_without_a_certificate() {
 }
 
 #[test]
-fn pem_brings_back_what_was_written() {
-    let ca = authority("ca");
-    let again = CertificateAuthority::from_pem(&ca.pair().certificate_pem(), &ca.pair().key_pem()).expect("reads");
-    assert_eq!(again.certificate(), ca.certificate());
-    let pair = again.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
+fn pem_round_trips() {
+    let ca = new_ca("ca");
+    let parsed = CertificateAuthority::from_pem(&ca.pair().certificate_pem(), &ca.pair().key_pem()).expect("reads");
+    assert_eq!(parsed.certificate(), ca.certificate());
+    let pair = parsed.issue(&leaf(LeafUsage::Client, DAY), key(), NOW).expect("a leaf");
     assert_eq!(verify(&ca.bundle(), &pair, NOW), Ok(()));
     let bundle = CaBundle::from_pem(&ca.bundle().to_pem()).expect("reads");
     assert_eq!(bundle, ca.bundle());
@@ -110,8 +110,8 @@ fn pem_brings_back_what_was_written() {
 }
 
 #[test]
-fn server_names_are_kept_and_what_can_be_none_is_refused() {
-    let ca = authority("ca");
+fn keeps_valid_sans_and_rejects_invalid_ones() {
+    let ca = new_ca("ca");
     let names = ["localhost", "127.0.0.1", "::1", "kubernetes.default.svc", "*.example.com"];
     let server = Leaf { names: names.map(SubjectName::from).to_vec(), ..leaf(LeafUsage::Server, DAY) };
     let pair = ca.issue(&server, key(), NOW).expect("a leaf");
@@ -120,29 +120,29 @@ fn server_names_are_kept_and_what_can_be_none_is_refused() {
     assert_eq!(addresses, ["127.0.0.1", "::1"]);
     for bad in ["", "two words", "ümlaut", "a..b", "*", "x_\n"] {
         let server = Leaf { names: vec![SubjectName::Dns(bad.to_owned())], ..server.clone() };
-        let refused = ca.issue(&server, key(), NOW).expect_err(bad);
-        assert!(matches!(refused, PkiError::BadSubjectName { .. }), "{bad:?}: {refused}");
+        let error = ca.issue(&server, key(), NOW).expect_err(bad);
+        assert!(matches!(error, PkiError::BadSubjectName { .. }), "{bad:?}: {error}");
     }
 }
 
 #[test]
-fn serial_numbers_differ_unless_everything_is_the_same() {
-    let ca = authority("ca");
-    let (one, other) = (key(), key());
+fn serial_numbers_are_deterministic_and_unique() {
+    let ca = new_ca("ca");
+    let (first_key, other) = (key(), key());
     let serial = |key: &PrivateKey, now, lifetime| {
         let pair = ca.issue(&leaf(LeafUsage::Client, lifetime), key.clone(), now).expect("a leaf");
         pair.certificate().serial().to_vec()
     };
-    let first = serial(&one, NOW, DAY);
-    assert_eq!(first, serial(&one, NOW, DAY));
+    let first = serial(&first_key, NOW, DAY);
+    assert_eq!(first, serial(&first_key, NOW, DAY));
     assert_eq!(first.len(), 20);
-    for differs in [serial(&other, NOW, DAY), serial(&one, NOW + 1, DAY), serial(&one, NOW, DAY + 1)] {
+    for differs in [serial(&other, NOW, DAY), serial(&first_key, NOW + 1, DAY), serial(&first_key, NOW, DAY + 1)] {
         assert_ne!(first, differs);
     }
 }
 
 #[test]
-fn times_that_certificates_cannot_express_are_refused() {
+fn rejects_out_of_range_validity() {
     let far = CertificateAuthority::new("far", key(), NOW, i64::MAX).expect_err("beyond the year 9999");
     assert_eq!(far, PkiError::TimeOutOfRange);
     let past = CertificateAuthority::new("past", key(), 0, DAY).expect_err("before 1970");
@@ -150,38 +150,36 @@ fn times_that_certificates_cannot_express_are_refused() {
 }
 
 #[test]
-fn no_private_key_is_ever_shown() {
-    let pair = authority("ca").pair().clone();
+fn debug_output_omits_private_keys() {
+    let pair = new_ca("ca").pair().clone();
     let pem = pair.key_pem();
     let secret: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
-    let shown = format!("{pair:?} {:?}", pair.key());
-    assert!(!shown.contains(&secret[..40]), "{shown}");
-    assert!(!shown.contains(&format!("{:?}", &pair.key().pkcs8()[..8]).replace(['[', ']'], "")), "{shown}");
+    let debug = format!("{pair:?} {:?}", pair.key());
+    assert!(!debug.contains(&secret[..40]), "{debug}");
+    assert!(!debug.contains(&format!("{:?}", &pair.key().pkcs8()[..8]).replace(['[', ']'], "")), "{debug}");
 }
 
-/// Runs openssl on files with these contents; `None` where it is not installed.
+/// Runs openssl in a temporary directory that contains `files`. Returns `None` if openssl is not installed.
 fn openssl(args: &[&str], files: &[(&str, &str)]) -> Option<(bool, String)> {
-    let folder = std::env::temp_dir().join(format!("allotment-pki-{}-{:p}", std::process::id(), &files));
-    std::fs::create_dir_all(&folder).expect("a folder");
+    let dir = tempfile::tempdir().expect("creates a directory");
     for (name, content) in files {
-        let mut file = std::fs::File::create(folder.join(name)).expect("a file");
+        let mut file = std::fs::File::create(dir.path().join(name)).expect("a file");
         file.write_all(content.as_bytes()).expect("written");
     }
-    let ran = Command::new("openssl").args(args).current_dir(&folder).output();
-    std::fs::remove_dir_all(&folder).expect("removed");
-    let output = ran.ok()?;
+    let result = Command::new("openssl").args(args).current_dir(&dir).output();
+    let output = result.ok()?;
     let text = [output.stdout, output.stderr].concat();
     Some((output.status.success(), String::from_utf8_lossy(&text).into_owned()))
 }
 
-#[expect(clippy::print_stderr, reason = "a test that could not run says so")]
+#[expect(clippy::print_stderr, reason = "reports a skipped test")]
 fn skipped() {
     eprintln!("skipped: openssl is not installed");
 }
 
 #[test]
-fn openssl_verifies_leaves_and_finds_them_as_we_say() {
-    let (ca, other) = (authority("ca"), authority("other"));
+fn openssl_verifies_issued_certificates() {
+    let (ca, other) = (new_ca("ca"), new_ca("other"));
     let server = Leaf { names: vec!["localhost".into(), "127.0.0.1".into()], ..leaf(LeafUsage::Server, 3650 * DAY) };
     let pair = ca.issue(&server, key(), NOW).expect("a leaf");
     let (ca_pem, other_pem, pem) =
@@ -211,7 +209,7 @@ fn openssl_verifies_leaves_and_finds_them_as_we_say() {
 }
 
 #[test]
-fn keys_that_openssl_made_are_read_and_issue() {
+fn imports_openssl_keys() {
     for args in [
         &["ecparam", "-name", "prime256v1", "-genkey"][..],
         &["ecparam", "-name", "prime256v1", "-genkey", "-noout"],
@@ -219,15 +217,15 @@ fn keys_that_openssl_made_are_read_and_issue() {
         &["genrsa", "2048"],
         &["genrsa", "-traditional", "2048"],
     ] {
-        let Some((made, text)) = openssl(args, &[]) else {
+        let Some((success, text)) = openssl(args, &[]) else {
             skipped();
             return;
         };
-        assert!(made, "{args:?}: {text}");
+        assert!(success, "{args:?}: {text}");
         let key_pem = &text[text.find("-----BEGIN").expect("PEM")..];
         let supplied = PrivateKey::from_pem(key_pem).expect("read");
-        let again = PrivateKey::from_pem(&supplied.to_pem()).expect("read again");
-        assert_eq!(again.public_key(), supplied.public_key());
+        let parsed = PrivateKey::from_pem(&supplied.to_pem()).expect("read again");
+        assert_eq!(parsed.public_key(), supplied.public_key());
         let ca = CertificateAuthority::new("supplied", supplied, NOW, DAY).expect("a CA");
         let pair = ca.issue(&leaf(LeafUsage::Client, 60), key(), NOW).expect("a leaf");
         assert_eq!(verify(&ca.bundle(), &pair, NOW), Ok(()), "{args:?}");
@@ -239,7 +237,7 @@ fn keys_that_openssl_made_are_read_and_issue() {
 }
 
 #[test]
-fn malformed_input_is_refused_without_quoting_it() {
+fn parse_errors_do_not_quote_input() {
     for text in ["", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n", "secret"] {
         let error = PrivateKey::from_pem(text).expect_err(text).to_string();
         assert!(!error.contains("secret") && !error.contains("AAAA"), "{error}");

@@ -1,8 +1,8 @@
-//! Kubeconfigs as they are written.
+//! Tests for rendering kubeconfigs.
 
 use allotment_pki::{Kubeconfig, KubeconfigUser, Leaf, LeafUsage, Zeroizing};
 
-use crate::{DAY, NOW, authority, key};
+use crate::{DAY, NOW, key, new_ca};
 
 fn kubeconfig(user: KubeconfigUser) -> Kubeconfig {
     Kubeconfig {
@@ -16,7 +16,7 @@ fn kubeconfig(user: KubeconfigUser) -> Kubeconfig {
 }
 
 #[test]
-fn a_token_kubeconfig_reads_as_kubectl_writes_it() {
+fn token_kubeconfig_matches_kubectl_format() {
     let token = KubeconfigUser::Token(Zeroizing::new("abc.def-_".to_owned()));
     assert_eq!(
         *kubeconfig(token).to_yaml(),
@@ -43,7 +43,7 @@ users:
 }
 
 #[test]
-fn server_name_namespace_and_plugin_are_written_where_given() {
+fn renders_server_name_namespace_and_exec_plugin() {
     let exec = KubeconfigUser::Exec {
         command: "allot".to_owned(),
         args: vec!["credential".to_owned(), "with \"quotes\"".to_owned()],
@@ -67,12 +67,12 @@ fn server_name_namespace_and_plugin_are_written_where_given() {
         "      apiVersion: client.authentication.k8s.io/v1",
         "      interactiveMode: Never",
     ] {
-        assert!(yaml.lines().any(|have| have == line), "no line {line:?} in:\n{}", *yaml);
+        assert!(yaml.lines().any(|actual| actual == line), "no line {line:?} in:\n{}", *yaml);
     }
 }
 
 #[test]
-fn a_client_certificate_comes_with_its_key_and_neither_is_shown() {
+fn renders_client_key_but_omits_credentials_from_debug() {
     let leaf = Leaf {
         common_name: "admin".to_owned(),
         organization: None,
@@ -80,7 +80,7 @@ fn a_client_certificate_comes_with_its_key_and_neither_is_shown() {
         names: Vec::new(),
         lifetime_secs: DAY,
     };
-    let pair = authority("ca").issue(&leaf, key(), NOW).expect("a leaf");
+    let pair = new_ca("ca").issue(&leaf, key(), NOW).expect("a leaf");
     let config = kubeconfig(KubeconfigUser::ClientCertificate(pair));
     let yaml = config.to_yaml();
     let data = yaml.lines().find_map(|line| line.strip_prefix("    client-key-data: ")).expect("a key");

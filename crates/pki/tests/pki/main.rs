@@ -1,5 +1,4 @@
-//! Keys, certificates, tokens and kubeconfigs through the public interface, and against openssl where it
-//! is installed.
+//! Tests of the public API, cross-checked with openssl if it is installed.
 
 mod certificates;
 mod kubeconfigs;
@@ -15,6 +14,6 @@ fn key() -> PrivateKey {
     RandomKeys.generate().expect("a key")
 }
 
-fn authority(name: &str) -> CertificateAuthority {
+fn new_ca(name: &str) -> CertificateAuthority {
     CertificateAuthority::new(name, key(), NOW, 3650 * DAY).expect("a CA")
 }

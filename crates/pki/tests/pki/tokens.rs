@@ -1,4 +1,4 @@
-//! Service-account tokens and the documents that others verify them with.
+//! Tests for service account tokens and issuer discovery.
 
 use allotment_pki::{
     BoundObject, Claims, KubernetesClaims, PrivateKey, PublicKey, ServiceAccountKeys, TokenError, issuer_metadata, jwks,
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{NOW, key};
 
-/// A fixed RSA key, since making one takes seconds in a debug build.
+/// A fixed RSA key, because generating one takes seconds in a debug build.
 const RSA_KEY: &str = include_str!("rsa.pem");
 
 fn claims() -> Claims {
@@ -41,7 +41,7 @@ fn part(token: &str, index: usize) -> Value {
 }
 
 #[test]
-fn a_token_carries_kubernetes_claims_and_names_its_key() {
+fn token_has_kubernetes_claims_and_key_id() {
     let keys = keys(key());
     let token = keys.sign(&claims()).expect("signed");
     assert_eq!(part(&token, 0), json!({"alg": "ES256", "kid": keys.signing().public_key().key_id()}));
@@ -62,7 +62,7 @@ fn a_token_carries_kubernetes_claims_and_names_its_key() {
 }
 
 #[test]
-fn rsa_keys_sign_and_verify_too() {
+fn signs_and_verifies_with_rsa() {
     let keys = keys(PrivateKey::from_pem(RSA_KEY).expect("a key"));
     let token = keys.sign(&claims()).expect("signed");
     assert_eq!(part(&token, 0)["alg"], "RS256");
@@ -70,7 +70,7 @@ fn rsa_keys_sign_and_verify_too() {
 }
 
 #[test]
-fn tokens_of_another_key_are_refused_and_of_a_replaced_one_accepted() {
+fn rejects_unknown_key_and_accepts_rotated_key() {
     let (old, new) = (keys(key()), key());
     let token = old.sign(&claims()).expect("signed");
     assert_eq!(keys(new.clone()).verify(&token), Err(TokenError::BadSignature));
@@ -79,7 +79,7 @@ fn tokens_of_another_key_are_refused_and_of_a_replaced_one_accepted() {
 }
 
 #[test]
-fn altered_tokens_are_refused() {
+fn rejects_tampered_tokens() {
     let keys = keys(key());
     let token = keys.sign(&claims()).expect("signed");
     let parts: Vec<&str> = token.split('.').collect();
@@ -104,8 +104,8 @@ fn altered_tokens_are_refused() {
 }
 
 #[test]
-fn the_public_key_is_no_hmac_secret() {
-    // The classic confusion: a token "signed" with HS256, the public key as the secret.
+fn rejects_algorithm_confusion() {
+    // The forged token uses HS256 with the public key as the HMAC secret.
     let keys = keys(PrivateKey::from_pem(RSA_KEY).expect("a key"));
     let public = keys.signing().public_key().to_pem();
     let secret = jsonwebtoken::EncodingKey::from_secret(public.as_bytes());
@@ -114,7 +114,7 @@ fn the_public_key_is_no_hmac_secret() {
 }
 
 #[test]
-fn claims_hold_from_nbf_until_exp() {
+fn claims_are_valid_from_nbf_until_exp() {
     let claims = claims();
     for (now, expect) in [
         (NOW - 1, Err(TokenError::NotYetValid)),
@@ -127,7 +127,7 @@ fn claims_hold_from_nbf_until_exp() {
 }
 
 #[test]
-fn an_audience_may_be_one_text() {
+fn accepts_single_string_audience() {
     let keys = keys(key());
     let mut value = serde_json::to_value(claims()).expect("JSON");
     value["aud"] = json!("only");
@@ -136,7 +136,7 @@ fn an_audience_may_be_one_text() {
 }
 
 #[test]
-fn the_key_set_is_enough_to_verify_with() {
+fn published_jwks_verifies_tokens() {
     for signing in [key(), PrivateKey::from_pem(RSA_KEY).expect("a key")] {
         let keys = keys(signing);
         let token = keys.sign(&claims()).expect("signed");
@@ -153,7 +153,7 @@ fn the_key_set_is_enough_to_verify_with() {
 }
 
 #[test]
-fn the_metadata_names_issuer_keys_and_algorithms() {
+fn discovery_document_lists_issuer_jwks_and_algorithms() {
     let rsa = PrivateKey::from_pem(RSA_KEY).expect("a key");
     let keys = ServiceAccountKeys::new(key(), &[rsa.public_key().clone()]).expect("keys");
     let document = issuer_metadata("https://i", "https://i/openid/v1/jwks", keys.verifying());
@@ -168,7 +168,7 @@ fn the_metadata_names_issuer_keys_and_algorithms() {
 }
 
 #[test]
-fn public_keys_are_read_from_every_form() {
+fn parses_public_keys_from_public_and_private_pem() {
     let private = key();
     let public = private.public_key();
     assert_eq!(&PublicKey::from_pem(&public.to_pem()).expect("reads"), public);
