@@ -1,8 +1,9 @@
-//! What large objects that say the same again and again cost: objects like cloud profiles with 500 machine types and
-//! 400 versions of images, made once and then all replaced, every write durable:
-//! `cargo run --release -p allotment-store --example large [FOLDER [OBJECTS]]`. Figures depend on the disk of the
-//! folder, which is the temporary one unless named.
-#![expect(clippy::print_stdout, reason = "figures are what it is for")]
+//! Benchmarks durable writes of large, repetitive objects that resemble CloudProfiles with 500 machine types and 400
+//! image versions. Each object is created once and then replaced twice.
+//!
+//! Run `cargo run --release -p allotment-store --example large [DIR [OBJECTS]]`. Results depend on the disk that holds
+//! `DIR`, which defaults to the system's temporary directory.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,13 +18,13 @@ use anyhow::{Context, Result, ensure};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Writers at once.
+/// Number of concurrent writers.
 const WRITERS: usize = 16;
 
-/// Tells a child of this program that it is to open a folder and say what that takes.
+/// Flag that makes a child process measure opening an existing directory.
 const OPEN: &str = "--open";
 
-/// What all profiles say in a round.
+/// Returns the status that all profiles share in `round`.
 fn status(round: usize) -> String {
     let machine = |number: usize| {
         let (cpu, family) = (2 << (number % 6), ["general", "compute", "memory", "storage", "accelerated"][number % 5]);
@@ -56,7 +57,6 @@ fn status(round: usize) -> String {
     )
 }
 
-/// The profile `number`, which says `status`.
 fn profile(number: usize, status: &str) -> Encoded {
     let metadata = format!(r#"{{"metadata":{{"name":"profile-{number:05}","namespace":"team-{}","#, number % 500);
     let rest = format!(
@@ -74,31 +74,32 @@ fn profiles() -> Resource {
     Resource::new("privatecloudprofiles", "example.org")
 }
 
-/// A figure of this process in bytes, as Linux tells it.
-fn memory(figure: &str) -> Result<u64> {
+/// Reads a memory statistic of this process from procfs, in bytes.
+fn memory(field: &str) -> Result<u64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(figure)).context("no such figure")?;
+    let line =
+        status.lines().find_map(|line| line.strip_prefix(field)).context("field not found in /proc/self/status")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? * 1024)
 }
 
-/// What the files of a folder have together.
-fn size(folder: &Path) -> Result<u64> {
-    folder.read_dir()?.map(|entry| Ok(entry?.metadata()?.len())).sum()
+/// Returns the total size of the files in `dir`, in bytes.
+fn size(dir: &Path) -> Result<u64> {
+    dir.read_dir()?.map(|entry| Ok(entry?.metadata()?.len())).sum()
 }
 
-fn tell(what: &str, took: Duration, folder: &Path) -> Result<()> {
+fn print_result(label: &str, elapsed: Duration, dir: &Path) -> Result<()> {
     let mega = |bytes: u64| bytes / 1_000_000;
     println!(
-        "{what:<28} {:>7} ms, {:>5} MB resident, {:>5} MB at most, {:>5} MB on disk",
-        took.as_millis(),
+        "{label:<28} {:>7} ms, {:>5} MB resident, {:>5} MB peak, {:>5} MB on disk",
+        elapsed.as_millis(),
         mega(memory("VmRSS:")?),
         mega(memory("VmHWM:")?),
-        mega(size(folder)?),
+        mega(size(dir)?),
     );
     Ok(())
 }
 
-/// Writes all profiles as they are in `round`, after what they were.
+/// Creates or replaces every profile with its content for `round`.
 async fn write_all(store: &Embedded, objects: usize, round: usize) -> Result<()> {
     let status: Arc<str> = status(round).into();
     let mut tasks = JoinSet::new();
@@ -124,18 +125,18 @@ fn all() -> Scope {
     Scope { tenant: Tenant::platform(), resource: profiles(), namespace: None }
 }
 
-/// Reads every profile whole.
+/// Reads the full body of every profile.
 async fn read_all(store: &Embedded, objects: usize) -> Result<()> {
-    let begun = Instant::now();
+    let start = Instant::now();
     let page = store.list(ListQuery { scope: all(), at: None, after: None, limit: 0 }).await?;
-    ensure!(page.entries.len() == objects, "{} of {objects} are there", page.entries.len());
+    ensure!(page.entries.len() == objects, "listed {} of {objects} objects", page.entries.len());
     let bytes: usize = page.entries.iter().map(|entry| entry.body().len()).sum();
-    println!("{:<28} {:>7} ms, {} MB", "every form read", begun.elapsed().as_millis(), bytes / 1_000_000);
+    println!("{:<28} {:>7} ms, {} MB", "all bodies read", start.elapsed().as_millis(), bytes / 1_000_000);
     Ok(())
 }
 
-/// Reads the form of so many events whole, as a client's watch does.
-async fn follow(mut watch: Box<dyn Watch>, events: usize) -> Result<usize, StoreError> {
+/// Reads the full body of `events` events, as a client's watch does.
+async fn consume_events(mut watch: Box<dyn Watch>, events: usize) -> Result<usize, StoreError> {
     let mut bytes = 0;
     for _ in 0..events {
         bytes += watch.next().await?.entry.body().len();
@@ -143,38 +144,38 @@ async fn follow(mut watch: Box<dyn Watch>, events: usize) -> Result<usize, Store
     Ok(bytes)
 }
 
-async fn open(folder: &Path) -> Result<()> {
-    let begun = Instant::now();
-    let store = Embedded::open(folder, Options::default()).await?;
-    tell(&format!("open with {} objects", store.report().objects), begun.elapsed(), folder)?;
+async fn open(dir: &Path) -> Result<()> {
+    let start = Instant::now();
+    let store = Embedded::open(dir, Options::default()).await?;
+    print_result(&format!("open with {} objects", store.report().objects), start.elapsed(), dir)?;
     store.close().await;
     Ok(())
 }
 
-async fn measure(folder: &Path, objects: usize) -> Result<()> {
-    let store = Embedded::open(folder, Options::default()).await?;
+async fn measure(dir: &Path, objects: usize) -> Result<()> {
+    let store = Embedded::open(dir, Options::default()).await?;
     let template = Arc::new(Template { id: "nothing".into(), entries: Vec::new() });
     store.commit(Write::Instantiate { tenant: Tenant::platform(), template }).await?;
     let len = profile(0, &status(0)).bytes.len();
     println!("{objects} objects of {len} bytes, {} MB together", objects * len / 1_000_000);
-    for (round, what) in ["made", "all replaced", "all replaced again"].into_iter().enumerate() {
+    for (round, label) in ["created", "all replaced", "all replaced again"].into_iter().enumerate() {
         let watch = store.watch(WatchScope::Scope(all()), store.revision().await?).await?;
         let mut watcher = JoinSet::new();
-        watcher.spawn(follow(watch, objects));
-        let begun = Instant::now();
+        watcher.spawn(consume_events(watch, objects));
+        let start = Instant::now();
         write_all(&store, objects, round).await?;
-        tell(what, begun.elapsed(), folder)?;
-        match watcher.join_next().await.context("there is a watcher")?? {
+        print_result(label, start.elapsed(), dir)?;
+        match watcher.join_next().await.context("watcher task is missing")?? {
             Ok(bytes) => {
-                println!("{:<28} {:>7} ms, {} MB", "    and watched", begun.elapsed().as_millis(), bytes / 1_000_000)
+                println!("{:<28} {:>7} ms, {} MB", "    and watched", start.elapsed().as_millis(), bytes / 1_000_000)
             }
             Err(error) => println!("    and watched: {error}"),
         }
     }
     read_all(&store, objects).await?;
-    let begun = Instant::now();
+    let start = Instant::now();
     store.close().await;
-    tell("close", begun.elapsed(), folder)
+    print_result("close", start.elapsed(), dir)
 }
 
 #[tokio::main]
@@ -182,16 +183,18 @@ async fn main() -> Result<()> {
     let mut arguments = std::env::args_os().skip(1);
     let first = arguments.next();
     if first.as_deref().is_some_and(|first| first == OPEN) {
-        return open(Path::new(&arguments.next().context("no folder")?)).await;
+        return open(Path::new(&arguments.next().context("missing directory argument")?)).await;
     }
     let objects = arguments.next().and_then(|objects| objects.into_string().ok());
-    let objects = objects.map_or(Ok(5_000), |objects| objects.parse()).context("OBJECTS is no number")?;
-    let named = first.map_or_else(std::env::temp_dir, PathBuf::from);
-    let folder = named.join(format!("allotment-large-{}", std::process::id()));
-    measure(&folder, objects).await?;
-    // In a process of its own, so that it is known what that alone takes.
-    let opened = std::process::Command::new(std::env::current_exe()?).arg(OPEN).arg(&folder).status()?;
-    std::fs::remove_dir_all(&folder)?;
-    ensure!(opened.success(), "the folder was not opened again");
+    let objects = objects.map_or(Ok(5_000), |objects| objects.parse()).context("OBJECTS must be a number")?;
+    let parent = first.map_or_else(std::env::temp_dir, PathBuf::from);
+    std::fs::create_dir_all(&parent)?;
+    let temp = tempfile::tempdir_in(parent)?;
+    let dir = temp.path().join("store");
+    measure(&dir, objects).await?;
+    // A separate process measures the memory used by opening alone.
+    let opened = std::process::Command::new(std::env::current_exe()?).arg(OPEN).arg(&dir).status()?;
+    temp.close()?;
+    ensure!(opened.success(), "failed to reopen the store");
     Ok(())
 }

@@ -1,8 +1,8 @@
-//! How the stored form of an object is held in memory and written to the log: as it is, or packed where it is large.
+//! The representation of an object's JSON in memory and in the log. Large objects are compressed.
 //!
-//! Packed is an LZ4 block of the form without its resource version, which is spliced in when it is unpacked. So it
-//! can be made before the write has its revision, by the writer's caller, and a deletion shares the block of what it
-//! takes away.
+//! A compressed body is an LZ4 block of the JSON without its `resourceVersion`, which is spliced in on decompression.
+//! Callers can therefore compress before the write has a revision, and a delete event can share the block of the
+//! deleted object.
 
 use std::borrow::Cow;
 
@@ -11,175 +11,178 @@ use bytes::Bytes;
 
 use crate::Revision;
 
-/// Forms from this length on are packed: below, there is little to gain, and what is read and written all the time
-/// is answered without a copy.
-pub(crate) const PACK_FROM: usize = 16 << 10;
+/// Minimum size for compression. Smaller objects gain little, and leaving them uncompressed lets frequent reads avoid a
+/// copy.
+pub(crate) const MIN_COMPRESS_BYTES: usize = 16 << 10;
 
-/// Longer forms are kept as they are, so that what a packed one says of its length can be bounded when it is read.
-/// Far more than the API server takes.
-pub(crate) const PACK_UP_TO: usize = 64 << 20;
+/// Maximum size for compression, which limits the length that a block on disk can claim. It is far above the API
+/// server's request size limit.
+pub(crate) const MAX_COMPRESS_BYTES: usize = 64 << 20;
 
-/// A byte of an LZ4 block stands for so many at most.
-const MOST_PER_BYTE: usize = 255;
+/// Maximum number of bytes that one byte of an LZ4 block can expand to.
+const MAX_COMPRESSION_RATIO: usize = 255;
 
-/// The stored form of an object, as it is held.
+/// An object's stored JSON, possibly compressed.
 #[derive(Clone)]
 pub(crate) struct Body {
-    /// All of the form; or, packed, all but its resource version.
-    held: Bytes,
-    /// Where the member `"resourceVersion":"…",` begins in the form.
+    /// The complete JSON, or an LZ4 block of the JSON without its `resourceVersion`.
+    raw: Bytes,
+    /// Offset of `"resourceVersion":"…",` in the JSON.
     splice: u32,
-    /// How long what is packed is; 0 where nothing is.
-    packed: u32,
+    /// Length of the block after decompression, or 0 if the body is not compressed.
+    uncompressed_len: u32,
 }
 
-/// What a write brings: an object without its revision, packed if it will be held so.
+/// The payload of a write: an object that has no revision yet, already compressed if it qualifies.
 #[derive(Clone)]
 pub(crate) enum Content {
     Plain(Encoded),
-    Packed(Body),
+    Compressed(Body),
 }
 
-/// The length of [`member`] but for the digits.
-const MEMBER: usize = "\"resourceVersion\":\"\",".len();
+/// Length of [`revision_field`], excluding the digits.
+const REVISION_FIELD_LEN: usize = "\"resourceVersion\":\"\",".len();
 
-fn member(revision: Revision) -> String {
+fn revision_field(revision: Revision) -> String {
     format!("\"resourceVersion\":\"{revision}\",")
 }
 
 impl Content {
-    /// Packs what is large and gets smaller by it.
-    pub(crate) fn of(encoded: Encoded) -> Self {
-        match pack(&encoded.bytes) {
+    /// Compresses `encoded` if it is large and compressible.
+    pub(crate) fn new(encoded: Encoded) -> Self {
+        match compress(&encoded.bytes) {
             Some(block) => {
-                let (splice, packed) = (encoded.splice as u32, encoded.bytes.len() as u32);
-                Content::Packed(Body { held: block, splice, packed })
+                let (splice, uncompressed_len) = (encoded.splice as u32, encoded.bytes.len() as u32);
+                Content::Compressed(Body { raw: block, splice, uncompressed_len })
             }
             None => Content::Plain(encoded),
         }
     }
 
-    /// The form at `revision`.
+    /// Returns the body to store at `revision`.
     pub(crate) fn at(self, revision: Revision) -> Body {
         match self {
             Content::Plain(encoded) => Body::plain(encoded.at_revision(revision.0).into(), encoded.splice as u32),
-            Content::Packed(body) => body,
+            Content::Compressed(body) => body,
         }
     }
 }
 
-/// The LZ4 block of a form; nothing, where it is better held as it is.
-fn pack(form: &[u8]) -> Option<Bytes> {
-    if !(PACK_FROM..=PACK_UP_TO).contains(&form.len()) {
+/// Returns the LZ4 block for `json`, or `None` if compression is not worthwhile.
+fn compress(json: &[u8]) -> Option<Bytes> {
+    if !(MIN_COMPRESS_BYTES..=MAX_COMPRESS_BYTES).contains(&json.len()) {
         return None;
     }
-    // Unpacking has to be worth it, so a quarter has to be saved.
-    let mut block = vec![0; lz4_flex::block::get_maximum_output_size(form.len())];
-    let len = lz4_flex::block::compress_into(form, &mut block).ok()?;
-    (len <= form.len() / 4 * 3).then(|| Bytes::copy_from_slice(&block[..len]))
+    // Require a saving of 25% to justify the cost of decompression.
+    let mut block = vec![0; lz4_flex::block::get_maximum_output_size(json.len())];
+    let len = lz4_flex::block::compress_into(json, &mut block).ok()?;
+    (len <= json.len() / 4 * 3).then(|| Bytes::copy_from_slice(&block[..len]))
 }
 
 impl Body {
-    /// A form that is held as it is.
-    pub(crate) fn plain(form: Bytes, splice: u32) -> Self {
-        Body { held: form, splice, packed: 0 }
+    /// Wraps uncompressed JSON.
+    pub(crate) fn plain(json: Bytes, splice: u32) -> Self {
+        Body { raw: json, splice, uncompressed_len: 0 }
     }
 
-    /// A form as it was read, of an entry of `revision`. Earlier versions packed nothing.
-    pub(crate) fn read(form: &[u8], splice: u32, revision: Revision) -> Self {
-        let as_it_is = || Body::plain(Bytes::copy_from_slice(form), splice);
-        if form.len() < PACK_FROM {
-            return as_it_is();
+    /// Loads uncompressed JSON from disk and compresses it if it qualifies. Format 1 had no compression.
+    pub(crate) fn read(json: &[u8], splice: u32, revision: Revision) -> Self {
+        let uncompressed = || Body::plain(Bytes::copy_from_slice(json), splice);
+        if json.len() < MIN_COMPRESS_BYTES {
+            return uncompressed();
         }
-        match unspliced(form, splice, revision).map(Content::of) {
-            Some(Content::Packed(body)) => body,
-            Some(Content::Plain(_)) | None => as_it_is(),
+        match strip_revision(json, splice, revision).map(Content::new) {
+            Some(Content::Compressed(body)) => body,
+            Some(Content::Plain(_)) | None => uncompressed(),
         }
     }
 
-    /// A block as it was read, which stands for `len` bytes; `None` unless it does. From here on it can be relied on.
-    pub(crate) fn read_packed(block: &[u8], len: u64, splice: u32) -> Option<Self> {
-        let len = usize::try_from(len).ok().filter(|len| *len <= PACK_UP_TO.min(block.len() * MOST_PER_BYTE))?;
+    /// Loads a compressed block from disk. Returns `None` unless it expands to exactly `len` bytes, so later
+    /// decompression cannot fail.
+    pub(crate) fn read_compressed(block: &[u8], len: u64, splice: u32) -> Option<Self> {
+        let len = usize::try_from(len)
+            .ok()
+            .filter(|len| *len <= MAX_COMPRESS_BYTES.min(block.len() * MAX_COMPRESSION_RATIO))?;
         if len == 0 || splice as usize >= len {
             return None;
         }
-        let mut form = vec![0; len];
-        let unpacked = lz4_flex::block::decompress_into(block, &mut form).ok()?;
-        (unpacked == len).then(|| Body { held: Bytes::copy_from_slice(block), splice, packed: len as u32 })
+        let mut json = vec![0; len];
+        let decompressed = lz4_flex::block::decompress_into(block, &mut json).ok()?;
+        (decompressed == len).then(|| Body { raw: Bytes::copy_from_slice(block), splice, uncompressed_len: len as u32 })
     }
 
-    /// The form at `revision`, which is that of its entry.
-    pub(crate) fn form(&self, revision: Revision) -> Cow<'_, Bytes> {
-        if self.packed == 0 { Cow::Borrowed(&self.held) } else { Cow::Owned(self.unpack(revision)) }
+    /// Returns the JSON. `revision` must be the revision of the entry that owns this body.
+    pub(crate) fn json(&self, revision: Revision) -> Cow<'_, Bytes> {
+        if self.uncompressed_len == 0 { Cow::Borrowed(&self.raw) } else { Cow::Owned(self.decompress(revision)) }
     }
 
-    /// The form at another revision than that of its entry, which is `own`.
-    pub(crate) fn form_at(&self, own: Revision, revision: Revision) -> Bytes {
-        if self.packed > 0 {
-            return self.unpack(revision);
+    /// Returns the JSON with its `resourceVersion` changed from `stored_at` to `revision`.
+    pub(crate) fn json_at(&self, stored_at: Revision, revision: Revision) -> Bytes {
+        if self.uncompressed_len > 0 {
+            return self.decompress(revision);
         }
-        match unspliced(&self.held, self.splice, own) {
+        match strip_revision(&self.raw, self.splice, stored_at) {
             Some(encoded) => encoded.at_revision(revision.0).into(),
-            None => self.held.clone(),
+            None => self.raw.clone(),
         }
     }
 
-    fn unpack(&self, revision: Revision) -> Bytes {
-        let (member, splice) = (member(revision), self.splice as usize);
-        let mut form = vec![0; self.packed as usize + member.len()];
-        let unpacked = lz4_flex::block::decompress_into(&self.held, &mut form[member.len()..]);
-        // It was packed here, or unpacked once when it was read.
-        assert_eq!(unpacked.ok(), Some(self.packed as usize), "a block of the store is right");
-        form.copy_within(member.len()..member.len() + splice, 0);
-        form[splice..splice + member.len()].copy_from_slice(member.as_bytes());
-        form.into()
+    fn decompress(&self, revision: Revision) -> Bytes {
+        let (field, splice) = (revision_field(revision), self.splice as usize);
+        let mut json = vec![0; self.uncompressed_len as usize + field.len()];
+        let decompressed = lz4_flex::block::decompress_into(&self.raw, &mut json[field.len()..]);
+        // The block was either compressed by this process or verified when it was loaded.
+        assert_eq!(decompressed.ok(), Some(self.uncompressed_len as usize), "stored LZ4 block is corrupt");
+        json.copy_within(field.len()..field.len() + splice, 0);
+        json[splice..splice + field.len()].copy_from_slice(field.as_bytes());
+        json.into()
     }
 
-    /// What a write of the same would bring.
+    /// Converts the body back to a write payload.
     pub(crate) fn content(&self, revision: Revision) -> Content {
-        if self.packed > 0 {
-            return Content::Packed(self.clone());
+        if self.uncompressed_len > 0 {
+            return Content::Compressed(self.clone());
         }
-        let encoded = unspliced(&self.held, self.splice, revision);
-        // Where the place of the revision is wrong, which nobody wrote, the object is left as it is.
-        Content::Plain(encoded.unwrap_or_else(|| Encoded { bytes: self.held.to_vec(), splice: self.splice as usize }))
+        let encoded = strip_revision(&self.raw, self.splice, revision);
+        // The store never writes a wrong splice offset. If it finds one, it leaves the object unchanged.
+        Content::Plain(encoded.unwrap_or_else(|| Encoded { bytes: self.raw.to_vec(), splice: self.splice as usize }))
     }
 
-    /// How long the form is at `revision`.
+    /// Returns the length of the JSON at `revision`.
     pub(crate) fn len(&self, revision: Revision) -> usize {
-        if self.packed == 0 {
-            return self.held.len();
+        if self.uncompressed_len == 0 {
+            return self.raw.len();
         }
         let digits = revision.0.checked_ilog10().unwrap_or_default() as usize + 1;
-        self.packed as usize + MEMBER + digits
+        self.uncompressed_len as usize + REVISION_FIELD_LEN + digits
     }
 
-    /// The bytes that are held.
-    pub(crate) fn held(&self) -> &Bytes {
-        &self.held
+    /// Returns the stored bytes without decompressing them.
+    pub(crate) fn raw(&self) -> &Bytes {
+        &self.raw
     }
 
-    /// How long what is packed is; `None` where nothing is.
-    pub(crate) fn packed(&self) -> Option<u32> {
-        Some(self.packed).filter(|packed| *packed > 0)
+    /// Returns the length of the block after decompression, or `None` if the body is not compressed.
+    pub(crate) fn uncompressed_len(&self) -> Option<u32> {
+        Some(self.uncompressed_len).filter(|len| *len > 0)
     }
 
-    /// Where the resource version begins in the form.
+    /// Returns the offset of the `resourceVersion` field in the JSON.
     pub(crate) fn splice(&self) -> u32 {
         self.splice
     }
 
-    /// Whether both hold the very same bytes, which so are there once.
+    /// Returns whether both bodies point to the same buffer.
     pub(crate) fn shares(&self, other: &Body) -> bool {
-        self.held.as_ptr() == other.held.as_ptr() && self.held.len() == other.held.len()
+        self.raw.as_ptr() == other.raw.as_ptr() && self.raw.len() == other.raw.len()
     }
 }
 
-/// A form without its resource version; `None` unless it has the one of `revision` at `splice`.
-fn unspliced(form: &[u8], splice: u32, revision: Revision) -> Option<Encoded> {
-    let (member, splice) = (member(revision), splice as usize);
-    let (before, after) = form.split_at_checked(splice)?;
-    let after = after.strip_prefix(member.as_bytes())?;
+/// Strips the `resourceVersion` field. Returns `None` unless it is at `splice` and equals `revision`.
+fn strip_revision(json: &[u8], splice: u32, revision: Revision) -> Option<Encoded> {
+    let (field, splice) = (revision_field(revision), splice as usize);
+    let (before, after) = json.split_at_checked(splice)?;
+    let after = after.strip_prefix(field.as_bytes())?;
     Some(Encoded { bytes: [before, after].concat(), splice })
 }
 
@@ -192,84 +195,84 @@ mod tests {
 
     const REVISION: Revision = Revision(1234);
 
-    fn held(data: &str) -> Body {
-        Content::of(body(data)).at(REVISION)
+    fn stored_body(data: &str) -> Body {
+        Content::new(body(data)).at(REVISION)
     }
 
     #[test]
-    fn what_is_large_is_packed_if_it_gets_smaller_by_it() {
-        let around = PACK_FROM - body("").bytes.len();
-        for (data, packed) in [
-            ("x".repeat(around - 1), false),
-            ("x".repeat(around), true),
-            (noise(around, 1), false),
+    fn compresses_only_large_compressible_bodies() {
+        let threshold = MIN_COMPRESS_BYTES - body("").bytes.len();
+        for (data, compressed) in [
+            ("x".repeat(threshold - 1), false),
+            ("x".repeat(threshold), true),
+            (noise(threshold, 1), false),
             (noise(1 << 20, 1), false),
             (noise(30_000, 1).repeat(2), true),
-            ("x".repeat(PACK_UP_TO), false),
+            ("x".repeat(MAX_COMPRESS_BYTES), false),
         ] {
-            let body = held(&data);
-            assert_eq!(body.packed().is_some(), packed, "{:.20}…, {} bytes", data, data.len());
-            assert!(!packed || body.held().len() < data.len() / 4 * 3);
+            let body = stored_body(&data);
+            assert_eq!(body.uncompressed_len().is_some(), compressed, "{:.20}…, {} bytes", data, data.len());
+            assert!(!compressed || body.raw().len() < data.len() / 4 * 3);
         }
     }
 
     #[test]
-    fn a_deletion_holds_nothing_of_its_own_of_what_was_packed() {
-        let packed = held(&noise(30_000, 1).repeat(2));
-        let last = packed.content(REVISION).at(Revision(9_999_999));
-        assert!(last.shares(&packed));
-        assert_eq!(*last.form(Revision(9_999_999)), packed.form_at(REVISION, Revision(9_999_999)));
-        let plain = held("x");
+    fn delete_shares_the_compressed_block() {
+        let compressed = stored_body(&noise(30_000, 1).repeat(2));
+        let last = compressed.content(REVISION).at(Revision(9_999_999));
+        assert!(last.shares(&compressed));
+        assert_eq!(*last.json(Revision(9_999_999)), compressed.json_at(REVISION, Revision(9_999_999)));
+        let plain = stored_body("x");
         let last = plain.content(REVISION).at(Revision(9_999_999));
         assert!(!last.shares(&plain));
-        assert_eq!(*last.form(Revision(9_999_999)), plain.form_at(REVISION, Revision(9_999_999)));
+        assert_eq!(*last.json(Revision(9_999_999)), plain.json_at(REVISION, Revision(9_999_999)));
     }
 
     #[test]
-    fn what_earlier_versions_wrote_is_packed_when_it_is_read() {
-        for data in ["x".to_owned(), "x".repeat(2 * PACK_FROM), noise(2 * PACK_FROM, 1)] {
+    fn compresses_format_1_bodies_on_load() {
+        for data in ["x".to_owned(), "x".repeat(2 * MIN_COMPRESS_BYTES), noise(2 * MIN_COMPRESS_BYTES, 1)] {
             let encoded = body(&data);
-            let form = encoded.at_revision(REVISION.0);
-            let read = Body::read(&form, encoded.splice as u32, REVISION);
-            assert_eq!(**read.form(REVISION), *form);
-            assert_eq!(read.packed(), held(&data).packed());
-            // Where the revision is not what it should be nothing is touched.
-            let odd = Body::read(&form, encoded.splice as u32, Revision(7));
-            assert_eq!((odd.packed(), &**odd.form(Revision(7))), (None, &*form));
+            let json = encoded.at_revision(REVISION.0);
+            let read = Body::read(&json, encoded.splice as u32, REVISION);
+            assert_eq!(**read.json(REVISION), *json);
+            assert_eq!(read.uncompressed_len(), stored_body(&data).uncompressed_len());
+            // A body with a mismatched revision stays unchanged.
+            let mismatched = Body::read(&json, encoded.splice as u32, Revision(7));
+            assert_eq!((mismatched.uncompressed_len(), &**mismatched.json(Revision(7))), (None, &*json));
         }
     }
 
     #[test]
-    fn a_block_that_does_not_stand_for_what_it_says_is_not_believed() {
-        let whole = held(&"x".repeat(2 * PACK_FROM));
-        let (block, len) = (whole.held().clone(), u64::from(whole.packed().expect("is packed")));
-        let read = |block: &[u8], len, splice| Body::read_packed(block, len, splice).is_some();
-        assert!(read(&block, len, whole.splice()));
-        for len in [0, 1, len - 1, len + 1, u64::from(u32::MAX), PACK_UP_TO as u64, u64::MAX] {
+    fn rejects_blocks_with_wrong_length_or_splice() {
+        let intact = stored_body(&"x".repeat(2 * MIN_COMPRESS_BYTES));
+        let (block, len) = (intact.raw().clone(), u64::from(intact.uncompressed_len().expect("is compressed")));
+        let read = |block: &[u8], len, splice| Body::read_compressed(block, len, splice).is_some();
+        assert!(read(&block, len, intact.splice()));
+        for len in [0, 1, len - 1, len + 1, u64::from(u32::MAX), MAX_COMPRESS_BYTES as u64, u64::MAX] {
             assert!(!read(&block, len, 0), "a length of {len}");
         }
-        assert!(!read(&block, len, len as u32), "a splice behind the end");
+        assert!(!read(&block, len, len as u32), "splice offset past the end");
         assert!(!read(&block[..block.len() - 1], len, 0) && !read(&[], len, 0) && !read(&[], 0, 0));
     }
 
     proptest! {
         #[test]
-        fn whatever_is_read_as_a_block_it_ends_well(
+        fn arbitrary_blocks_do_not_panic(
             mut block in proptest::collection::vec(any::<u8>(), 0..200),
             len in 0..100_000u64,
-            right in any::<bool>(),
+            mutate_valid in any::<bool>(),
             at in any::<prop::sample::Index>(),
             byte in any::<u8>(),
         ) {
-            if right {
-                let whole = held(&noise(300, 1).repeat(100));
-                block = whole.held().to_vec();
+            if mutate_valid {
+                let intact = stored_body(&noise(300, 1).repeat(100));
+                block = intact.raw().to_vec();
                 let at = at.index(block.len());
                 block[at] = byte;
             }
-            let len = if right { u64::from(held(&noise(300, 1).repeat(100)).packed().expect("is packed")) } else { len };
-            if let Some(body) = Body::read_packed(&block, len, 0) {
-                prop_assert_eq!(body.form(REVISION).len(), body.len(REVISION));
+            let len = if mutate_valid { u64::from(stored_body(&noise(300, 1).repeat(100)).uncompressed_len().expect("is compressed")) } else { len };
+            if let Some(body) = Body::read_compressed(&block, len, 0) {
+                prop_assert_eq!(body.json(REVISION).len(), body.len(REVISION));
             }
         }
     }

@@ -1,5 +1,6 @@
-//! What every engine has to do, as one suite that each runs. It speaks to the trait alone.
+//! The conformance suite that every storage backend must pass. It uses only the [`Store`] trait.
 
+mod deprecated;
 mod large;
 
 use std::sync::Arc;
@@ -13,19 +14,20 @@ use crate::{
     StoreError, Template, TemplateEntry, Tenant, Watch, WatchScope, Write,
 };
 
+pub use deprecated::*;
 pub use large::noise;
 use large::{large_bodies, stored};
 
-/// How long an event that must come may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Maximum time to wait for an expected event.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A small object that says `data`.
+/// Returns a minimal object with the given `data` field.
 pub fn body(data: &str) -> Encoded {
     let object = json!({"metadata": {"annotations": {"resourceVersion": "1", "z": "1"}, "uid": "u"}, "data": data});
     object.as_object().and_then(Encoded::of).expect("it has a uid")
 }
 
-/// The key of a ConfigMap.
+/// Returns the key of a ConfigMap.
 pub fn key(tenant: &str, namespace: &str, name: &str) -> Key {
     Key { tenant: Tenant::logical(tenant), resource: configmaps(), namespace: namespace.into(), name: name.into() }
 }
@@ -50,7 +52,7 @@ async fn delete(store: &dyn Store, key: Key, expect: Revision) -> Outcome {
     store.commit(Write::Delete { key, expect, last: None }).await.expect("deletes")
 }
 
-fn everything(scope: Scope) -> ListQuery {
+fn list_query(scope: Scope) -> ListQuery {
     ListQuery { scope, at: None, after: None, limit: 0 }
 }
 
@@ -59,10 +61,10 @@ fn names(page: &Page) -> Vec<String> {
 }
 
 async fn next(watch: &mut Box<dyn Watch>) -> Result<Arc<Event>, StoreError> {
-    tokio::time::timeout(PATIENCE, watch.next()).await.expect("an event comes in time")
+    tokio::time::timeout(EVENT_TIMEOUT, watch.next()).await.expect("timed out waiting for an event")
 }
 
-fn shown(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     format!("{:?} {} {}", event.kind, event.revision, event.entry.name)
 }
 
@@ -71,26 +73,26 @@ fn assert_compacted<T: std::fmt::Debug>(result: Result<T, StoreError>) {
     assert!(matches!(result, Err(StoreError::Compacted { .. })), "expected Compacted, got {result:?}");
 }
 
-/// A template without objects.
-pub fn nothing() -> Arc<Template> {
+/// Returns a template with no objects.
+pub fn empty_template() -> Arc<Template> {
     Arc::new(Template { id: "nothing".into(), entries: Vec::new() })
 }
 
-/// Begins the empty key space of a tenant.
-pub async fn begin(store: &dyn Store, tenant: &str) -> Revision {
-    let write = Write::Instantiate { tenant: Tenant::logical(tenant), template: nothing() };
-    store.commit(write).await.expect("begins").revision
+/// Creates a tenant with an empty key space.
+pub async fn create_tenant(store: &dyn Store, tenant: &str) -> Revision {
+    let write = Write::Instantiate { tenant: Tenant::logical(tenant), template: empty_template() };
+    store.commit(write).await.expect("creates the tenant").revision
 }
 
 #[track_caller]
-fn assert_no_tenant(result: Result<Outcome, StoreError>, wanted: &str) {
+fn assert_no_tenant(result: Result<Outcome, StoreError>, expected: &str) {
     assert!(
-        matches!(&result, Err(StoreError::NoTenant { tenant }) if tenant.as_str() == wanted),
-        "expected that there is no tenant {wanted}, got {result:?}"
+        matches!(&result, Err(StoreError::NoTenant { tenant }) if tenant.as_str() == expected),
+        "expected NoTenant for {expected}, got {result:?}"
     );
 }
 
-/// A template of three objects in two collections.
+/// Returns a template with three objects in two collections.
 pub fn template() -> Arc<Template> {
     let entry = |plural: &str, namespace: &str, name: &str| TemplateEntry {
         resource: Resource::new(plural, ""),
@@ -103,101 +105,101 @@ pub fn template() -> Arc<Template> {
     Arc::new(Template { id: "three".into(), entries })
 }
 
-/// Runs all of it, each case on a store of its own that `make` gives.
-pub async fn run<S: Store>(make: impl AsyncFn(HistoryLimits) -> S) {
+/// Runs every test case, each on a fresh store from `new_store`.
+pub async fn run<S: Store>(new_store: impl AsyncFn(HistoryLimits) -> S) {
     let limits = HistoryLimits::default();
-    compare_and_swap(&make(limits).await).await;
-    bodies(&make(limits).await).await;
-    large_bodies(&make(limits).await).await;
-    lists(&make(limits).await).await;
-    pages_in_the_past(&make(limits).await).await;
-    watches(&make(limits).await).await;
-    watches_of_the_future(&make(limits).await).await;
-    dropped_futures(&make(limits).await).await;
-    templates(&make(limits).await).await;
-    key_spaces(&make(limits).await).await;
-    late_writes(make(limits).await).await;
-    dropped_tenants(&make(limits).await).await;
-    counters(make(limits).await).await;
-    bounded_history(&make(HistoryLimits { events: 10, bytes: 1 << 20 }).await).await;
-    bounded_bytes(&make(HistoryLimits { events: 1000, bytes: 4096 }).await).await;
-    history_follows_the_state(&make(HistoryLimits { events: 1000, bytes: 64 << 20 }).await).await;
+    compare_and_swap(&new_store(limits).await).await;
+    bodies(&new_store(limits).await).await;
+    large_bodies(&new_store(limits).await).await;
+    lists(&new_store(limits).await).await;
+    historical_pages(&new_store(limits).await).await;
+    watches(&new_store(limits).await).await;
+    watches_from_future_revision(&new_store(limits).await).await;
+    dropped_futures(&new_store(limits).await).await;
+    templates(&new_store(limits).await).await;
+    key_spaces(&new_store(limits).await).await;
+    late_writes(new_store(limits).await).await;
+    dropped_tenants(&new_store(limits).await).await;
+    counters(new_store(limits).await).await;
+    bounded_history(&new_store(HistoryLimits { events: 10, bytes: 1 << 20 }).await).await;
+    bounded_bytes(&new_store(HistoryLimits { events: 1000, bytes: 4096 }).await).await;
+    history_shrinks_with_state(&new_store(HistoryLimits { events: 1000, bytes: 64 << 20 }).await).await;
 }
 
 async fn compare_and_swap(store: &dyn Store) {
-    begin(store, "t").await;
-    let one = key("t", "a", "one");
-    let first = create(store, one.clone(), "1").await;
-    let again = store.commit(put(one.clone(), Expect::Absent, "2")).await;
-    assert!(matches!(again, Err(StoreError::Conflict { current: Some(current) }) if current.revision == first));
+    create_tenant(store, "t").await;
+    let object_key = key("t", "a", "one");
+    let first = create(store, object_key.clone(), "1").await;
+    let repeated = store.commit(put(object_key.clone(), Expect::Absent, "2")).await;
+    assert!(matches!(repeated, Err(StoreError::Conflict { current: Some(current) }) if current.revision == first));
     let absent = store.commit(put(key("t", "a", "two"), Expect::Revision(first), "2")).await;
     assert!(matches!(absent, Err(StoreError::Conflict { current: None })));
-    let second = store.commit(put(one.clone(), Expect::Revision(first), "2")).await.expect("updates").revision;
-    assert_eq!(second.0, first.0 + 1, "failed writes take no revision");
-    let stale = store.commit(put(one.clone(), Expect::Revision(first), "3")).await;
+    let second = store.commit(put(object_key.clone(), Expect::Revision(first), "2")).await.expect("updates").revision;
+    assert_eq!(second.0, first.0 + 1, "failed writes must not consume a revision");
+    let stale = store.commit(put(object_key.clone(), Expect::Revision(first), "3")).await;
     assert!(matches!(stale, Err(StoreError::Conflict { current: Some(current) }) if current.revision == second));
-    let stale = store.commit(Write::Delete { key: one.clone(), expect: first, last: None }).await;
+    let stale = store.commit(Write::Delete { key: object_key.clone(), expect: first, last: None }).await;
     assert!(matches!(stale, Err(StoreError::Conflict { .. })));
-    delete(store, one.clone(), second).await;
-    assert!(store.get(&one).await.expect("answers").is_none());
-    let gone = store.commit(Write::Delete { key: one.clone(), expect: second, last: None }).await;
-    assert!(matches!(gone, Err(StoreError::Conflict { current: None })));
-    create(store, one, "4").await;
-    assert_eq!(store.revision().await.expect("answers").0, second.0 + 2);
+    delete(store, object_key.clone(), second).await;
+    assert!(store.get(&object_key).await.expect("read succeeds").is_none());
+    let deleted = store.commit(Write::Delete { key: object_key.clone(), expect: second, last: None }).await;
+    assert!(matches!(deleted, Err(StoreError::Conflict { current: None })));
+    create(store, object_key, "4").await;
+    assert_eq!(store.revision().await.expect("read succeeds").0, second.0 + 2);
 }
 
 async fn bodies(store: &dyn Store) {
-    begin(store, "t").await;
-    let one = key("t", "a", "one");
-    let said = |entry: &crate::Entry| String::from_utf8_lossy(&entry.body()).into_owned();
+    create_tenant(store, "t").await;
+    let object_key = key("t", "a", "one");
+    let body_text = |entry: &crate::Entry| String::from_utf8_lossy(&entry.body()).into_owned();
     let expect = stored;
-    let outcome = store.commit(put(one.clone(), Expect::Absent, "x")).await.expect("creates");
-    let entry = outcome.entry.expect("a put gives its entry");
-    assert_eq!(said(&entry), expect("x", outcome.revision));
-    assert_eq!(said(&store.get(&one).await.expect("answers").expect("is there")), said(&entry));
-    // The annotation that looks like a resource version stays as it is.
-    let gone = delete(store, one.clone(), outcome.revision).await;
-    assert_eq!(said(&gone.entry.expect("a delete gives the last state")), expect("x", gone.revision));
-    let second = create(store, one.clone(), "y").await;
-    let write = Write::Delete { key: one, expect: second, last: Some(body("last")) };
-    let gone = store.commit(write).await.expect("deletes");
-    assert_eq!(said(&gone.entry.expect("a delete gives the last state")), expect("last", gone.revision));
+    let outcome = store.commit(put(object_key.clone(), Expect::Absent, "x")).await.expect("creates");
+    let entry = outcome.entry.expect("put returns the entry");
+    assert_eq!(body_text(&entry), expect("x", outcome.revision));
+    assert_eq!(body_text(&store.get(&object_key).await.expect("read succeeds").expect("exists")), body_text(&entry));
+    // An annotation named `resourceVersion` must not be rewritten.
+    let deleted = delete(store, object_key.clone(), outcome.revision).await;
+    assert_eq!(body_text(&deleted.entry.expect("delete returns the final state")), expect("x", deleted.revision));
+    let second = create(store, object_key.clone(), "y").await;
+    let write = Write::Delete { key: object_key, expect: second, last: Some(body("last")) };
+    let deleted = store.commit(write).await.expect("deletes");
+    assert_eq!(body_text(&deleted.entry.expect("delete returns the final state")), expect("last", deleted.revision));
 }
 
 async fn lists(store: &dyn Store) {
-    begin(store, "t").await;
-    begin(store, "tt").await;
+    create_tenant(store, "t").await;
+    create_tenant(store, "tt").await;
     for (namespace, name) in [("b", "1"), ("a", "2"), ("a", "1"), ("ab", "1"), ("a", "10"), ("", "z")] {
         create(store, key("t", namespace, name), "x").await;
     }
     create(store, key("tt", "a", "other"), "x").await;
-    let page = store.list(everything(scope("t", None))).await.expect("lists");
+    let page = store.list(list_query(scope("t", None))).await.expect("lists");
     assert_eq!(names(&page), ["/z", "a/1", "a/10", "a/2", "ab/1", "b/1"]);
-    assert_eq!((page.remaining, page.revision), (0, store.revision().await.expect("answers")));
-    let page = store.list(everything(scope("t", Some("a")))).await.expect("lists");
+    assert_eq!((page.remaining, page.revision), (0, store.revision().await.expect("read succeeds")));
+    let page = store.list(list_query(scope("t", Some("a")))).await.expect("lists");
     assert_eq!(names(&page), ["a/1", "a/10", "a/2"]);
-    let query = ListQuery { limit: 2, after: Some(("a".into(), "1".into())), ..everything(scope("t", None)) };
+    let query = ListQuery { limit: 2, after: Some(("a".into(), "1".into())), ..list_query(scope("t", None)) };
     let page = store.list(query).await.expect("lists");
     assert_eq!((names(&page), page.remaining), (vec!["a/10".to_owned(), "a/2".to_owned()], 2));
-    let query = ListQuery { limit: 1, after: Some(("a".into(), "1".into())), ..everything(scope("t", Some("a"))) };
+    let query = ListQuery { limit: 1, after: Some(("a".into(), "1".into())), ..list_query(scope("t", Some("a"))) };
     let page = store.list(query).await.expect("lists");
     assert_eq!((names(&page), page.remaining), (vec!["a/10".to_owned()], 1));
-    let page = store.list(everything(scope("nobody", None))).await.expect("lists");
+    let page = store.list(list_query(scope("missing", None))).await.expect("lists");
     assert_eq!((page.entries.len(), page.remaining), (0, 0));
-    assert_eq!(store.resources(&Tenant::logical("t")).await.expect("answers"), [(configmaps(), 6)]);
-    assert_eq!(store.tenants().await.expect("answers"), [Tenant::logical("t"), Tenant::logical("tt")]);
+    assert_eq!(store.resources(&Tenant::logical("t")).await.expect("read succeeds"), [(configmaps(), 6)]);
+    assert_eq!(store.tenants().await.expect("read succeeds"), [Tenant::logical("t"), Tenant::logical("tt")]);
 }
 
-async fn pages_in_the_past(store: &dyn Store) {
-    begin(store, "t").await;
+async fn historical_pages(store: &dyn Store) {
+    create_tenant(store, "t").await;
     let mut revisions = Vec::new();
     for index in 0..20 {
         revisions.push(create(store, key("t", "a", &format!("{index:02}")), "old").await);
     }
-    let begin = ListQuery { limit: 7, ..everything(scope("t", None)) };
-    let first = store.list(begin.clone()).await.expect("lists");
+    let first_query = ListQuery { limit: 7, ..list_query(scope("t", None)) };
+    let first = store.list(first_query.clone()).await.expect("lists");
     assert_eq!(first.remaining, 13);
-    // Everything changes between the pages.
+    // Change every object between two pages.
     for (index, revision) in revisions.iter().enumerate() {
         let key = key("t", "a", &format!("{index:02}"));
         if index % 2 == 0 {
@@ -211,29 +213,29 @@ async fn pages_in_the_past(store: &dyn Store) {
     let mut page = first;
     while let Some(last) = page.entries.last().filter(|_| page.remaining > 0) {
         let after = Some((last.namespace.clone(), last.name.clone()));
-        page = store.list(ListQuery { at: Some(page.revision), after, ..begin.clone() }).await.expect("lists");
+        page = store.list(ListQuery { at: Some(page.revision), after, ..first_query.clone() }).await.expect("lists");
         assert!(page.entries.iter().all(|entry| entry.body().ends_with(b"\"data\":\"old\"}")));
         found.extend(names(&page));
     }
     assert_eq!(found, (0..20).map(|index| format!("a/{index:02}")).collect::<Vec<_>>());
-    let now = store.list(everything(scope("t", None))).await.expect("lists");
+    let now = store.list(list_query(scope("t", None))).await.expect("lists");
     assert_eq!(now.entries.len(), 11);
-    let before = store.list(ListQuery { at: Some(Revision(0)), ..begin.clone() }).await.expect("lists");
+    let before = store.list(ListQuery { at: Some(Revision(0)), ..first_query.clone() }).await.expect("lists");
     assert_eq!((before.entries.len(), before.remaining), (0, 0));
     let future = Revision(now.revision.0 + 1);
-    let answer = store.list(ListQuery { at: Some(future), ..begin }).await;
-    assert!(matches!(answer, Err(StoreError::Future { asked, current }) if asked == future && current == now.revision));
+    let result = store.list(ListQuery { at: Some(future), ..first_query }).await;
+    assert!(matches!(result, Err(StoreError::Future { asked, current }) if asked == future && current == now.revision));
 }
 
 async fn watches(store: &dyn Store) {
-    begin(store, "t").await;
-    begin(store, "tt").await;
-    let one = key("t", "a", "one");
-    let first = create(store, one.clone(), "1").await;
-    let second = store.commit(put(one.clone(), Expect::Revision(first), "2")).await.expect("updates").revision;
+    create_tenant(store, "t").await;
+    create_tenant(store, "tt").await;
+    let object_key = key("t", "a", "one");
+    let first = create(store, object_key.clone(), "1").await;
+    let second = store.commit(put(object_key.clone(), Expect::Revision(first), "2")).await.expect("updates").revision;
     let third = create(store, key("t", "b", "two"), "1").await;
     let fourth = create(store, key("tt", "a", "three"), "1").await;
-    let fifth = delete(store, one, second).await.revision;
+    let fifth = delete(store, object_key, second).await.revision;
     let all = [
         format!("Added {first} one"),
         format!("Modified {second} one"),
@@ -253,44 +255,44 @@ async fn watches(store: &dyn Store) {
     ] {
         let mut watch = store.watch(scope.clone(), Revision(from)).await.expect("watches");
         for index in expect {
-            assert_eq!(shown(&next(&mut watch).await.expect("goes on")), all[index], "{scope:?} after {from}");
+            assert_eq!(describe(&next(&mut watch).await.expect("watch is open")), all[index], "{scope:?} after {from}");
         }
         let more = tokio::time::timeout(Duration::from_millis(1), watch.next()).await;
         assert!(more.is_err(), "{scope:?} after {from}: {more:?}");
         assert_eq!(watch.progress(), fifth, "an idle watch is up to date");
     }
     let mut watch = store.watch(WatchScope::Tenant(tenant), second).await.expect("watches");
-    next(&mut watch).await.expect("goes on");
-    let event = next(&mut watch).await.expect("goes on");
+    next(&mut watch).await.expect("watch is open");
+    let event = next(&mut watch).await.expect("watch is open");
     assert_eq!(event.kind, EventKind::Deleted);
     assert_eq!(event.previous.as_ref().map(|entry| entry.revision), Some(second));
     assert_eq!((event.entry.revision, event.tenant.as_str()), (fifth, "t"));
-    // Events of others move an idle watch on, too.
+    // Events in other scopes also advance the progress of an idle watch.
     let mut quiet = store.watch(WatchScope::Scope(scope("t", Some("b"))), fifth).await.expect("watches");
     let sixth = create(store, key("tt", "b", "four"), "1").await;
     assert_eq!(quiet.progress(), sixth);
     let seventh = create(store, key("t", "b", "five"), "1").await;
-    assert_eq!(quiet.progress().0, seventh.0 - 1, "what was not delivered is no progress");
-    assert_eq!(next(&mut quiet).await.expect("goes on").revision, seventh);
+    assert_eq!(quiet.progress().0, seventh.0 - 1, "progress must stop before an undelivered event");
+    assert_eq!(next(&mut quiet).await.expect("watch is open").revision, seventh);
 }
 
-async fn watches_of_the_future(store: &dyn Store) {
-    begin(store, "t").await;
+async fn watches_from_future_revision(store: &dyn Store) {
+    create_tenant(store, "t").await;
     let first = create(store, key("t", "a", "1"), "x").await;
     let mut watch = store.watch(WatchScope::Scope(scope("t", None)), Revision(first.0 + 2)).await.expect("watches");
-    assert!(watch.progress() <= first, "nothing was delivered of what has not happened");
+    assert!(watch.progress() <= first, "progress must not exceed the current revision");
     for name in ["2", "3", "4"] {
         create(store, key("t", "a", name), "x").await;
     }
-    assert_eq!(&*next(&mut watch).await.expect("goes on").entry.name, "4");
+    assert_eq!(&*next(&mut watch).await.expect("watch is open").entry.name, "4");
 }
 
 async fn dropped_futures(store: &dyn Store) {
-    begin(store, "t").await;
-    begin(store, "u").await;
+    create_tenant(store, "t").await;
+    create_tenant(store, "u").await;
     let mut watch = store.watch(WatchScope::Scope(scope("t", None)), Revision(0)).await.expect("watches");
     for index in 0..50 {
-        // A future that is dropped while it waits, and one dropped after what it waited for came.
+        // Cancel `next` while it is pending. The watch must not lose later events.
         let _ = tokio::time::timeout(Duration::ZERO, watch.next()).await.map(|event| event.map(drop));
         create(store, key("u", "a", &index.to_string()), "x").await;
     }
@@ -300,103 +302,107 @@ async fn dropped_futures(store: &dyn Store) {
         expect.push(revision);
     }
     for revision in expect {
-        assert_eq!(next(&mut watch).await.expect("goes on").revision, revision);
+        assert_eq!(next(&mut watch).await.expect("watch is open").revision, revision);
     }
 }
 
 async fn templates(store: &dyn Store) {
-    begin(store, "other").await;
+    create_tenant(store, "other").await;
     let (left, right) = (Tenant::logical("left"), Tenant::logical("right"));
-    let make = |tenant: &Tenant| Write::Instantiate { tenant: tenant.clone(), template: template() };
+    let instantiate = |tenant: &Tenant| Write::Instantiate { tenant: tenant.clone(), template: template() };
     let before = create(store, key("other", "a", "x"), "x").await;
     let mut waiting = store.watch(WatchScope::Scope(scope("right", Some("a"))), before).await.expect("watches");
-    let first = store.commit(make(&left)).await.expect("instantiates").revision;
-    let second = store.commit(make(&right)).await.expect("instantiates").revision;
+    let first = store.commit(instantiate(&left)).await.expect("instantiates").revision;
+    let second = store.commit(instantiate(&right)).await.expect("instantiates").revision;
     assert_eq!((first.0, second.0), (before.0 + 1, before.0 + 2));
-    let again = store.commit(make(&right)).await.expect("does nothing");
-    assert_eq!(again.revision, store.revision().await.expect("answers"));
-    assert_eq!(store.revision().await.expect("answers"), second);
+    let repeated = store.commit(instantiate(&right)).await.expect("does nothing");
+    assert_eq!(repeated.revision, store.revision().await.expect("read succeeds"));
+    assert_eq!(store.revision().await.expect("read succeeds"), second);
 
-    let (theirs, ours) = (key("left", "a", "one"), key("right", "a", "one"));
-    let (theirs, shared) = (store.get(&theirs).await.expect("answers"), store.get(&ours).await.expect("answers"));
-    let (theirs, shared) = (theirs.expect("is there"), shared.expect("is there"));
-    assert!(Arc::ptr_eq(&theirs, &shared), "tenants of one template share its objects");
+    let (left_one, right_one) = (key("left", "a", "one"), key("right", "a", "one"));
+    let (left_one, shared) =
+        (store.get(&left_one).await.expect("read succeeds"), store.get(&right_one).await.expect("read succeeds"));
+    let (left_one, shared) = (left_one.expect("exists"), shared.expect("exists"));
+    assert!(Arc::ptr_eq(&left_one, &shared), "tenants of one template share its objects");
     assert_eq!(
-        store.resources(&right).await.expect("answers"),
+        store.resources(&right).await.expect("read succeeds"),
         [(configmaps(), 2), (Resource::new("namespaces", ""), 1)]
     );
-    let event = next(&mut waiting).await.expect("goes on");
-    assert_eq!(shown(&event), format!("Added {second} one"));
+    let event = next(&mut waiting).await.expect("watch is open");
+    assert_eq!(describe(&event), format!("Added {second} one"));
     assert_eq!(event.tenant, right);
     let mut all = store.watch(WatchScope::All, first).await.expect("watches");
     for name in ["one", "two", "default"] {
-        assert_eq!(shown(&next(&mut all).await.expect("goes on")), format!("Added {second} {name}"));
+        assert_eq!(describe(&next(&mut all).await.expect("watch is open")), format!("Added {second} {name}"));
     }
-    // What comes after the template comes after it in watches, too.
-    let from = store.revision().await.expect("answers");
-    let third = store.commit(make(&Tenant::logical("late"))).await.expect("instantiates").revision;
+    // Watches deliver the template's objects before later writes.
+    let from = store.revision().await.expect("read succeeds");
+    let third = store.commit(instantiate(&Tenant::logical("late"))).await.expect("instantiates").revision;
     let last = create(store, key("late", "b", "zoe"), "x").await;
     let mut late = store.watch(WatchScope::Scope(scope("late", Some("b"))), from).await.expect("watches");
     for expect in [format!("Added {third} two"), format!("Added {last} zoe")] {
-        assert_eq!(shown(&next(&mut late).await.expect("goes on")), expect);
+        assert_eq!(describe(&next(&mut late).await.expect("watch is open")), expect);
     }
-    // What one changes, the other does not see.
-    let update = put(ours.clone(), Expect::Revision(shared.revision), "mine");
+    // Updating a shared object in one tenant does not affect the other.
+    let update = put(right_one.clone(), Expect::Revision(shared.revision), "mine");
     store.commit(update).await.expect("updates");
     assert_eq!(
-        store.get(&key("left", "a", "one")).await.expect("answers").expect("is there").revision,
-        theirs.revision
+        store.get(&key("left", "a", "one")).await.expect("read succeeds").expect("exists").revision,
+        left_one.revision
     );
-    let at = |revision| ListQuery { at: Some(revision), ..everything(scope("right", None)) };
+    let at = |revision| ListQuery { at: Some(revision), ..list_query(scope("right", None)) };
     let page = store.list(at(second)).await.expect("lists");
     assert_eq!(names(&page), ["a/one", "b/two"]);
     assert_eq!(page.entries[0].revision, shared.revision);
     assert_eq!(store.list(at(first)).await.expect("lists").entries.len(), 0);
 }
 
-/// A key space is there from its beginning to its drop, and only then.
+/// Checks that a key space exists exactly from `Instantiate` to `DropTenant`.
 async fn key_spaces(store: &dyn Store) {
-    let make = |template| Write::Instantiate { tenant: Tenant::logical("t"), template };
-    let tenants = async || store.tenants().await.expect("answers");
-    let one = key("t", "a", "one");
-    assert_no_tenant(store.commit(put(one.clone(), Expect::Absent, "1")).await, "t");
-    assert_no_tenant(store.commit(put(one.clone(), Expect::Revision(Revision(1)), "1")).await, "t");
-    let delete_one = Write::Delete { key: one.clone(), expect: Revision(1), last: None };
+    let instantiate = |template| Write::Instantiate { tenant: Tenant::logical("t"), template };
+    let tenants = async || store.tenants().await.expect("read succeeds");
+    let object_key = key("t", "a", "one");
+    assert_no_tenant(store.commit(put(object_key.clone(), Expect::Absent, "1")).await, "t");
+    assert_no_tenant(store.commit(put(object_key.clone(), Expect::Revision(Revision(1)), "1")).await, "t");
+    let delete_one = Write::Delete { key: object_key.clone(), expect: Revision(1), last: None };
     assert_no_tenant(store.commit(delete_one.clone()).await, "t");
-    let nobody = store.commit(Write::DropTenant { tenant: Tenant::logical("t") }).await.expect("does nothing");
-    assert_eq!((nobody.revision, tenants().await), (Revision(0), vec![]), "what was refused takes no revision");
-    assert!(store.get(&one).await.expect("answers").is_none());
+    let noop = store.commit(Write::DropTenant { tenant: Tenant::logical("t") }).await.expect("does nothing");
+    assert_eq!((noop.revision, tenants().await), (Revision(0), vec![]), "rejected writes must not consume a revision");
+    assert!(store.get(&object_key).await.expect("read succeeds").is_none());
 
-    assert_eq!(begin(store, "t").await, Revision(1));
-    assert_eq!(tenants().await, [Tenant::logical("t")], "it is there without objects");
-    let again = store.commit(make(template())).await.expect("does nothing");
-    assert_eq!((again.revision, store.resources(&Tenant::logical("t")).await.expect("answers")), (Revision(1), vec![]));
-    let made = create(store, one.clone(), "1").await;
-    delete(store, one.clone(), made).await;
-    assert_eq!(tenants().await, [Tenant::logical("t")], "it is there when all objects are gone");
-    let made = create(store, one.clone(), "2").await;
+    assert_eq!(create_tenant(store, "t").await, Revision(1));
+    assert_eq!(tenants().await, [Tenant::logical("t")], "an empty tenant exists");
+    let repeated = store.commit(instantiate(template())).await.expect("does nothing");
+    assert_eq!(
+        (repeated.revision, store.resources(&Tenant::logical("t")).await.expect("read succeeds")),
+        (Revision(1), vec![])
+    );
+    let created = create(store, object_key.clone(), "1").await;
+    delete(store, object_key.clone(), created).await;
+    assert_eq!(tenants().await, [Tenant::logical("t")], "a tenant outlives its last object");
+    let created = create(store, object_key.clone(), "2").await;
 
     store.commit(Write::DropTenant { tenant: Tenant::logical("t") }).await.expect("drops");
-    let newest = store.revision().await.expect("answers");
-    assert_no_tenant(store.commit(put(one.clone(), Expect::Absent, "3")).await, "t");
-    assert_no_tenant(store.commit(put(one.clone(), Expect::Revision(made), "3")).await, "t");
+    let latest = store.revision().await.expect("read succeeds");
+    assert_no_tenant(store.commit(put(object_key.clone(), Expect::Absent, "3")).await, "t");
+    assert_no_tenant(store.commit(put(object_key.clone(), Expect::Revision(created), "3")).await, "t");
     assert_no_tenant(store.commit(delete_one).await, "t");
-    assert_eq!((store.revision().await.expect("answers"), tenants().await), (newest, vec![]));
+    assert_eq!((store.revision().await.expect("read succeeds"), tenants().await), (latest, vec![]));
 
-    store.commit(make(template())).await.expect("begins anew");
-    assert_eq!(store.get(&key("t", "b", "two")).await.expect("answers").expect("is there").body().into_owned(), {
-        let first = store.list(everything(scope("t", Some("b")))).await.expect("lists");
+    store.commit(instantiate(template())).await.expect("recreates the tenant");
+    assert_eq!(store.get(&key("t", "b", "two")).await.expect("read succeeds").expect("exists").body().into_owned(), {
+        let first = store.list(list_query(scope("t", Some("b")))).await.expect("lists");
         first.entries[0].body().into_owned()
     });
     create(store, key("t", "a", "three"), "3").await;
 }
 
-/// Writers that do not know that their tenant is being dropped: none of them brings it back.
+/// Checks that writes racing with `DropTenant` do not recreate the tenant.
 async fn late_writes<S: Store>(store: S) {
     let store = Arc::new(store);
     for round in 0..10 {
         let tenant = format!("t{round}");
-        begin(&*store, &tenant).await;
+        create_tenant(&*store, &tenant).await;
         let mut writers = tokio::task::JoinSet::new();
         for writer in 0..8 {
             let (store, tenant) = (store.clone(), tenant.clone());
@@ -413,54 +419,55 @@ async fn late_writes<S: Store>(store: S) {
             });
         }
         let first = scope(&tenant, None);
-        while store.list(everything(first.clone())).await.expect("lists").entries.len() < 8 {
+        while store.list(list_query(first.clone())).await.expect("lists").entries.len() < 8 {
             tokio::task::yield_now().await;
         }
-        let gone = store.commit(Write::DropTenant { tenant: Tenant::logical(&tenant) }).await.expect("drops").revision;
+        let deleted =
+            store.commit(Write::DropTenant { tenant: Tenant::logical(&tenant) }).await.expect("drops").revision;
         while let Some(written) = writers.join_next().await {
             written.expect("ends");
         }
-        assert_eq!(store.revision().await.expect("answers"), gone, "nothing was written after the drop");
-        assert_eq!(store.tenants().await.expect("answers"), []);
+        assert_eq!(store.revision().await.expect("read succeeds"), deleted, "nothing was written after the drop");
+        assert_eq!(store.tenants().await.expect("read succeeds"), []);
     }
 }
 
 async fn dropped_tenants(store: &dyn Store) {
-    begin(store, "a").await;
-    begin(store, "ab").await;
+    create_tenant(store, "a").await;
+    create_tenant(store, "ab").await;
     let tenant = Tenant::logical("a");
     let first = create(store, key("a", "n", "one"), "x").await;
     create(store, key("ab", "n", "one"), "x").await;
-    let mut watching = store.watch(WatchScope::Scope(scope("a", None)), first).await.expect("watches");
-    let mut whole = store.watch(WatchScope::Tenant(tenant.clone()), first).await.expect("watches");
-    let gone = store.commit(Write::DropTenant { tenant: tenant.clone() }).await.expect("drops").revision;
-    assert_eq!(gone.0, first.0 + 2);
-    assert_compacted(next(&mut watching).await);
-    assert_compacted(next(&mut whole).await);
-    assert!(store.get(&key("a", "n", "one")).await.expect("answers").is_none());
-    assert!(store.get(&key("ab", "n", "one")).await.expect("answers").is_some());
-    assert_eq!(store.tenants().await.expect("answers"), [Tenant::logical("ab")]);
-    assert_eq!(store.resources(&tenant).await.expect("answers"), []);
-    let again = store.commit(Write::DropTenant { tenant: tenant.clone() }).await.map(|outcome| outcome.revision);
-    assert!(again.is_ok_and(|revision| revision.0 <= gone.0 + 1));
+    let mut scope_watch = store.watch(WatchScope::Scope(scope("a", None)), first).await.expect("watches");
+    let mut tenant_watch = store.watch(WatchScope::Tenant(tenant.clone()), first).await.expect("watches");
+    let deleted = store.commit(Write::DropTenant { tenant: tenant.clone() }).await.expect("drops").revision;
+    assert_eq!(deleted.0, first.0 + 2);
+    assert_compacted(next(&mut scope_watch).await);
+    assert_compacted(next(&mut tenant_watch).await);
+    assert!(store.get(&key("a", "n", "one")).await.expect("read succeeds").is_none());
+    assert!(store.get(&key("ab", "n", "one")).await.expect("read succeeds").is_some());
+    assert_eq!(store.tenants().await.expect("read succeeds"), [Tenant::logical("ab")]);
+    assert_eq!(store.resources(&tenant).await.expect("read succeeds"), []);
+    let repeated = store.commit(Write::DropTenant { tenant: tenant.clone() }).await.map(|outcome| outcome.revision);
+    assert!(repeated.is_ok_and(|revision| revision.0 <= deleted.0 + 1));
 
-    let newest = begin(store, "a").await;
+    let latest = create_tenant(store, "a").await;
     let second = create(store, key("a", "n", "two"), "x").await;
     assert_compacted(store.watch(WatchScope::Scope(scope("a", None)), first).await);
-    assert_compacted(store.list(ListQuery { at: Some(first), ..everything(scope("a", None)) }).await);
-    let mut fresh = store.watch(WatchScope::Tenant(tenant), newest).await.expect("watches");
-    assert_eq!(shown(&next(&mut fresh).await.expect("goes on")), format!("Added {second} two"));
-    // Everyone's history leaves out what was dropped.
+    assert_compacted(store.list(ListQuery { at: Some(first), ..list_query(scope("a", None)) }).await);
+    let mut fresh = store.watch(WatchScope::Tenant(tenant), latest).await.expect("watches");
+    assert_eq!(describe(&next(&mut fresh).await.expect("watch is open")), format!("Added {second} two"));
+    // A global watch omits the events of dropped tenants.
     let mut all = store.watch(WatchScope::All, Revision(0)).await.expect("watches");
-    assert_eq!(next(&mut all).await.expect("goes on").tenant.as_str(), "ab");
-    assert_eq!(shown(&next(&mut all).await.expect("goes on")), format!("Added {second} two"));
+    assert_eq!(next(&mut all).await.expect("watch is open").tenant.as_str(), "ab");
+    assert_eq!(describe(&next(&mut all).await.expect("watch is open")), format!("Added {second} two"));
 }
 
-/// Sixteen that each add to one number, by compare-and-swap, while one watches.
+/// Checks that 16 writers can increment one counter by compare-and-swap while a watcher sees every value.
 async fn counters<S: Store>(store: S) {
-    const EACH: u64 = 20;
+    const INCREMENTS_PER_WRITER: u64 = 20;
     let store = Arc::new(store);
-    begin(&*store, "t").await;
+    create_tenant(&*store, "t").await;
     let counter = key("t", "a", "counter");
     let first = create(&*store, counter.clone(), "0").await;
     let mut watch = store.watch(WatchScope::Scope(scope("t", None)), first).await.expect("watches");
@@ -469,8 +476,8 @@ async fn counters<S: Store>(store: S) {
         let (store, counter) = (store.clone(), counter.clone());
         tasks.spawn(async move {
             let mut done = 0;
-            while done < EACH {
-                let current = store.get(&counter).await.expect("answers").expect("is there");
+            while done < INCREMENTS_PER_WRITER {
+                let current = store.get(&counter).await.expect("read succeeds").expect("exists");
                 let text = String::from_utf8_lossy(&current.body()).into_owned();
                 let value: u64 = text.rsplit('"').nth(1).and_then(|number| number.parse().ok()).expect("a number");
                 let write = put(counter.clone(), Expect::Revision(current.revision), &(value + 1).to_string());
@@ -482,10 +489,10 @@ async fn counters<S: Store>(store: S) {
             }
         });
     }
-    for index in 1..=16 * EACH {
-        let event = next(&mut watch).await.expect("goes on");
+    for index in 1..=16 * INCREMENTS_PER_WRITER {
+        let event = next(&mut watch).await.expect("watch is open");
         assert_eq!(event.revision.0, first.0 + index);
-        assert!(event.entry.body().ends_with(format!("\"{index}\"}}").as_bytes()), "no addition is lost");
+        assert!(event.entry.body().ends_with(format!("\"{index}\"}}").as_bytes()), "lost an increment");
     }
     while let Some(task) = tasks.join_next().await {
         task.expect("finishes");
@@ -493,7 +500,7 @@ async fn counters<S: Store>(store: S) {
 }
 
 async fn bounded_history(store: &dyn Store) {
-    begin(store, "t").await;
+    create_tenant(store, "t").await;
     let quiet = create(store, key("t", "quiet", "x"), "x").await;
     let mut idle = store.watch(WatchScope::Scope(scope("t", Some("quiet"))), quiet).await.expect("watches");
     let mut behind = store.watch(WatchScope::Scope(scope("t", None)), quiet).await.expect("watches");
@@ -503,22 +510,22 @@ async fn bounded_history(store: &dyn Store) {
     }
     assert_compacted(next(&mut behind).await);
     assert_compacted(store.watch(WatchScope::All, quiet).await);
-    assert_compacted(store.list(ListQuery { at: Some(quiet), ..everything(scope("t", None)) }).await);
-    let newest = store.revision().await.expect("answers");
+    assert_compacted(store.list(ListQuery { at: Some(quiet), ..list_query(scope("t", None)) }).await);
+    let latest = store.revision().await.expect("read succeeds");
     let Err(StoreError::Compacted { oldest, .. }) = store.watch(WatchScope::All, quiet).await else {
-        panic!("older than the history")
+        panic!("expected Compacted")
     };
-    assert_eq!(oldest.0, newest.0 - 10);
-    let page = store.list(ListQuery { at: Some(oldest), ..everything(scope("t", None)) }).await.expect("lists");
+    assert_eq!(oldest.0, latest.0 - 10);
+    let page = store.list(ListQuery { at: Some(oldest), ..list_query(scope("t", None)) }).await.expect("lists");
     assert_eq!(page.entries.len(), 21);
-    store.watch(WatchScope::All, oldest).await.expect("the oldest revision named can be asked for");
-    // A watch to which nothing happened has missed nothing.
+    store.watch(WatchScope::All, oldest).await.expect("the reported oldest revision is watchable");
+    // An idle watch has missed no events, so it survives compaction.
     let event = create(store, key("t", "quiet", "y"), "x").await;
-    assert_eq!(next(&mut idle).await.expect("goes on").revision, event);
+    assert_eq!(next(&mut idle).await.expect("watch is open").revision, event);
 }
 
 async fn bounded_bytes(store: &dyn Store) {
-    begin(store, "t").await;
+    create_tenant(store, "t").await;
     let key = key("t", "a", "x");
     let first = create(store, key.clone(), &"x".repeat(1000)).await;
     for index in 0..5 {
@@ -526,13 +533,13 @@ async fn bounded_bytes(store: &dyn Store) {
         store.commit(write).await.expect("updates");
     }
     assert_compacted(store.watch(WatchScope::All, Revision(first.0 - 1)).await);
-    let newest = store.revision().await.expect("answers");
-    store.watch(WatchScope::All, Revision(newest.0 - 3)).await.expect("three fit");
+    let latest = store.revision().await.expect("read succeeds");
+    store.watch(WatchScope::All, Revision(latest.0 - 3)).await.expect("three fit");
 }
 
-/// While the state is large its history is kept; once the state is small again, so is the history.
-async fn history_follows_the_state(store: &dyn Store) {
-    begin(store, "t").await;
+/// Checks that the history's byte limit grows and shrinks with the size of the live objects.
+async fn history_shrinks_with_state(store: &dyn Store) {
+    create_tenant(store, "t").await;
     let large = noise(1 << 20, 1);
     let mut written = Vec::new();
     for index in 0..6 {

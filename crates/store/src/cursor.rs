@@ -1,4 +1,4 @@
-//! A watch: a place in the history, and the bell that tells when there is more.
+//! The [`Watch`] implementation: a position in the history and a notifier that signals new events.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,29 +6,29 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::history::cost;
-use crate::notifier::Bell;
+use crate::notifier::Notifier;
 use crate::shared::Shared;
 use crate::{Event, Revision, StoreError, Watch, WatchScope};
 
-/// Events that a watch takes from the history at once, so that fast ones do not queue for the lock.
+/// Number of events that a watcher reads per batch, to reduce lock contention.
 const READ_AHEAD: usize = 32;
 
-/// Bytes of objects that a watch takes at once, but for one event, which may be larger: a watch that is not
-/// read any more keeps them even when the history has let them go.
+/// Byte limit of a batch, which the last event may exceed. A stalled watcher keeps its batch in memory even after
+/// compaction.
 const READ_AHEAD_BYTES: usize = 128 << 10;
 
-/// What is read from the history at once.
+/// Events read from the history under one lock acquisition.
 #[derive(Debug)]
-pub(crate) struct Portion {
+pub(crate) struct EventBatch {
     events: VecDeque<Arc<Event>>,
     bytes: usize,
-    most: usize,
+    max_events: usize,
 }
 
-impl Portion {
-    /// An empty one, for about `most` events.
-    fn new(most: usize) -> Self {
-        Portion { events: VecDeque::new(), bytes: 0, most }
+impl EventBatch {
+    /// Creates an empty batch with a soft limit of `max_events`.
+    fn new(max_events: usize) -> Self {
+        EventBatch { events: VecDeque::new(), bytes: 0, max_events }
     }
 
     pub(crate) fn push(&mut self, event: Arc<Event>) {
@@ -36,9 +36,8 @@ impl Portion {
         self.events.push_back(event);
     }
 
-    /// Whether there is enough.
     pub(crate) fn is_full(&self) -> bool {
-        self.events.len() >= self.most || self.bytes >= READ_AHEAD_BYTES
+        self.events.len() >= self.max_events || self.bytes >= READ_AHEAD_BYTES
     }
 
     fn pop(&mut self) -> Option<Arc<Event>> {
@@ -48,49 +47,49 @@ impl Portion {
     }
 }
 
-/// A running watch of any engine.
+/// An active watch. All backends use this type.
 #[derive(Debug)]
 pub(crate) struct Cursor {
     shared: Arc<Shared>,
     scope: WatchScope,
-    bell: Arc<Bell>,
-    /// Events up to here were delivered or lie in `ahead`.
+    notifier: Arc<Notifier>,
+    /// Revision up to which events have been delivered or buffered.
     read: u64,
-    /// Events up to here were delivered.
+    /// Revision up to which events have been delivered.
     delivered: u64,
-    ahead: Portion,
-    /// Whether the history had more than what lies in `ahead` when it was read.
+    buffer: EventBatch,
+    /// Whether the last read filled the buffer, so the history may have more events.
     more: bool,
 }
 
 impl Cursor {
     pub(crate) fn new(shared: Arc<Shared>, scope: WatchScope, from: Revision) -> Result<Self, StoreError> {
-        let bell = shared.write().hang(&scope, from.0)?;
+        let notifier = shared.write().register(&scope, from.0)?;
         Ok(Cursor {
             shared,
             scope,
-            bell,
+            notifier,
             read: from.0,
             delivered: from.0,
-            ahead: Portion::new(READ_AHEAD),
+            buffer: EventBatch::new(READ_AHEAD),
             more: false,
         })
     }
 
-    /// The next event, if it has happened.
+    /// Returns the next event without waiting.
     fn advance(&mut self) -> Result<Option<Arc<Event>>, StoreError> {
-        if self.ahead.events.is_empty() {
+        if self.buffer.events.is_empty() {
             let state = self.shared.read();
-            if self.read < self.bell.floor() {
-                let (asked, oldest) = (Revision(self.read), Revision(self.bell.floor()));
+            if self.read < self.notifier.compact_revision() {
+                let (asked, oldest) = (Revision(self.read), Revision(self.notifier.compact_revision()));
                 return Err(StoreError::Compacted { asked, oldest });
             }
-            self.read = state.read(&self.scope, self.read, &mut self.ahead);
-            self.more = self.ahead.is_full();
+            self.read = state.read(&self.scope, self.read, &mut self.buffer);
+            self.more = self.buffer.is_full();
         }
-        let event = self.ahead.pop();
-        self.delivered = match self.ahead.events.front() {
-            // Of events with one revision all but the last leave some of it to be delivered.
+        let event = self.buffer.pop();
+        self.delivered = match self.buffer.events.front() {
+            // Several events can share a revision, which counts as delivered only after the last of them.
             Some(next) => next.revision.0 - 1,
             None => self.read,
         };
@@ -101,48 +100,48 @@ impl Cursor {
 #[async_trait]
 impl Watch for Cursor {
     async fn next(&mut self) -> Result<Arc<Event>, StoreError> {
-        let bell = self.bell.clone();
+        let notifier = self.notifier.clone();
         loop {
-            // Listens before it looks, so that no event falls between.
-            let mut rung = std::pin::pin!(bell.notify.notified());
-            rung.as_mut().enable();
+            // Subscribe before reading to avoid a lost wake-up.
+            let mut notified = std::pin::pin!(notifier.notify.notified());
+            notified.as_mut().enable();
             if let Some(event) = self.advance()? {
                 return Ok(event);
             }
-            rung.await;
+            notified.await;
         }
     }
 
     fn ready(&mut self) -> Result<Option<Arc<Event>>, StoreError> {
-        // What came since the last look rings the bell; looking again each time would only crowd the lock.
-        if self.ahead.events.is_empty() && !self.more { Ok(None) } else { self.advance() }
+        // New events trigger the notifier, so polling the history here would only add lock contention.
+        if self.buffer.events.is_empty() && !self.more { Ok(None) } else { self.advance() }
     }
 
     fn progress(&self) -> Revision {
-        if !self.ahead.events.is_empty() {
+        if !self.buffer.events.is_empty() {
             return Revision(self.delivered);
         }
         let state = self.shared.read();
-        if self.read < self.bell.floor() {
+        if self.read < self.notifier.compact_revision() {
             return Revision(self.delivered.min(state.revision));
         }
-        let mut more = Portion::new(1);
+        let mut more = EventBatch::new(1);
         state.read(&self.scope, self.read, &mut more);
-        // Up to date, but for the first event that waits to be delivered.
+        // Progress stops just before the first undelivered event.
         Revision(more.events.front().map_or(state.revision, |event| event.revision.0 - 1))
     }
 }
 
 impl Drop for Cursor {
     fn drop(&mut self) {
-        self.shared.write().leave(&self.scope);
+        self.shared.write().unregister(&self.scope);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conformance::{body, key, noise, nothing};
+    use crate::conformance::{body, empty_template, key, noise};
     use crate::history::HistoryLimits;
     use crate::shared::Pending;
     use crate::state::State;
@@ -150,12 +149,13 @@ mod tests {
 
     fn shared() -> Arc<Shared> {
         let shared = Arc::new(Shared::new(State::new(0, HistoryLimits::default())));
-        write(&shared, Write::Instantiate { tenant: Tenant::logical("t"), template: nothing() });
+        write(&shared, Write::Instantiate { tenant: Tenant::logical("t"), template: empty_template() });
         shared
     }
 
     fn write(shared: &Shared, write: Write) {
-        let prepared = shared.prepare(&Pending::new(), write.into(), shared.revision().0 + 1).expect("holds");
+        let prepared =
+            shared.prepare(&Pending::new(), write.into(), shared.revision().0 + 1).expect("precondition is met");
         shared.publish(prepared.change.into_iter().collect());
     }
 
@@ -166,26 +166,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_at_hand_comes_without_waiting_and_nothing_is_left_out() {
+    async fn ready_returns_all_available_events() {
         let shared = shared();
         let mut cursor = Cursor::new(shared.clone(), WatchScope::All, Revision(0)).expect("a watch");
-        assert!(cursor.ready().expect("goes on").is_none());
+        assert!(cursor.ready().expect("watch is open").is_none());
         for count in [1, READ_AHEAD - 1, READ_AHEAD, READ_AHEAD + 1, 3 * READ_AHEAD] {
             (0..count).for_each(|_| put(&shared, "one", "x"));
-            cursor.next().await.expect("goes on");
-            let ready = std::iter::from_fn(|| cursor.ready().expect("goes on")).count();
+            cursor.next().await.expect("watch is open");
+            let ready = std::iter::from_fn(|| cursor.ready().expect("watch is open")).count();
             assert_eq!(ready, count - 1, "after {count} writes");
             assert_eq!(cursor.progress(), shared.revision());
         }
     }
 
     #[tokio::test]
-    async fn a_watch_that_is_not_read_keeps_few_bytes() {
+    async fn stalled_watch_buffers_few_bytes() {
         let shared = shared();
         let mut cursor = Cursor::new(shared.clone(), WatchScope::All, shared.revision()).expect("a watch");
         (0..READ_AHEAD).for_each(|name| put(&shared, &name.to_string(), &noise(READ_AHEAD_BYTES / 4, 1)));
-        cursor.next().await.expect("goes on");
-        let kept: usize = cursor.ahead.events.iter().map(|event| event.entry.body.held().len()).sum();
-        assert!(kept > 0 && kept <= READ_AHEAD_BYTES, "{kept}");
+        cursor.next().await.expect("watch is open");
+        let buffered: usize = cursor.buffer.events.iter().map(|event| event.entry.body.raw().len()).sum();
+        assert!(buffered > 0 && buffered <= READ_AHEAD_BYTES, "{buffered}");
     }
 }

@@ -1,4 +1,4 @@
-//! A collection as it was: what it is now with the newer events undone.
+//! Lists at an earlier revision, computed by undoing newer events on top of the current collection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ type OwnedName = (Arc<str>, Arc<str>);
 pub(crate) struct View {
     revision: u64,
     objects: Objects,
-    /// What was there instead, by (namespace, name).
+    /// The earlier state of each changed object. `None` means that it did not exist.
     before: BTreeMap<OwnedName, Option<Arc<Entry>>>,
 }
 
@@ -23,13 +23,13 @@ impl View {
         View { revision, objects, before: BTreeMap::new() }
     }
 
-    /// Goes back before `event`; they are undone from the newest to the oldest.
+    /// Reverts `event`. Events must be undone from newest to oldest.
     pub(crate) fn undo(&mut self, event: &Event) {
         let key = (event.entry.namespace.clone(), event.entry.name.clone());
         self.before.insert(key, event.previous.clone());
     }
 
-    /// The part of it that `query` asks for.
+    /// Returns the page that `query` selects.
     pub(crate) fn page(&self, query: &ListQuery) -> Page {
         let namespace = query.scope.namespace.as_deref();
         let after = query.after.as_ref().map(|(namespace, name)| (&**namespace, &**name));
@@ -57,7 +57,7 @@ impl View {
     }
 }
 
-/// The entries of `current`, except where `changed` says otherwise; both are in order.
+/// Overlays `changed` on `current`. Both must be sorted.
 fn merge<'a>(
     current: impl Iterator<Item = &'a Arc<Entry>>,
     changed: Vec<(Name<'a>, Option<&'a Arc<Entry>>)>,
@@ -66,15 +66,15 @@ fn merge<'a>(
     let mut changed = changed.into_iter().peekable();
     std::iter::from_fn(move || {
         loop {
-            let Some((name, instead)) = changed.peek().copied() else { return current.next() };
+            let Some((name, replacement)) = changed.peek().copied() else { return current.next() };
             match current.peek() {
                 Some(entry) if name_of(entry) < name => return current.next(),
                 Some(entry) if name_of(entry) == name => drop(current.next()),
                 _ => (),
             }
             changed.next();
-            if instead.is_some() {
-                return instead;
+            if replacement.is_some() {
+                return replacement;
             }
         }
     })

@@ -1,7 +1,7 @@
-//! What happened lately: the newest writes of all tenants in order, bounded by number and bytes.
+//! The event history: recent writes of all tenants in revision order, limited by count and size.
 //!
-//! One ring holds everything; each tenant and each collection has a [`Trail`] of its own events, so that
-//! reading a quiet one costs nothing of a busy one. The ring decides what is let go, the trails follow.
+//! One ring buffer holds every change and drives compaction. Each tenant and collection also has a [`ScopeHistory`] of its own
+//! events, so reading an idle scope does not scan the events of a busy one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,74 +10,73 @@ use crate::body::Content;
 use crate::objects::Objects;
 use crate::{Entry, Event, EventKind, Resource, Revision, Template, Tenant};
 
-/// How much history is kept. Whichever bound is reached first holds.
+/// Limits on the event history. Exceeding either one triggers compaction.
 #[derive(Clone, Copy, Debug)]
 pub struct HistoryLimits {
-    /// Events at most.
+    /// Maximum number of events.
     pub events: usize,
-    /// Bytes at most: bodies as they are held that are there for the history alone, and [`EVENT_COST`] for each
-    /// event.
+    /// Maximum size: the stored size of bodies that only the history references, plus [`EVENT_COST`] per event.
     pub bytes: usize,
 }
 
 impl Default for HistoryLimits {
-    /// 50,000 events are some minutes of a busy landscape, far more than a client needs to come back
-    /// after a restart; 32 MiB keep a server of large objects within the memory of a small machine.
+    /// Returns the defaults. 50,000 events cover several minutes of a busy landscape, far longer than a client needs to
+    /// reconnect. 32 MiB keeps a server with large objects within the memory of a small machine.
     fn default() -> Self {
         HistoryLimits { events: 50_000, bytes: 32 << 20 }
     }
 }
 
-/// History up to so much is kept however little the state holds: some hundred writes of a small landscape, enough
-/// for clients of its busy kinds to come back after a restart of their own; those of quiet ones have longer, and
-/// lists are short. It is no more because of what it does to memory when a large landscape becomes small: what is
-/// left of the history then lies scattered over all that there was, and keeps ten times its size from being
-/// given back.
-pub(crate) const LEAST_BYTES: usize = 512 << 10;
+/// History size that is retained however small the live state is.
+///
+/// It covers a few hundred writes, enough for watchers of busy resources to resume after a restart. Watchers of idle
+/// resources have longer, and relisting a small state is cheap. A higher value would waste memory after a large
+/// landscape shrinks, because the remaining events fragment the heap and pin about ten times their size.
+pub(crate) const MIN_HISTORY_BYTES: usize = 512 << 10;
 
-/// What an event costs beside its body: itself, its entry, its places in three rings.
+/// Memory overhead of an event in bytes, excluding its body: the event, its entry and three ring buffer slots.
 pub const EVENT_COST: usize = 256;
 
-/// What an object counts for.
+/// Returns the size accounted to a live object.
 pub(crate) fn cost(entry: &Entry) -> usize {
-    entry.body.held().len() + EVENT_COST
+    entry.body.raw().len() + EVENT_COST
 }
 
-/// What an event counts for: what was there before it, which nobody but the history has any more, and itself. What it
-/// left is among the objects, or before a later event; but for the last state of what it took away, which is held
-/// apart from the state before only where both are not one packed block.
+/// Returns the size accounted to an event: its overhead plus the previous body, which only the history retains.
+///
+/// The new body is accounted to the live state or to a later event. A deletion's final state is the exception, and
+/// counts here unless it shares a compressed block with the previous body.
 fn cost_of_event(event: &Event) -> usize {
-    let before = event.previous.as_deref();
-    let kept = before.map_or(0, |before| before.body.held().len());
-    let shared = before.is_some_and(|before| before.body.shares(&event.entry.body));
-    let last = if event.kind == EventKind::Deleted && !shared { event.entry.body.held().len() } else { 0 };
-    EVENT_COST + kept + last
+    let previous = event.previous.as_deref();
+    let retained = previous.map_or(0, |previous| previous.body.raw().len());
+    let shared = previous.is_some_and(|previous| previous.body.shares(&event.entry.body));
+    let last = if event.kind == EventKind::Deleted && !shared { event.entry.body.raw().len() } else { 0 };
+    EVENT_COST + retained + last
 }
 
-/// One change of the state.
+/// The effect of one revision on the state.
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
-    /// Of one object.
+    /// An object was added, modified or deleted.
     Object(Arc<Event>),
-    /// The objects of a template appeared in an empty key space.
-    Instantiated(Tenant, Arc<Seed>),
-    /// Everything of a tenant went.
+    /// A tenant was created from a template.
+    Instantiated(Tenant, Arc<SharedTemplate>),
+    /// A tenant and all its objects were removed.
     Dropped(Tenant),
 }
 
-/// A template as tenants share it.
+/// A template whose entries are shared by all tenants created from it.
 #[derive(Debug)]
-pub(crate) struct Seed {
-    /// The template's name.
+pub(crate) struct SharedTemplate {
     pub(crate) id: String,
-    /// In order of (resource, namespace, name).
+    /// Sorted by (resource, namespace, name).
     pub(crate) entries: Vec<Arc<Entry>>,
-    /// The same by collection, to be shared.
+    /// The entries grouped into copy-on-write collections.
     pub(crate) collections: BTreeMap<Resource, Objects>,
 }
 
 impl Change {
-    /// The event, if it is of one object.
+    /// Returns the event if this change affects a single object.
     pub(crate) fn event(&self) -> Option<&Arc<Event>> {
         match self {
             Change::Object(event) => Some(event),
@@ -86,8 +85,8 @@ impl Change {
     }
 }
 
-impl Seed {
-    /// The objects of `template`, which the write `revision` makes known.
+impl SharedTemplate {
+    /// Builds the entries of `template` at `revision`, the revision of its first use.
     pub(crate) fn new(template: &Template, revision: u64) -> Self {
         let entries = template.entries.iter().map(|entry| {
             Arc::new(Entry {
@@ -95,33 +94,32 @@ impl Seed {
                 namespace: entry.namespace.clone(),
                 name: entry.name.clone(),
                 revision: Revision(revision),
-                body: Content::of(entry.body.clone()).at(Revision(revision)),
+                body: Content::new(entry.body.clone()).at(Revision(revision)),
             })
         });
-        Seed::from_entries(template.id.clone(), entries.collect())
+        SharedTemplate::from_entries(template.id.clone(), entries.collect())
     }
 
-    /// Entries in any order; of those with one name the last counts.
+    /// Builds a template from unsorted entries. If keys repeat, the last entry wins.
     pub(crate) fn from_entries(id: String, mut entries: Vec<Arc<Entry>>) -> Self {
-        fn place(entry: &Entry) -> (&Resource, &str, &str) {
+        fn sort_key(entry: &Entry) -> (&Resource, &str, &str) {
             (&entry.resource, &entry.namespace, &entry.name)
         }
         entries.reverse();
-        entries.sort_by(|left, right| place(left).cmp(&place(right)));
-        entries.dedup_by(|later, earlier| place(later) == place(earlier));
+        entries.sort_by(|left, right| sort_key(left).cmp(&sort_key(right)));
+        entries.dedup_by(|later, earlier| sort_key(later) == sort_key(earlier));
         let mut collections = BTreeMap::<Resource, Objects>::new();
         for entry in &entries {
             collections.entry(entry.resource.clone()).or_default().put(entry.clone());
         }
-        Seed { id, entries, collections }
+        SharedTemplate { id, entries, collections }
     }
 
-    /// The objects of one collection.
     pub(crate) fn objects(&self, resource: &Resource) -> Option<&Objects> {
         self.collections.get(resource)
     }
 
-    /// The additions that instantiating it for `tenant` at `revision` means, of `resource` or of all.
+    /// Returns the `Added` events for instantiating the template, optionally filtered by `resource`.
     pub(crate) fn events<'a>(
         &'a self,
         tenant: &'a Tenant,
@@ -142,17 +140,17 @@ impl Seed {
     }
 }
 
-/// The events of one tenant or one collection that the history still holds.
+/// The uncompacted events of one tenant or collection.
 #[derive(Debug, Default)]
-pub(crate) struct Trail {
+pub(crate) struct ScopeHistory {
     events: VecDeque<Arc<Event>>,
-    /// The newest revision of it that is no longer here.
-    pub(crate) floor: u64,
+    /// The latest compacted revision in this scope.
+    pub(crate) compact_revision: u64,
 }
 
-impl Trail {
-    pub(crate) fn new(floor: u64) -> Self {
-        Trail { events: VecDeque::new(), floor }
+impl ScopeHistory {
+    pub(crate) fn new(compact_revision: u64) -> Self {
+        ScopeHistory { events: VecDeque::new(), compact_revision }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -163,41 +161,41 @@ impl Trail {
         self.events.push_back(event);
     }
 
-    /// Lets its oldest event go, which is `event`.
-    pub(crate) fn forget(&mut self, event: &Event) {
+    /// Removes `event`, which must be the oldest one.
+    pub(crate) fn compact_event(&mut self, event: &Event) {
         let oldest = self.events.pop_front();
         debug_assert_eq!(oldest.map(|oldest| oldest.revision), Some(event.revision));
-        self.floor = event.revision.0;
+        self.compact_revision = event.revision.0;
         if self.events.len() < self.events.capacity() / 4 {
             self.events.shrink_to(self.events.len() * 2);
         }
     }
 
-    /// The events after `revision`, in order.
+    /// Returns the events after `revision`, in order.
     pub(crate) fn since(&self, revision: u64) -> impl DoubleEndedIterator<Item = &Arc<Event>> {
         self.events.range(self.events.partition_point(|event| event.revision.0 <= revision)..)
     }
 }
 
-/// The ring of everything.
+/// The global ring buffer of changes.
 #[derive(Debug)]
 pub(crate) struct History {
-    /// What each revision did, from `floor + 1` on; `None` once its tenant was dropped.
+    /// One slot per revision after `compact_revision`. A slot is `None` once its tenant is dropped.
     slots: VecDeque<Option<Change>>,
-    /// The newest revision that is no longer here.
-    floor: u64,
+    /// The latest compacted revision.
+    compact_revision: u64,
     bytes: usize,
     limits: HistoryLimits,
 }
 
 impl History {
-    /// A history that begins after `floor`.
-    pub(crate) fn new(floor: u64, limits: HistoryLimits) -> Self {
-        History { slots: VecDeque::new(), floor, bytes: 0, limits }
+    /// Creates an empty history that starts after `compact_revision`.
+    pub(crate) fn new(compact_revision: u64, limits: HistoryLimits) -> Self {
+        History { slots: VecDeque::new(), compact_revision, bytes: 0, limits }
     }
 
-    pub(crate) fn floor(&self) -> u64 {
-        self.floor
+    pub(crate) fn compact_revision(&self) -> u64 {
+        self.compact_revision
     }
 
     pub(crate) fn limits(&self) -> HistoryLimits {
@@ -211,38 +209,39 @@ impl History {
         }
     }
 
-    /// Appends what the next revision did; `None` leaves a gap for a write whose tenant is gone.
+    /// Appends the next revision's change. `None` is a placeholder for a write to a dropped tenant.
     pub(crate) fn push(&mut self, change: Option<Change>) {
         self.bytes += change.as_ref().map_or(0, Self::cost);
         self.slots.push_back(change);
     }
 
-    /// Takes the oldest revision out, while the bounds are exceeded or it is not after `least`. A history
-    /// larger than the state of `live` bytes is of no use: to list again costs less than to replay it.
-    pub(crate) fn evict(&mut self, least: u64, live: usize) -> Option<(u64, Option<Change>)> {
-        let bytes = self.limits.bytes.min(live.max(LEAST_BYTES));
-        let over = self.slots.len() > self.limits.events || self.bytes > bytes || self.floor < least;
+    /// Removes the oldest revision if a limit is exceeded or that revision is at most `up_to`.
+    ///
+    /// The history is also limited to `live_bytes`, because relisting is cheaper than replaying a larger history.
+    pub(crate) fn evict(&mut self, up_to: u64, live_bytes: usize) -> Option<(u64, Option<Change>)> {
+        let bytes = self.limits.bytes.min(live_bytes.max(MIN_HISTORY_BYTES));
+        let over = self.slots.len() > self.limits.events || self.bytes > bytes || self.compact_revision < up_to;
         let change = over.then(|| self.slots.pop_front())??;
-        self.floor += 1;
+        self.compact_revision += 1;
         self.bytes -= change.as_ref().map_or(0, Self::cost);
         if self.slots.len() < self.slots.capacity() / 4 {
             self.slots.shrink_to(self.slots.len() * 2);
         }
-        Some((self.floor, change))
+        Some((self.compact_revision, change))
     }
 
-    /// Takes what `revision` did out, if it is still here.
-    pub(crate) fn blank(&mut self, revision: u64) {
-        let slot = revision.checked_sub(self.floor + 1).and_then(|index| self.slots.get_mut(index as usize));
+    /// Clears the slot of `revision`, unless it is already compacted.
+    pub(crate) fn clear_slot(&mut self, revision: u64) {
+        let slot = revision.checked_sub(self.compact_revision + 1).and_then(|index| self.slots.get_mut(index as usize));
         if let Some(change) = slot.and_then(Option::take) {
             self.bytes -= Self::cost(&change);
         }
     }
 
-    /// What the revisions after `revision` did, in order, with their revisions.
+    /// Returns the revisions after `revision` and their changes, in order.
     pub(crate) fn since(&self, revision: u64) -> impl Iterator<Item = (u64, Option<&Change>)> {
-        let skip = (revision.saturating_sub(self.floor) as usize).min(self.slots.len());
-        (self.floor + 1 + skip as u64..).zip(self.slots.range(skip..).map(Option::as_ref))
+        let skip = (revision.saturating_sub(self.compact_revision) as usize).min(self.slots.len());
+        (self.compact_revision + 1 + skip as u64..).zip(self.slots.range(skip..).map(Option::as_ref))
     }
 }
 
@@ -261,23 +260,23 @@ mod tests {
     }
 
     #[test]
-    fn an_event_counts_for_what_is_there_for_it_alone() {
+    fn event_cost_counts_only_exclusively_retained_bytes() {
         let (small, plain) = (entry(1, "x"), entry(2, &noise(100_000, 1)));
-        let packed = entry(3, &noise(50_000, 1).repeat(2));
-        let [of_small, of_plain, of_packed] = [&small, &plain, &packed].map(|entry| entry.body.held().len());
-        assert!(of_packed < 60_000);
+        let compressed = entry(3, &noise(50_000, 1).repeat(2));
+        let [small_len, plain_len, compressed_len] = [&small, &plain, &compressed].map(|entry| entry.body.raw().len());
+        assert!(compressed_len < 60_000);
         let last = |entry: &Arc<Entry>| {
             let body = entry.body.content(entry.revision).at(Revision(9));
             Arc::new(Entry { body, revision: Revision(9), ..(**entry).clone() })
         };
-        for (event, wanted) in [
+        for (event, expected) in [
             (event(EventKind::Added, plain.clone(), None), 0),
-            (event(EventKind::Modified, plain.clone(), Some(&small)), of_small),
-            (event(EventKind::Modified, small.clone(), Some(&packed)), of_packed),
-            (event(EventKind::Deleted, last(&plain), Some(&plain)), 2 * of_plain),
-            (event(EventKind::Deleted, last(&packed), Some(&packed)), of_packed),
+            (event(EventKind::Modified, plain.clone(), Some(&small)), small_len),
+            (event(EventKind::Modified, small.clone(), Some(&compressed)), compressed_len),
+            (event(EventKind::Deleted, last(&plain), Some(&plain)), 2 * plain_len),
+            (event(EventKind::Deleted, last(&compressed), Some(&compressed)), compressed_len),
         ] {
-            assert_eq!(cost_of_event(&event), EVENT_COST + wanted, "{event:?}");
+            assert_eq!(cost_of_event(&event), EVENT_COST + expected, "{event:?}");
         }
     }
 }

@@ -1,10 +1,10 @@
-//! What names an object in the store.
+//! Revisions, keys and scopes.
 
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-/// The place of a write in the order of all writes; the `resourceVersion` of what it wrote.
+/// The position of a write in the global order. It becomes the object's `resourceVersion`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
 
@@ -14,55 +14,54 @@ impl fmt::Display for Revision {
     }
 }
 
-/// Whose key space: the platform's own, or that of a logical cluster, named by its UID.
+/// A storage tenant: the key space of the platform, or of a logical cluster identified by its UID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tenant(Arc<str>);
 
 impl Tenant {
-    /// The platform's own key space.
+    /// Returns the platform's tenant.
     pub fn platform() -> Self {
         Tenant(Arc::from("platform"))
     }
 
-    /// The key space of the logical cluster `id`.
+    /// Returns the tenant of the logical cluster `id`.
     pub fn logical(id: &str) -> Self {
         Tenant(Arc::from(id))
     }
 
-    /// The name of the key space.
+    /// Returns the tenant's name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Whether this is the platform's own.
+    /// Returns whether this is the platform's tenant.
     pub fn is_platform(&self) -> bool {
         &*self.0 == "platform"
     }
 }
 
-/// Which collection: the plural name and the group of a kind, whatever its version: `configmaps`,
-/// `roles.rbac.authorization.k8s.io`.
+/// A group-qualified resource name without a version, such as `configmaps` or `roles.rbac.authorization.k8s.io`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Resource(Arc<str>);
 
 impl Resource {
-    /// The collection `plural` of `group`, which is empty for the core group.
+    /// Creates a resource name. `group` is empty for the core group.
     pub fn new(plural: &str, group: &str) -> Self {
         if group.is_empty() { Resource(Arc::from(plural)) } else { Resource(Arc::from(format!("{plural}.{group}"))) }
     }
 
-    /// The collection that [`Resource::as_str`] names.
+    /// Restores a resource name from the output of [`Resource::as_str`].
     pub(crate) fn stored(name: &str) -> Self {
         Resource(Arc::from(name))
     }
 
-    /// `plural` or `plural.group`.
+    /// Returns `plural` or `plural.group`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-// Both compare as their text does, so maps can be asked by it.
+// Both types compare like their strings, so maps can be queried with a `&str`.
 impl Borrow<str> for Tenant {
     fn borrow(&self) -> &str {
         &self.0
@@ -75,26 +74,21 @@ impl Borrow<str> for Resource {
     }
 }
 
-/// Names one object. Cheap to clone.
+/// The key of one object. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
-    /// Whose it is.
     pub tenant: Tenant,
-    /// Which collection it is in.
     pub resource: Resource,
-    /// Its namespace; empty for cluster-scoped objects.
+    /// Empty for cluster-scoped objects.
     pub namespace: Arc<str>,
-    /// Its name.
     pub name: Arc<str>,
 }
 
-/// A collection, or the part of it in one namespace.
+/// A tenant's collection of one resource, optionally restricted to a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Scope {
-    /// Whose it is.
     pub tenant: Tenant,
-    /// Which collection.
     pub resource: Resource,
-    /// Only this namespace; `None` for all of the collection.
+    /// `None` selects all namespaces.
     pub namespace: Option<Arc<str>>,
 }

@@ -1,13 +1,14 @@
-//! A revisioned object store for many tenants: one trait, several engines.
+//! A revisioned, multi-tenant object store with etcd-like semantics. The [`Store`] trait has a durable backend,
+//! [`Embedded`], and an in-memory backend, [`Memory`].
 //!
-//! Every write gets the next value of one global revision, which is the object's `resourceVersion`.
-//! Reads and watches see writes in that order. What objects mean is left to the API server: here they
-//! are bytes in the stored form of [`allotment_machinery::object`].
+//! Every write increments a global revision, which becomes the object's `resourceVersion`. Reads and watches observe
+//! writes in revision order. Objects are opaque bytes in the encoding of [`allotment_machinery::object`].
 
 mod body;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 mod cursor;
+mod deprecated;
 mod embedded;
 mod historical_list;
 mod history;
@@ -22,6 +23,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub use deprecated::*;
 #[cfg(any(test, feature = "conformance"))]
 pub use embedded::simulated::{Disk, DiskFaults};
 pub use embedded::{
@@ -30,7 +32,7 @@ pub use embedded::{
 pub use history::{EVENT_COST, HistoryLimits};
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};
-pub use memory::{Faults, Memory, Observer, Seen};
+pub use memory::{Faults, Memory, ObservedWrite, Observer};
 pub use model::{
     Entry, Event, EventKind, Expect, ListQuery, Outcome, Page, Template, TemplateEntry, WatchScope, Write,
 };

@@ -1,5 +1,5 @@
-//! The engine of simulations and tests: nothing is durable, everything is asynchronous, and whatever a
-//! network can do to a caller it does, at the whim of a seed.
+//! An in-memory backend for simulations and tests. It can inject the delays and failures of a remote store, driven by a
+//! seeded random number generator.
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -9,76 +9,66 @@ use async_trait::async_trait;
 
 use crate::cursor::Cursor;
 use crate::history::{Change, HistoryLimits};
-use crate::shared::{Order, Pending, Shared};
+use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{
     Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Watch, WatchScope,
     Write,
 };
 
-/// What goes wrong, and how often. The default is nothing.
+/// The faults that [`Memory`] injects. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults {
-    /// Every request and every reply takes up to so long.
+    /// Maximum latency of each request and each response.
     pub delay: Duration,
-    /// Of 1,000 requests, how many are refused with [`StoreError::Unavailable`].
+    /// Requests per 1,000 that fail with [`StoreError::Unavailable`].
     pub unavailable: u32,
-    /// Of 1,000 writes, how many are lost on their way: [`StoreError::Unknown`], and not done.
+    /// Writes per 1,000 that fail with [`StoreError::Unknown`] without being applied.
     pub lost_requests: u32,
-    /// Of 1,000 writes, how many replies are lost: [`StoreError::Unknown`], and done.
+    /// Writes per 1,000 that fail with [`StoreError::Unknown`] after being applied.
     pub lost_replies: u32,
-    /// Watches deliver up to so much late.
+    /// Maximum delay of each watch event.
     pub stale: Duration,
-    /// Of 1,000 writes, how many are followed by a compaction of all history.
+    /// Writes per 1,000 that trigger a compaction of the entire history.
     pub compactions: u32,
 }
 
-/// What a write did.
+/// A committed write, as reported to an [`Observer`].
 #[derive(Clone, Copy, Debug)]
-pub enum Seen<'a> {
+pub enum ObservedWrite<'a> {
     /// One object changed.
     Object(&'a Event),
-    /// The objects of a template appeared.
-    Instantiated {
-        /// Whose key space.
-        tenant: &'a Tenant,
-        /// The write.
-        revision: Revision,
-    },
-    /// Everything of a tenant went.
-    Dropped {
-        /// Whose key space.
-        tenant: &'a Tenant,
-        /// The write.
-        revision: Revision,
-    },
+    /// A tenant was created from a template.
+    Instantiated { tenant: &'a Tenant, revision: Revision },
+    /// A tenant and all its objects were removed.
+    Dropped { tenant: &'a Tenant, revision: Revision },
 }
 
-/// Is told of every write as it happens, in order, none left out, whatever watches miss.
+/// A hook that receives every write in order, regardless of faults and compaction.
 pub trait Observer: Debug + Send + Sync + 'static {
-    /// A write happened. Called while the store is held: it must not call back.
-    fn seen(&self, seen: Seen<'_>);
+    /// Handles a write. It runs under the store's write lock and must not call back into the store.
+    fn seen(&self, write: ObservedWrite<'_>);
 }
 
-/// A store in memory. Clones are the same store.
+/// An in-memory store. Clones share the same data.
 #[derive(Clone, Debug)]
 pub struct Memory {
     shared: Arc<Shared>,
     observer: Arc<OnceLock<Arc<dyn Observer>>>,
-    /// Held while a write is prepared and published, so that writes are in order.
-    order: Arc<Mutex<()>>,
-    chance: Arc<Mutex<Chance>>,
+    /// Serializes writes. Held from preparing a write until it is published.
+    write_lock: Arc<Mutex<()>>,
+    injector: Arc<Mutex<FaultInjector>>,
 }
 
-/// The dice, and what they are thrown for.
+/// The fault configuration and its random number generator.
 #[derive(Debug)]
-struct Chance {
+struct FaultInjector {
     state: u64,
     faults: Faults,
 }
 
-impl Chance {
-    /// The next number of SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators).
+impl FaultInjector {
+    /// Returns the next SplitMix64 value (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators).
     fn next(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut out = self.state;
@@ -87,95 +77,98 @@ impl Chance {
         out ^ (out >> 31)
     }
 
-    fn strikes(&mut self, of_thousand: u32) -> bool {
-        of_thousand > 0 && self.next() % 1000 < u64::from(of_thousand)
+    fn should_inject(&mut self, per_mille: u32) -> bool {
+        per_mille > 0 && self.next() % 1000 < u64::from(per_mille)
     }
 
-    fn up_to(&mut self, most: Duration) -> Duration {
-        let micros = most.as_micros() as u64;
+    fn up_to(&mut self, max: Duration) -> Duration {
+        let micros = max.as_micros() as u64;
         if micros == 0 { Duration::ZERO } else { Duration::from_micros(self.next() % (micros + 1)) }
     }
 }
 
 impl Memory {
-    /// An empty store without faults. The seed decides about those set later.
+    /// Creates an empty store without faults. `seed` drives any faults that are enabled later.
     pub fn new(seed: u64, limits: HistoryLimits) -> Self {
         Memory {
             shared: Arc::new(Shared::new(State::new(0, limits))),
             observer: Arc::default(),
-            order: Arc::default(),
-            chance: Arc::new(Mutex::new(Chance { state: seed, faults: Faults::default() })),
+            write_lock: Arc::default(),
+            injector: Arc::new(Mutex::new(FaultInjector { state: seed, faults: Faults::default() })),
         }
     }
 
-    /// Tells `observer` of every write from now on; the first one set stays.
+    /// Registers an observer for all later writes. Only the first call has an effect.
     pub fn observe(&self, observer: Arc<dyn Observer>) {
         let _ = self.observer.set(observer);
     }
 
-    /// Changes what goes wrong from now on.
+    /// Replaces the injected faults.
     pub fn set_faults(&self, faults: Faults) {
-        self.chance().faults = faults;
+        self.injector().faults = faults;
     }
 
-    /// Forgets all history up to `revision`, or up to the newest.
+    /// Compacts the history up to `revision`, capped at the latest revision.
     pub fn compact(&self, revision: Revision) {
         self.shared.write().compact(revision.0);
     }
 
-    fn chance(&self) -> std::sync::MutexGuard<'_, Chance> {
-        self.chance.lock().unwrap_or_else(PoisonError::into_inner)
+    fn injector(&self) -> std::sync::MutexGuard<'_, FaultInjector> {
+        self.injector.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn strikes(&self, which: impl FnOnce(&Faults) -> u32) -> bool {
-        let mut chance = self.chance();
-        let of_thousand = which(&chance.faults);
-        chance.strikes(of_thousand)
+    fn should_inject(&self, rate: impl FnOnce(&Faults) -> u32) -> bool {
+        let mut injector = self.injector();
+        let per_mille = rate(&injector.faults);
+        injector.should_inject(per_mille)
     }
 
-    /// The way of a request or a reply.
-    async fn travel(&self) {
+    /// Sleeps for the one-way latency of a request or response.
+    async fn simulate_latency(&self) {
         let delay = {
-            let mut chance = self.chance();
-            let most = chance.faults.delay;
-            chance.up_to(most)
+            let mut injector = self.injector();
+            let max = injector.faults.delay;
+            injector.up_to(max)
         };
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
     }
 
-    async fn ask<T>(&self, answer: impl FnOnce(&Shared) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        self.travel().await;
-        if self.strikes(|faults| faults.unavailable) {
-            return Err(StoreError::Unavailable { reason: "the simulation says so".into() });
+    async fn read_with_faults<T>(
+        &self,
+        operation: impl FnOnce(&Shared) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.simulate_latency().await;
+        if self.should_inject(|faults| faults.unavailable) {
+            return Err(StoreError::Unavailable { reason: "injected fault".into() });
         }
-        let answer = answer(&self.shared);
-        self.travel().await;
-        answer
+        let result = operation(&self.shared);
+        self.simulate_latency().await;
+        result
     }
 
     fn write(&self, write: Write) -> Result<Outcome, StoreError> {
-        let write = Order::from(write);
-        let order = self.order.lock().unwrap_or_else(PoisonError::into_inner);
+        let write = Proposal::from(write);
+        let write_lock = self.write_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let revision = self.shared.revision().0 + 1;
         let prepared = self.shared.prepare(&Pending::new(), write, revision)?;
         if let Some(change) = prepared.change {
             if let Some(observer) = self.observer.get() {
-                observer.seen(seen(&change, Revision(revision)));
+                observer.seen(observed_write(&change, Revision(revision)));
             }
             self.shared.publish(vec![change]);
         }
-        drop(order);
+        drop(write_lock);
         Ok(prepared.outcome)
     }
 }
 
-fn seen(change: &Change, revision: Revision) -> Seen<'_> {
+fn observed_write(change: &Change, revision: Revision) -> ObservedWrite<'_> {
     match change {
-        Change::Object(event) => Seen::Object(event),
-        Change::Instantiated(tenant, _) => Seen::Instantiated { tenant, revision },
-        Change::Dropped(tenant) => Seen::Dropped { tenant, revision },
+        Change::Object(event) => ObservedWrite::Object(event),
+        Change::Instantiated(tenant, _) => ObservedWrite::Instantiated { tenant, revision },
+        Change::Dropped(tenant) => ObservedWrite::Dropped { tenant, revision },
     }
 }
 
@@ -188,94 +181,94 @@ impl Default for Memory {
 #[async_trait]
 impl Store for Memory {
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
-        self.travel().await;
-        if self.strikes(|faults| faults.unavailable) {
-            return Err(StoreError::Unavailable { reason: "the simulation says so".into() });
+        self.simulate_latency().await;
+        if self.should_inject(|faults| faults.unavailable) {
+            return Err(StoreError::Unavailable { reason: "injected fault".into() });
         }
-        if self.strikes(|faults| faults.lost_requests) {
-            self.travel().await;
-            return Err(StoreError::Unknown { reason: "the simulation lost the request".into() });
+        if self.should_inject(|faults| faults.lost_requests) {
+            self.simulate_latency().await;
+            return Err(StoreError::Unknown { reason: "injected fault: request dropped".into() });
         }
         let outcome = self.write(write);
-        if self.strikes(|faults| faults.compactions) {
+        if self.should_inject(|faults| faults.compactions) {
             self.compact(self.shared.revision());
         }
-        self.travel().await;
-        if self.strikes(|faults| faults.lost_replies) {
-            return Err(StoreError::Unknown { reason: "the simulation lost the reply".into() });
+        self.simulate_latency().await;
+        if self.should_inject(|faults| faults.lost_replies) {
+            return Err(StoreError::Unknown { reason: "injected fault: response dropped".into() });
         }
         outcome
     }
 
     async fn get(&self, key: &Key) -> Result<Option<Arc<Entry>>, StoreError> {
-        self.ask(|shared| Ok(shared.get(key))).await
+        self.read_with_faults(|shared| Ok(shared.get(key))).await
     }
 
     async fn list(&self, query: ListQuery) -> Result<Page, StoreError> {
-        self.ask(|shared| shared.list(&query)).await
+        self.read_with_faults(|shared| shared.list(&query)).await
     }
 
     async fn watch(&self, scope: WatchScope, from: Revision) -> Result<Box<dyn Watch>, StoreError> {
-        let cursor = self.ask(|_| Cursor::new(self.shared.clone(), scope, from)).await?;
-        Ok(Box::new(Late { cursor, chance: self.chance.clone(), held: None }))
+        let cursor = self.read_with_faults(|_| Cursor::new(self.shared.clone(), scope, from)).await?;
+        Ok(Box::new(DelayedWatch { cursor, injector: self.injector.clone(), pending: None }))
     }
 
     async fn revision(&self) -> Result<Revision, StoreError> {
-        self.ask(|shared| Ok(shared.revision())).await
+        self.read_with_faults(|shared| Ok(shared.revision())).await
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {
-        self.ask(|shared| Ok(shared.read().tenants())).await
+        self.read_with_faults(|shared| Ok(shared.read().tenants())).await
     }
 
     async fn resources(&self, tenant: &Tenant) -> Result<Vec<(Resource, usize)>, StoreError> {
-        self.ask(|shared| Ok(shared.read().resources(tenant))).await
+        self.read_with_faults(|shared| Ok(shared.read().resources(tenant))).await
     }
 }
 
-/// A watch that delivers late.
+/// A watch that delays its events.
 #[derive(Debug)]
-struct Late {
+struct DelayedWatch {
     cursor: Cursor,
-    chance: Arc<Mutex<Chance>>,
-    /// What comes next, and when.
-    held: Option<(tokio::time::Instant, Arc<Event>)>,
+    injector: Arc<Mutex<FaultInjector>>,
+    /// The next event and its delivery time.
+    pending: Option<(tokio::time::Instant, Arc<Event>)>,
 }
 
 #[async_trait]
-impl Watch for Late {
+impl Watch for DelayedWatch {
     async fn next(&mut self) -> Result<Arc<Event>, StoreError> {
-        if self.held.is_none() {
+        if self.pending.is_none() {
             let event = self.cursor.next().await?;
             let late = {
-                let mut chance = self.chance.lock().unwrap_or_else(PoisonError::into_inner);
-                let most = chance.faults.stale;
-                chance.up_to(most)
+                let mut injector = self.injector.lock().unwrap_or_else(PoisonError::into_inner);
+                let max = injector.faults.stale;
+                injector.up_to(max)
             };
             if late.is_zero() {
                 return Ok(event);
             }
-            self.held = Some((tokio::time::Instant::now() + late, event));
+            self.pending = Some((tokio::time::Instant::now() + late, event));
         }
-        if let Some((when, _)) = &self.held {
-            tokio::time::sleep_until(*when).await;
+        if let Some((deadline, _)) = &self.pending {
+            tokio::time::sleep_until(*deadline).await;
         }
-        match self.held.take() {
+        match self.pending.take() {
             Some((_, event)) => Ok(event),
             None => self.cursor.next().await,
         }
     }
 
     fn ready(&mut self) -> Result<Option<Arc<Event>>, StoreError> {
-        let chance = self.chance.lock().unwrap_or_else(PoisonError::into_inner);
-        let late = !chance.faults.stale.is_zero();
-        drop(chance);
-        if late || self.held.is_some() { Ok(None) } else { self.cursor.ready() }
+        let injector = self.injector.lock().unwrap_or_else(PoisonError::into_inner);
+        let late = !injector.faults.stale.is_zero();
+        drop(injector);
+        if late || self.pending.is_some() { Ok(None) } else { self.cursor.ready() }
     }
 
     fn progress(&self) -> Revision {
         let progress = self.cursor.progress();
-        self.held.as_ref().map_or(progress, |(_, event)| progress.min(Revision(event.revision.0 - 1)))
+        self.pending.as_ref().map_or(progress, |(_, event)| progress.min(Revision(event.revision.0 - 1)))
     }
 }
 
@@ -285,7 +278,7 @@ mod tests {
     use std::task::{Context, Wake, Waker};
 
     use super::*;
-    use crate::conformance::{begin, body, key, template};
+    use crate::conformance::{body, create_tenant, key, template};
     use crate::{Expect, Scope};
 
     #[derive(Default)]
@@ -303,15 +296,15 @@ mod tests {
     }
 
     async fn create(store: &Memory, key: Key) -> Arc<Entry> {
-        begin(store, key.tenant.as_str()).await;
+        create_tenant(store, key.tenant.as_str()).await;
         let write = Write::Put { key, expect: Expect::Absent, body: body("x") };
-        store.commit(write).await.expect("creates").entry.expect("a put gives its entry")
+        store.commit(write).await.expect("creates").entry.expect("put returns the entry")
     }
 
     #[tokio::test]
-    async fn watches_sleep_through_what_is_not_theirs_and_leave_nothing_behind() {
+    async fn wakes_only_matching_watches_and_unregisters_them() {
         let store = Memory::default();
-        begin(&store, "t").await;
+        create_tenant(&store, "t").await;
         let mut watches = Vec::new();
         for scope in [
             scope("t", Some("other")),
@@ -341,26 +334,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dropped_tenant_is_freed_with_its_history() {
+    async fn dropping_a_tenant_frees_its_history() {
         let store = Memory::default();
         let tenant = Tenant::logical("t");
         store.commit(Write::Instantiate { tenant: tenant.clone(), template: template() }).await.expect("instantiates");
         let first = Arc::downgrade(&create(&store, key("t", "a", "x")).await);
-        let entry = store.get(&key("t", "a", "x")).await.expect("answers").expect("is there");
+        let entry = store.get(&key("t", "a", "x")).await.expect("read succeeds").expect("exists");
         let write = Write::Put { key: key("t", "a", "x"), expect: Expect::Revision(entry.revision), body: body("y") };
         drop(entry);
-        let second = Arc::downgrade(&store.commit(write).await.expect("updates").entry.expect("is there"));
-        assert!(first.upgrade().is_some(), "the history has it");
+        let second = Arc::downgrade(&store.commit(write).await.expect("updates").entry.expect("exists"));
+        assert!(first.upgrade().is_some(), "the history retains the old entry");
         store.commit(Write::DropTenant { tenant }).await.expect("drops");
         assert!(first.upgrade().is_none() && second.upgrade().is_none());
         assert!(store.shared.read().spaces.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn faults_come_as_ordered_and_the_same_for_the_same_seed() {
+    async fn injects_faults_deterministically() {
         let run = async |seed| {
             let store = Memory::new(seed, HistoryLimits::default());
-            begin(&store, "t").await;
+            create_tenant(&store, "t").await;
             store.set_faults(Faults {
                 delay: Duration::from_millis(5),
                 unavailable: 200,
@@ -369,14 +362,14 @@ mod tests {
                 stale: Duration::from_millis(50),
                 compactions: 0,
             });
-            let mut answers = Vec::new();
+            let mut results = Vec::new();
             for index in 0..100 {
                 let write =
                     Write::Put { key: key("t", "n", &index.to_string()), expect: Expect::Absent, body: body("x") };
-                let begin = store.shared.revision();
-                let answer = store.commit(write).await;
-                let done = store.shared.revision() > begin;
-                answers.push(match answer {
+                let before = store.shared.revision();
+                let result = store.commit(write).await;
+                let done = store.shared.revision() > before;
+                results.push(match result {
                     Ok(_) if done => "done",
                     Err(StoreError::Unknown { .. }) if done => "done, unknown",
                     Err(StoreError::Unknown { .. }) => "not done, unknown",
@@ -384,20 +377,20 @@ mod tests {
                     other => panic!("{other:?}, done: {done}"),
                 });
             }
-            let begun = tokio::time::Instant::now();
+            let start = tokio::time::Instant::now();
             store.set_faults(Faults { stale: Duration::from_millis(50), ..Faults::default() });
             let mut watch = store.watch(WatchScope::All, Revision(0)).await.expect("watches");
             while watch.progress() < store.shared.revision() {
-                watch.next().await.expect("goes on");
+                watch.next().await.expect("watch is open");
             }
-            (answers, begun.elapsed())
+            (results, start.elapsed())
         };
-        let (answers, late) = run(7).await;
-        for answer in ["done", "done, unknown", "not done, unknown", "unavailable"] {
-            assert!(answers.contains(&answer), "never: {answer}");
+        let (results, late) = run(7).await;
+        for result in ["done", "done, unknown", "not done, unknown", "unavailable"] {
+            assert!(results.contains(&result), "never: {result}");
         }
         assert!(late > Duration::ZERO);
-        assert_eq!(run(7).await, (answers.clone(), late));
-        assert_ne!(run(8).await.0, answers);
+        assert_eq!(run(7).await, (results.clone(), late));
+        assert_ne!(run(8).await.0, results);
     }
 }

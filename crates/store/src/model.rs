@@ -1,4 +1,4 @@
-//! What goes into and comes out of a store.
+//! Request and response types of the store.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,62 +10,61 @@ use bytes::Bytes;
 use crate::body::{Body, Content};
 use crate::{Key, Resource, Revision, Scope, Tenant};
 
-/// An object at a revision. Shared: never changed, only replaced. It does not say whose it is: what comes
-/// from a [`Template`] is shared by many tenants, and so bears the revision at which the template was
-/// first used, which may be older than the tenant.
+/// An immutable version of an object.
+///
+/// An entry has no tenant field, because entries from a [`Template`] are shared between tenants. They carry the
+/// revision of the template's first use, which can predate the tenant.
 #[derive(Clone)]
 pub struct Entry {
-    /// Its collection.
     pub resource: Resource,
-    /// Its namespace; empty for cluster-scoped objects.
+    /// Empty for cluster-scoped objects.
     pub namespace: Arc<str>,
-    /// Its name.
     pub name: Arc<str>,
-    /// The write that made this state of it: its `resourceVersion`.
+    /// The revision of the last modification, which is the object's `resourceVersion`.
     pub revision: Revision,
     pub(crate) body: Body,
 }
 
 impl Entry {
-    /// What `key` names, as the write `revision` leaves it. Stores make their own; this is for who stands in for one.
+    /// Creates an entry outside a store, for example in a test double.
     pub fn of(key: Key, revision: Revision, body: Encoded) -> Self {
         let Key { resource, namespace, name, .. } = key;
-        Entry { resource, namespace, name, revision, body: Content::of(body).at(revision) }
+        Entry { resource, namespace, name, revision, body: Content::new(body).at(revision) }
     }
 
-    /// The stored form, `metadata.resourceVersion` included: what is held, or, where that is packed, unpacked. The
-    /// latter is done anew each time, a microsecond or two for each ten thousand bytes: ask once, and keep it while it
-    /// is needed.
+    /// Returns the stored JSON, including `metadata.resourceVersion`.
+    ///
+    /// Each call decompresses a compressed body, at 1 to 2 µs per 10 kB, so reuse the result.
     pub fn body(&self) -> Cow<'_, Bytes> {
-        self.body.form(self.revision)
+        self.body.json(self.revision)
     }
 
-    /// The stored form, if it is held as it is: then it can be kept without holding more.
+    /// Returns the stored JSON if it is not compressed. Retaining it uses no extra memory.
     pub fn plain_body(&self) -> Option<&Bytes> {
-        Some(self.body.held()).filter(|_| self.body.packed().is_none())
+        Some(self.body.raw()).filter(|_| self.body.uncompressed_len().is_none())
     }
 
-    /// Whether the stored form is this one. It is unpacked only if their lengths agree.
-    pub fn has_body(&self, form: &[u8]) -> bool {
-        self.body_len() == form.len() && **self.body() == *form
+    /// Returns whether the stored JSON equals `json`. Decompresses only if the lengths match.
+    pub fn has_body(&self, json: &[u8]) -> bool {
+        self.body_len() == json.len() && **self.body() == *json
     }
 
-    /// The stored form as it would be at another revision.
+    /// Returns the stored JSON with its `resourceVersion` set to `revision`.
     pub fn body_at(&self, revision: Revision) -> Bytes {
-        self.body.form_at(self.revision, revision)
+        self.body.json_at(self.revision, revision)
     }
 
-    /// How long the stored form is. Nothing is unpacked for it.
+    /// Returns the length of the stored JSON without decompressing it.
     pub fn body_len(&self) -> usize {
         self.body.len(self.revision)
     }
 
-    /// Where in the stored form the member `"resourceVersion":"…",` begins.
+    /// Returns the offset of `"resourceVersion":"…",` in the stored JSON.
     pub fn splice(&self) -> usize {
         self.body.splice() as usize
     }
 
-    /// The key of it in the key space of `tenant`.
+    /// Returns the entry's key in `tenant`.
     pub fn key(&self, tenant: &Tenant) -> Key {
         Key {
             tenant: tenant.clone(),
@@ -75,18 +74,18 @@ impl Entry {
         }
     }
 
-    /// Whether its UID is this one, as told by where the stored form has it. `false` may also mean that the text
-    /// would have to be escaped.
+    /// Returns whether the object has this UID, without parsing the JSON. Always returns `false` for a UID that needs
+    /// JSON escaping.
     pub fn has_uid(&self, uid: &str) -> bool {
         let body = self.body();
-        let member = body.get(self.splice()..).unwrap_or_default();
+        let tail = body.get(self.splice()..).unwrap_or_default();
         let revision = format!("\"resourceVersion\":\"{}\",\"uid\":\"{uid}\"", self.revision);
-        !uid.contains(['"', '\\']) && member.starts_with(revision.as_bytes())
+        !uid.contains(['"', '\\']) && tail.starts_with(revision.as_bytes())
     }
 }
 
 impl fmt::Debug for Entry {
-    /// Bodies may hold secrets; they are never shown.
+    /// Omits the body, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Entry")
             .field("resource", &self.resource)
@@ -97,39 +96,36 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// What an event says happened.
+/// The type of a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    /// The key was absent before.
+    /// The object was created.
     Added,
-    /// It had another state before.
+    /// The object was updated.
     Modified,
-    /// It is gone; the entry holds its last state, with the revision of the deletion.
+    /// The object was deleted. The entry holds its final state at the revision of the deletion.
     Deleted,
 }
 
-/// One change of one object. Shared by all watchers.
+/// A change to one object, shared by all watchers.
 #[derive(Debug)]
 pub struct Event {
-    /// Whose object it is.
     pub tenant: Tenant,
-    /// The write that it tells of. That of `entry`, but for objects made from a template, whose entries
-    /// are older.
+    /// The revision of the write. It equals `entry.revision`, except that template entries can be older.
     pub revision: Revision,
-    /// What happened.
     pub kind: EventKind,
-    /// The object after it; of a deletion, its last state at the deletion's revision.
+    /// The object after the write. For a deletion, its final state at the revision of the deletion.
     pub entry: Arc<Entry>,
-    /// The object before it; absent for additions.
+    /// The object before the write, like etcd's `prev_kv`. `None` for additions.
     pub previous: Option<Arc<Entry>>,
 }
 
-/// What a write expects to find.
+/// The precondition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// Nothing under that key.
+    /// The key must not exist.
     Absent,
-    /// The object as this revision left it.
+    /// The object must have this revision.
     Revision(Revision),
 }
 
@@ -138,104 +134,86 @@ pub enum Expect {
 pub enum Write {
     /// Creates or replaces an object.
     Put {
-        /// Its name.
         key: Key,
-        /// Compare-and-swap.
+        /// The compare-and-swap precondition.
         expect: Expect,
-        /// Its new state.
         body: Encoded,
     },
-    /// Takes an object away.
+    /// Deletes an object.
     Delete {
-        /// Its name.
         key: Key,
-        /// Compare-and-swap.
+        /// The revision that the object must have.
         expect: Revision,
-        /// The state that watchers are shown; the stored one where absent.
+        /// The final state to report to watchers. Defaults to the stored object.
         last: Option<Encoded>,
     },
-    /// Begins a key space with all objects of a template, sharing their bytes with every other tenant
-    /// made from it. One write with one revision: watches deliver all its additions, in order of
-    /// collection, namespace and name. It does nothing where the key space is there already, even if that
-    /// has no objects.
-    Instantiate {
-        /// Whose key space.
-        tenant: Tenant,
-        /// What to make.
-        template: Arc<Template>,
-    },
-    /// Ends a key space and takes away everything in it. Watches of it end with
-    /// [`crate::StoreError::Compacted`]; writes to it end with [`crate::StoreError::NoTenant`] until it is
-    /// begun again.
-    DropTenant {
-        /// Whose key space.
-        tenant: Tenant,
-    },
+    /// Creates a tenant with the objects of a template. Tenants of the same template share their memory.
+    ///
+    /// The write consumes one revision. Watches deliver its additions sorted by resource, namespace and name. It is a
+    /// no-op if the tenant exists, even if the tenant is empty.
+    Instantiate { tenant: Tenant, template: Arc<Template> },
+    /// Removes a tenant and all its objects. Its watches end with [`crate::StoreError::Compacted`]. Writes to it fail
+    /// with [`crate::StoreError::NoTenant`] until it is instantiated again.
+    DropTenant { tenant: Tenant },
 }
 
-/// Objects that many tenants begin with, kept once.
+/// The initial objects of a tenant, stored once for all tenants that use them.
 #[derive(Debug)]
 pub struct Template {
-    /// Names the content: two templates with one name are the same.
+    /// Identifies the content. Templates with the same ID must have the same entries.
     pub id: String,
-    /// The objects.
     pub entries: Vec<TemplateEntry>,
 }
 
 /// One object of a template.
 #[derive(Debug)]
 pub struct TemplateEntry {
-    /// Its collection.
     pub resource: Resource,
-    /// Its namespace; empty for cluster-scoped objects.
+    /// Empty for cluster-scoped objects.
     pub namespace: Arc<str>,
-    /// Its name.
     pub name: Arc<str>,
-    /// Its content.
     pub body: Encoded,
 }
 
-/// What a write did.
+/// The result of a successful write.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Its place in the order of writes. A write that had nothing to do gives the newest revision.
+    /// The revision of the write, or the latest revision if the write was a no-op.
     pub revision: Revision,
-    /// The object after a [`Write::Put`], the last state after a [`Write::Delete`]; else absent.
+    /// The new object for [`Write::Put`], the final state for [`Write::Delete`], and `None` otherwise.
     pub entry: Option<Arc<Entry>>,
 }
 
-/// A question for a range of objects, in order of (namespace, name).
+/// A range request. Results are sorted by (namespace, name).
 #[derive(Clone, Debug)]
 pub struct ListQuery {
-    /// Where.
     pub scope: Scope,
-    /// The state at exactly this revision; `None` for the newest.
+    /// The exact revision to read at, or `None` for the latest.
     pub at: Option<Revision>,
-    /// Only what comes after this (namespace, name).
+    /// The (namespace, name) after which to continue.
     pub after: Option<(Arc<str>, Arc<str>)>,
-    /// At most so many; 0 for all.
+    /// Maximum number of objects, or 0 for no limit.
     pub limit: usize,
 }
 
-/// A part of a collection.
+/// One page of a list.
 #[derive(Clone, Debug)]
 pub struct Page {
-    /// The revision that it shows.
+    /// The revision at which the list was read.
     pub revision: Revision,
-    /// The objects, in order of (namespace, name).
+    /// Sorted by (namespace, name).
     pub entries: Vec<Arc<Entry>>,
-    /// How many come after them.
+    /// Number of objects after this page.
     pub remaining: usize,
 }
 
-/// What to watch.
+/// The set of keys that a watch covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchScope {
     /// One collection of one tenant, or one namespace of it.
     Scope(Scope),
-    /// One tenant's everything.
+    /// All objects of one tenant.
     Tenant(Tenant),
-    /// Everything of everyone. Events of a tenant that is dropped before they are read are left out, and
-    /// the dropping itself is no event.
+    /// All objects of all tenants. Dropping a tenant emits no event and discards its unread events.
     All,
 }

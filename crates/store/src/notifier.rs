@@ -1,8 +1,7 @@
-//! Who waits for what: one bell for each scope that is watched, none for what is not.
+//! Watch notifiers, one for each scope that has at least one watcher.
 //!
-//! A bell is rung for events of its scope alone, so a thousand idle watches sleep through the others'
-//! traffic. It also bears how far the history of exactly its scope has been let go, so that a watch of
-//! a quiet scope outlives the history of a busy one.
+//! A notifier fires only for events in its scope, so idle watchers are not woken by unrelated writes. It also tracks
+//! the compact revision of that scope, so compacting a busy scope does not end the watch of an idle one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,53 +12,52 @@ use tokio::sync::Notify;
 use crate::history::Change;
 use crate::{Event, Resource, Tenant, WatchScope};
 
-/// What the watches of one scope wait for.
+/// The wake-up signal shared by all watchers of one scope.
 #[derive(Debug, Default)]
-pub(crate) struct Bell {
-    /// Rung after events of the scope were published.
+pub(crate) struct Notifier {
+    /// Fires after events in the scope are published.
     pub(crate) notify: Notify,
-    /// The newest revision of the scope that is no longer in the history. A watch that has not got as
-    /// far as this has missed something.
-    floor: AtomicU64,
+    /// The scope's latest compacted revision. A watcher that has not reached it has missed an event.
+    compact_revision: AtomicU64,
 }
 
-impl Bell {
-    pub(crate) fn floor(&self) -> u64 {
-        // Only read and written under the state's lock.
-        self.floor.load(Ordering::Relaxed)
+impl Notifier {
+    pub(crate) fn compact_revision(&self) -> u64 {
+        // Relaxed ordering is enough because every access holds the state lock.
+        self.compact_revision.load(Ordering::Relaxed)
     }
 
-    fn raise(&self, floor: u64) {
-        self.floor.fetch_max(floor, Ordering::Relaxed);
+    fn mark_compacted(&self, compact_revision: u64) {
+        self.compact_revision.fetch_max(compact_revision, Ordering::Relaxed);
     }
 }
 
-/// A bell with those who share it; gone when nobody does.
-type Shared = Option<Arc<Bell>>;
+/// A notifier, or `None` while its scope has no watchers.
+type Slot = Option<Arc<Notifier>>;
 
 #[derive(Debug, Default)]
-struct TenantBells {
-    all: Shared,
-    collections: BTreeMap<Resource, CollectionBells>,
+struct TenantNotifiers {
+    all: Slot,
+    collections: BTreeMap<Resource, CollectionNotifiers>,
 }
 
 #[derive(Debug, Default)]
-struct CollectionBells {
-    all: Shared,
-    namespaces: BTreeMap<Arc<str>, Arc<Bell>>,
+struct CollectionNotifiers {
+    all: Slot,
+    namespaces: BTreeMap<Arc<str>, Arc<Notifier>>,
 }
 
-/// All bells.
+/// The notifiers of all watched scopes.
 #[derive(Debug, Default)]
-pub(crate) struct Bells {
-    all: Shared,
-    tenants: BTreeMap<Tenant, TenantBells>,
+pub(crate) struct Notifiers {
+    all: Slot,
+    tenants: BTreeMap<Tenant, TenantNotifiers>,
 }
 
-impl Bells {
-    /// The bell of `scope`, hung up if there is none. `floor`: how far the scope's history has been let go.
-    pub(crate) fn hang(&mut self, scope: &WatchScope, floor: u64) -> Arc<Bell> {
-        let bell = match scope {
+impl Notifiers {
+    /// Returns the notifier for `scope`, creating it with the given compact revision if necessary.
+    pub(crate) fn register(&mut self, scope: &WatchScope, compact_revision: u64) -> Arc<Notifier> {
+        let notifier = match scope {
             WatchScope::All => self.all.get_or_insert_default(),
             WatchScope::Tenant(tenant) => self.tenants.entry(tenant.clone()).or_default().all.get_or_insert_default(),
             WatchScope::Scope(scope) => {
@@ -71,27 +69,27 @@ impl Bells {
                 }
             }
         };
-        // A fresh bell knows nothing yet; one that hangs already is the more exact of the two.
-        if Arc::strong_count(bell) == 1 {
-            bell.raise(floor);
+        // An existing notifier already tracks a more precise compact revision.
+        if Arc::strong_count(notifier) == 1 {
+            notifier.mark_compacted(compact_revision);
         }
-        bell.clone()
+        notifier.clone()
     }
 
-    /// Takes the bell of `scope` down if nobody shares it but the watch that is about to go.
-    pub(crate) fn leave(&mut self, scope: &WatchScope) {
-        let unused = |bell: &mut Arc<Bell>| Arc::strong_count(bell) <= 2;
+    /// Removes the notifier for `scope` if the calling watcher is its last user.
+    pub(crate) fn unregister(&mut self, scope: &WatchScope) {
+        let unused = |notifier: &mut Arc<Notifier>| Arc::strong_count(notifier) <= 2;
         match scope {
             WatchScope::All => drop(self.all.take_if(unused)),
             WatchScope::Tenant(tenant) => {
-                if let Some(bells) = self.tenants.get_mut(tenant) {
-                    bells.all.take_if(unused);
-                    self.sweep(tenant);
+                if let Some(notifiers) = self.tenants.get_mut(tenant) {
+                    notifiers.all.take_if(unused);
+                    self.remove_if_unwatched(tenant);
                 }
             }
             WatchScope::Scope(scope) => {
-                let Some(bells) = self.tenants.get_mut(&scope.tenant) else { return };
-                let Some(collection) = bells.collections.get_mut(&scope.resource) else { return };
+                let Some(notifiers) = self.tenants.get_mut(&scope.tenant) else { return };
+                let Some(collection) = notifiers.collections.get_mut(&scope.resource) else { return };
                 match &scope.namespace {
                     None => drop(collection.all.take_if(unused)),
                     Some(namespace) => {
@@ -101,78 +99,79 @@ impl Bells {
                     }
                 }
                 if collection.all.is_none() && collection.namespaces.is_empty() {
-                    bells.collections.remove(&scope.resource);
+                    notifiers.collections.remove(&scope.resource);
                 }
-                self.sweep(&scope.tenant);
+                self.remove_if_unwatched(&scope.tenant);
             }
         }
     }
 
-    fn sweep(&mut self, tenant: &Tenant) {
-        if self.tenants.get(tenant).is_some_and(|bells| bells.all.is_none() && bells.collections.is_empty()) {
+    fn remove_if_unwatched(&mut self, tenant: &Tenant) {
+        if self.tenants.get(tenant).is_some_and(|notifiers| notifiers.all.is_none() && notifiers.collections.is_empty())
+        {
             self.tenants.remove(tenant);
         }
     }
 
-    /// Every bell that rings for an event of this place.
-    fn of(&self, event: &Event) -> impl Iterator<Item = &Arc<Bell>> {
+    /// Returns the notifiers whose scope contains `event`.
+    fn for_event(&self, event: &Event) -> impl Iterator<Item = &Arc<Notifier>> {
         let tenant = self.tenants.get(&event.tenant);
         let collection = tenant.and_then(|tenant| tenant.collections.get(&event.entry.resource));
         self.all.iter().chain(tenant.and_then(|tenant| tenant.all.as_ref())).chain(
             collection
                 .into_iter()
-                .flat_map(|bells| bells.all.iter().chain(bells.namespaces.get(&event.entry.namespace))),
+                .flat_map(|notifiers| notifiers.all.iter().chain(notifiers.namespaces.get(&event.entry.namespace))),
         )
     }
 
-    /// Every bell of a tenant.
-    fn of_tenant(&self, tenant: &Tenant) -> impl Iterator<Item = &Arc<Bell>> {
+    fn for_tenant(&self, tenant: &Tenant) -> impl Iterator<Item = &Arc<Notifier>> {
         self.tenants.get(tenant).into_iter().flat_map(|tenant| {
-            tenant
-                .all
-                .iter()
-                .chain(tenant.collections.values().flat_map(|bells| bells.all.iter().chain(bells.namespaces.values())))
+            tenant.all.iter().chain(
+                tenant
+                    .collections
+                    .values()
+                    .flat_map(|notifiers| notifiers.all.iter().chain(notifiers.namespaces.values())),
+            )
         })
     }
 
-    /// Wakes those who wait for any of these changes, each once: who is woken finds all of them, and would otherwise
-    /// come again for every single one.
-    pub(crate) fn ring(&self, changes: &[Change]) {
-        let mut rung = BTreeSet::new();
-        let mut ring = |bell: &Arc<Bell>| {
-            if rung.insert(Arc::as_ptr(bell)) {
-                bell.notify.notify_waiters();
+    /// Wakes the watchers affected by `changes`. Each notifier fires once, because a watcher reads all available events
+    /// when it wakes.
+    pub(crate) fn notify_watchers(&self, changes: &[Change]) {
+        let mut notified = BTreeSet::new();
+        let mut notify_once = |notifier: &Arc<Notifier>| {
+            if notified.insert(Arc::as_ptr(notifier)) {
+                notifier.notify.notify_waiters();
             }
         };
         for change in changes {
             match change {
-                Change::Object(event) => self.of(event).for_each(&mut ring),
+                Change::Object(event) => self.for_event(event).for_each(&mut notify_once),
                 Change::Instantiated(tenant, _) | Change::Dropped(tenant) => {
-                    self.all.iter().chain(self.of_tenant(tenant)).for_each(&mut ring);
+                    self.all.iter().chain(self.for_tenant(tenant)).for_each(&mut notify_once);
                 }
             }
         }
     }
 
-    /// Notes that `event` is no longer in the history.
-    pub(crate) fn forget(&self, event: &Event) {
-        self.of(event).for_each(|bell| bell.raise(event.revision.0));
+    /// Records that `event` was compacted.
+    pub(crate) fn compact_event(&self, event: &Event) {
+        self.for_event(event).for_each(|notifier| notifier.mark_compacted(event.revision.0));
     }
 
-    /// Notes that nothing of `tenant` up to `revision` is known any more.
-    pub(crate) fn forget_tenant(&self, tenant: &Tenant, revision: u64) {
-        self.of_tenant(tenant).for_each(|bell| bell.raise(revision));
+    /// Records that the history of `tenant` up to `revision` was discarded.
+    pub(crate) fn compact_tenant(&self, tenant: &Tenant, revision: u64) {
+        self.for_tenant(tenant).for_each(|notifier| notifier.mark_compacted(revision));
     }
 
-    /// Notes that the beginning of `tenant`, at `revision`, is no longer in the history.
-    pub(crate) fn forget_all_of(&self, tenant: &Tenant, revision: u64) {
-        self.all.iter().chain(self.of_tenant(tenant)).for_each(|bell| bell.raise(revision));
+    /// Records that the creation of `tenant` at `revision` was compacted.
+    pub(crate) fn compact_instantiation(&self, tenant: &Tenant, revision: u64) {
+        self.all.iter().chain(self.for_tenant(tenant)).for_each(|notifier| notifier.mark_compacted(revision));
     }
 
-    /// Wakes everyone.
     pub(crate) fn wake_all(&self) {
-        let tenants = self.tenants.keys().flat_map(|tenant| self.of_tenant(tenant));
-        self.all.iter().chain(tenants).for_each(|bell| bell.notify.notify_waiters());
+        let tenants = self.tenants.keys().flat_map(|tenant| self.for_tenant(tenant));
+        self.all.iter().chain(tenants).for_each(|notifier| notifier.notify.notify_waiters());
     }
 
     #[cfg(test)]

@@ -1,31 +1,30 @@
-//! The objects of one collection in order of (namespace, name): a sorted list in two levels.
+//! The objects of one collection, stored as a chunked list sorted by (namespace, name).
 //!
-//! Chunks are shared and copied on write, so that a copy of the whole costs one reference: a snapshot
-//! is taken without stopping the writer, a template's collection is shared by all tenants until one
-//! changes it, and a long list is collected outside the lock. Ranks cost one addition a chunk, so a page
-//! can say how many objects follow it without counting them.
+//! Chunks are copy-on-write, so cloning a collection copies one pointer. This lets snapshots run alongside the writer,
+//! tenants share a template's collections, and long lists be built outside the lock. Computing a rank takes one
+//! addition per chunk, so a page gets its remaining item count cheaply.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crate::Entry;
 
-/// Entries in a chunk, at most: what a copy on write copies (2 KiB of references).
-const CHUNK: usize = 256;
+/// Maximum number of entries in a chunk. Copying a full chunk copies 2 KiB of pointers.
+const MAX_CHUNK_LEN: usize = 256;
 
 type Chunk = Vec<Arc<Entry>>;
 
 /// (namespace, name).
 pub(crate) type Name<'a> = (&'a str, &'a str);
 
-/// Where an entry stands in its collection.
+/// Returns the entry's sort key.
 pub(crate) fn name_of(entry: &Entry) -> Name<'_> {
     (&entry.namespace, &entry.name)
 }
 
-/// How the place of an entry compares with a name. Entries share their namespace, so that most of the time
-/// its text need not be looked at.
-fn order(entry: &Entry, name: Name<'_>) -> Ordering {
+/// Compares an entry's key with `name`. Entries share their namespace strings, so a pointer comparison usually avoids
+/// comparing them.
+fn compare(entry: &Entry, name: Name<'_>) -> Ordering {
     let namespace =
         if std::ptr::eq(&*entry.namespace, name.0) { Ordering::Equal } else { (*entry.namespace).cmp(name.0) };
     namespace.then_with(|| (*entry.name).cmp(name.1))
@@ -47,8 +46,8 @@ impl Objects {
         self.len == 0
     }
 
-    /// The chunk and the place in it of the first entry for which `before` does not hold; it has to hold
-    /// for a prefix. The place may be the end of a chunk.
+    /// Returns the chunk index and position of the first entry that fails `before`, like `slice::partition_point`. The
+    /// position may equal the chunk's length.
     fn partition(&self, before: impl Fn(&Entry) -> bool) -> (usize, usize) {
         let after = self.chunks.partition_point(|chunk| before(&chunk[0]));
         match after.checked_sub(1) {
@@ -57,32 +56,33 @@ impl Objects {
         }
     }
 
-    /// How many entries there are for which `before` holds; it has to hold for a prefix.
+    /// Counts the entries that satisfy `before`, which must be true for a prefix of the list.
     pub(crate) fn rank(&self, before: impl Fn(&Entry) -> bool) -> usize {
-        let (chunk, place) = self.partition(before);
-        self.chunks[..chunk].iter().map(|chunk| chunk.len()).sum::<usize>() + place
+        let (chunk, position) = self.partition(before);
+        self.chunks[..chunk].iter().map(|chunk| chunk.len()).sum::<usize>() + position
     }
 
-    /// The entry called `name`.
     pub(crate) fn get(&self, name: Name<'_>) -> Option<&Arc<Entry>> {
-        self.look(name).0
+        self.lookup(name).0
     }
 
-    /// The entry called `name`, and the namespace as an entry beside that place has it, so that it is kept
-    /// once.
-    pub(crate) fn look(&self, name: Name<'_>) -> (Option<&Arc<Entry>>, Option<&Arc<str>>) {
-        let (index, place) = self.partition(|entry| order(entry, name).is_lt());
+    /// Returns the entry for `name`, and an equal namespace string from a neighbor that the caller can reuse.
+    pub(crate) fn lookup(&self, name: Name<'_>) -> (Option<&Arc<Entry>>, Option<&Arc<str>>) {
+        let (index, position) = self.partition(|entry| compare(entry, name).is_lt());
         let Some(chunk) = self.chunks.get(index) else { return (None, None) };
-        // The end of a chunk is the begin of the next one, whose first entry is at or after the name.
-        let after = chunk.get(place).or_else(|| self.chunks.get(index + 1)?.first());
-        let before = place.checked_sub(1).and_then(|place| chunk.get(place));
-        let beside = [before, after].into_iter().flatten().map(|entry| &entry.namespace);
-        (after.filter(|entry| order(entry, name).is_eq()), beside.into_iter().find(|namespace| ***namespace == *name.0))
+        // At the end of a chunk, the candidate is the first entry of the next chunk.
+        let after = chunk.get(position).or_else(|| self.chunks.get(index + 1)?.first());
+        let before = position.checked_sub(1).and_then(|position| chunk.get(position));
+        let neighbors = [before, after].into_iter().flatten().map(|entry| &entry.namespace);
+        (
+            after.filter(|entry| compare(entry, name).is_eq()),
+            neighbors.into_iter().find(|namespace| ***namespace == *name.0),
+        )
     }
 
-    /// Puts `entry` in its place; returns what was there.
+    /// Inserts `entry` and returns the entry that it replaces.
     pub(crate) fn put(&mut self, entry: Arc<Entry>) -> Option<Arc<Entry>> {
-        let after = self.chunks.partition_point(|chunk| order(&chunk[0], name_of(&entry)).is_le());
+        let after = self.chunks.partition_point(|chunk| compare(&chunk[0], name_of(&entry)).is_le());
         let chunks = Arc::make_mut(&mut self.chunks);
         if chunks.is_empty() {
             chunks.push(Arc::new(vec![entry]));
@@ -91,21 +91,21 @@ impl Objects {
         }
         let index = after.saturating_sub(1);
         let chunk = Arc::make_mut(&mut chunks[index]);
-        match chunk.binary_search_by(|have| order(have, name_of(&entry))) {
-            Ok(place) => Some(std::mem::replace(&mut chunk[place], entry)),
-            Err(place) => {
+        match chunk.binary_search_by(|candidate| compare(candidate, name_of(&entry))) {
+            Ok(position) => Some(std::mem::replace(&mut chunk[position], entry)),
+            Err(position) => {
                 self.len += 1;
-                if chunk.len() < CHUNK {
-                    chunk.insert(place, entry);
-                } else if place == CHUNK {
-                    // Names often come in order; a full chunk is then left full.
+                if chunk.len() < MAX_CHUNK_LEN {
+                    chunk.insert(position, entry);
+                } else if position == MAX_CHUNK_LEN {
+                    // Names are often inserted in order, so start a new chunk instead of splitting the full one.
                     chunks.insert(index + 1, Arc::new(vec![entry]));
                 } else {
-                    let mut upper = chunk.split_off(CHUNK / 2);
-                    if place <= CHUNK / 2 {
-                        chunk.insert(place, entry);
+                    let mut upper = chunk.split_off(MAX_CHUNK_LEN / 2);
+                    if position <= MAX_CHUNK_LEN / 2 {
+                        chunk.insert(position, entry);
                     } else {
-                        upper.insert(place - CHUNK / 2, entry);
+                        upper.insert(position - MAX_CHUNK_LEN / 2, entry);
                     }
                     chunk.shrink_to_fit();
                     chunks.insert(index + 1, Arc::new(upper));
@@ -115,43 +115,42 @@ impl Objects {
         }
     }
 
-    /// Takes the entry called `name` out.
     pub(crate) fn remove(&mut self, name: Name<'_>) -> Option<Arc<Entry>> {
-        let index = self.chunks.partition_point(|chunk| order(&chunk[0], name).is_le()).checked_sub(1)?;
-        let place = self.chunks[index].binary_search_by(|have| order(have, name)).ok()?;
+        let index = self.chunks.partition_point(|chunk| compare(&chunk[0], name).is_le()).checked_sub(1)?;
+        let position = self.chunks[index].binary_search_by(|candidate| compare(candidate, name)).ok()?;
         let chunks = Arc::make_mut(&mut self.chunks);
         let chunk = Arc::make_mut(&mut chunks[index]);
-        let entry = chunk.remove(place);
+        let entry = chunk.remove(position);
         self.len -= 1;
         if chunk.is_empty() {
             chunks.remove(index);
-        } else if chunk.len() <= CHUNK / 4 {
+        } else if chunk.len() <= MAX_CHUNK_LEN / 4 {
             chunk.shrink_to_fit();
             Self::join(chunks, index);
         }
         Some(entry)
     }
 
-    /// Joins a small chunk with the one after it, if both together leave room to grow.
+    /// Merges a small chunk with the next one if the result is at most half full.
     fn join(chunks: &mut Vec<Arc<Chunk>>, index: usize) {
-        if chunks.get(index + 1).is_some_and(|next| next.len() + chunks[index].len() <= CHUNK / 2) {
+        if chunks.get(index + 1).is_some_and(|next| next.len() + chunks[index].len() <= MAX_CHUNK_LEN / 2) {
             let next = chunks.remove(index + 1);
             Arc::make_mut(&mut chunks[index]).extend(next.iter().cloned());
         }
     }
 
-    /// The entries from rank `start` on, in order.
+    /// Iterates in order, starting at rank `start`.
     pub(crate) fn iter_from(&self, start: usize) -> impl Iterator<Item = &Arc<Entry>> {
         let (mut chunk, mut skip) = (0, start);
-        while self.chunks.get(chunk).is_some_and(|have| have.len() <= skip) {
+        while self.chunks.get(chunk).is_some_and(|candidate| candidate.len() <= skip) {
             skip -= self.chunks[chunk].len();
             chunk += 1;
         }
         self.chunks[chunk..].iter().flat_map(|chunk| chunk.iter()).skip(skip)
     }
 
-    /// Whether both are the very same, not only equal.
-    pub(crate) fn is_same(&self, other: &Objects) -> bool {
+    /// Returns whether both collections share the same allocation.
+    pub(crate) fn ptr_eq(&self, other: &Objects) -> bool {
         Arc::ptr_eq(&self.chunks, &other.chunks)
     }
 }
@@ -180,7 +179,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
         #[test]
-        fn it_is_a_sorted_map_whatever_the_order_of_changes(
+        fn behaves_like_a_sorted_map(
             changes in proptest::collection::vec((any::<bool>(), 0..3u8, 0..900u16), 0..3000)
         ) {
             let mut objects = Objects::default();
@@ -197,19 +196,19 @@ mod tests {
                 prop_assert_eq!(objects.get(name_of(&entry)).map(|entry| entry.revision), model.get(&key).copied());
             }
             prop_assert_eq!(objects.len(), model.len());
-            let have: Vec<_> = objects.iter_from(0).map(|entry| entry.revision).collect();
-            prop_assert_eq!(&have, &model.values().copied().collect::<Vec<_>>());
+            let actual: Vec<_> = objects.iter_from(0).map(|entry| entry.revision).collect();
+            prop_assert_eq!(&actual, &model.values().copied().collect::<Vec<_>>());
             for (rank, key) in model.keys().enumerate().step_by(17) {
                 prop_assert_eq!(objects.rank(|entry| name_of(entry) < (&key.0, &key.1)), rank);
                 let from: Vec<_> = objects.iter_from(rank).map(|entry| entry.revision).collect();
-                prop_assert_eq!(&from, &have[rank..]);
+                prop_assert_eq!(&from, &actual[rank..]);
             }
-            prop_assert!(objects.chunks.iter().all(|chunk| !chunk.is_empty() && chunk.len() <= CHUNK));
+            prop_assert!(objects.chunks.iter().all(|chunk| !chunk.is_empty() && chunk.len() <= MAX_CHUNK_LEN));
         }
     }
 
     #[test]
-    fn a_copy_keeps_what_it_saw() {
+    fn clone_is_unaffected_by_later_changes() {
         let mut objects = Objects::default();
         (0..1000).for_each(|name| drop(objects.put(entry(0, name, 1))));
         let copy = objects.clone();

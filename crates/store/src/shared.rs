@@ -1,58 +1,59 @@
-//! The state behind its lock, and how a write becomes a change of it. What every engine shares: reads are
-//! answered here, and never wait for a disk; the engines order writes and decide when they are seen.
+//! The locked state and the write preparation logic that all backends share.
+//!
+//! Reads are served here and never wait for the disk. Each backend orders its writes and decides when to publish them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::body::Content;
-use crate::history::{Change, Seed};
+use crate::history::{Change, SharedTemplate};
 use crate::state::State;
 use crate::{
     Entry, Event, EventKind, Expect, Key, ListQuery, Outcome, Page, Revision, StoreError, Template, Tenant, Write,
 };
 
-/// The state that all clones of an engine, its writer and its watches share.
+/// The state shared by a backend's clones, writer and watches.
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: RwLock<State>,
 }
 
-/// What a write comes to.
+/// A write that has passed its precondition but is not published yet.
 #[derive(Debug)]
 pub(crate) struct Prepared {
-    /// What it changes; nothing, if there is nothing to do.
+    /// `None` for a no-op.
     pub(crate) change: Option<Change>,
-    /// What its caller is told once that is done.
+    /// The result to return once the change is published.
     pub(crate) outcome: Outcome,
 }
 
-/// Objects that writes before this one will have changed, but that nobody sees yet.
+/// Unpublished changes from earlier writes in the same batch. `None` marks a deletion.
 pub(crate) type Pending = BTreeMap<Key, Option<Arc<Entry>>>;
 
-/// A write whose bodies are as they will be held. Whoever asks for one makes it of his [`Write`], before he waits for
-/// his turn: packing takes time, and the one that orders all writes has none to spare.
-pub(crate) enum Order {
+/// A [`Write`] whose body is already compressed. The caller converts it before queueing, to keep compression off the
+/// single writer.
+pub(crate) enum Proposal {
     Put { key: Key, expect: Expect, body: Content },
     Delete { key: Key, expect: Revision, last: Option<Content> },
     Instantiate { tenant: Tenant, template: Arc<Template> },
     DropTenant { tenant: Tenant },
 }
 
-impl From<Write> for Order {
+impl From<Write> for Proposal {
     fn from(write: Write) -> Self {
         match write {
-            Write::Put { key, expect, body } => Order::Put { key, expect, body: Content::of(body) },
-            Write::Delete { key, expect, last } => Order::Delete { key, expect, last: last.map(Content::of) },
-            Write::Instantiate { tenant, template } => Order::Instantiate { tenant, template },
-            Write::DropTenant { tenant } => Order::DropTenant { tenant },
+            Write::Put { key, expect, body } => Proposal::Put { key, expect, body: Content::new(body) },
+            Write::Delete { key, expect, last } => Proposal::Delete { key, expect, last: last.map(Content::new) },
+            Write::Instantiate { tenant, template } => Proposal::Instantiate { tenant, template },
+            Write::DropTenant { tenant } => Proposal::DropTenant { tenant },
         }
     }
 }
 
-impl Order {
-    /// Whether it concerns a whole key space. Such a write can only be prepared when nothing is pending.
-    pub(crate) fn is_wide(&self) -> bool {
-        matches!(self, Order::Instantiate { .. } | Order::DropTenant { .. })
+impl Proposal {
+    /// Returns whether the write affects an entire tenant. Such a write can be prepared only when nothing is pending.
+    pub(crate) fn is_tenant_wide(&self) -> bool {
+        matches!(self, Proposal::Instantiate { .. } | Proposal::DropTenant { .. })
     }
 }
 
@@ -62,7 +63,7 @@ impl Shared {
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, State> {
-        // A panic elsewhere cannot leave the state torn for readers: changes are made of moves.
+        // Changes only move values, so a panic cannot leave the state inconsistent for readers.
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -83,7 +84,7 @@ impl Shared {
         Ok(view.page(query))
     }
 
-    /// Makes changes, of the revisions after the newest, seen, and wakes who waits for them.
+    /// Applies `changes` as the next revisions and notifies watchers.
     pub(crate) fn publish(&self, changes: Vec<Change>) {
         let mut state = self.write();
         for change in &changes {
@@ -91,52 +92,53 @@ impl Shared {
             state.apply(revision, change.clone());
         }
         drop(state);
-        self.read().ring(&changes);
+        self.read().notify_watchers(&changes);
     }
 
-    /// What `order` would do as `revision`, after what is `pending`.
-    pub(crate) fn prepare(&self, pending: &Pending, order: Order, revision: u64) -> Result<Prepared, StoreError> {
-        debug_assert!(pending.is_empty() || !order.is_wide());
-        match order {
-            Order::Put { key, expect, body } => {
+    /// Checks the precondition against the state and `pending`, and computes the change for `revision`.
+    pub(crate) fn prepare(&self, pending: &Pending, proposal: Proposal, revision: u64) -> Result<Prepared, StoreError> {
+        debug_assert!(pending.is_empty() || !proposal.is_tenant_wide());
+        match proposal {
+            Proposal::Put { key, expect, body } => {
                 let (key, current) = self.current(pending, key)?;
                 match (expect, &current) {
                     (Expect::Absent, None) => (),
                     (Expect::Revision(expect), Some(entry)) if entry.revision == expect => (),
                     _ => return Err(StoreError::Conflict { current }),
                 }
-                Ok(Prepared::put(place(key, revision, body), current))
+                Ok(Prepared::put(new_entry(key, revision, body), current))
             }
-            Order::Delete { key, expect, last } => {
+            Proposal::Delete { key, expect, last } => {
                 let (key, current) = self.current(pending, key)?;
                 let Some(entry) = current.clone().filter(|entry| entry.revision == expect) else {
                     return Err(StoreError::Conflict { current });
                 };
                 let last = last.unwrap_or_else(|| entry.body.content(entry.revision));
-                Ok(Prepared::delete(place(key, revision, last), entry))
+                Ok(Prepared::delete(new_entry(key, revision, last), entry))
             }
-            Order::Instantiate { tenant, template } => {
+            Proposal::Instantiate { tenant, template } => {
                 let state = self.read();
-                let seed = (!state.has(&tenant)).then(|| state.seeds.get(&template.id).cloned());
+                let shared = (!state.has_tenant(&tenant)).then(|| state.templates.get(&template.id).cloned());
                 drop(state);
-                let seed = seed.map(|known| known.unwrap_or_else(|| Arc::new(Seed::new(&template, revision))));
-                Ok(Prepared::wide(seed.map(|seed| Change::Instantiated(tenant, seed)), revision))
+                let shared =
+                    shared.map(|known| known.unwrap_or_else(|| Arc::new(SharedTemplate::new(&template, revision))));
+                Ok(Prepared::tenant_wide(shared.map(|shared| Change::Instantiated(tenant, shared)), revision))
             }
-            Order::DropTenant { tenant } => {
-                let there = self.read().has(&tenant);
-                Ok(Prepared::wide(there.then_some(Change::Dropped(tenant)), revision))
+            Proposal::DropTenant { tenant } => {
+                let exists = self.read().has_tenant(&tenant);
+                Ok(Prepared::tenant_wide(exists.then_some(Change::Dropped(tenant)), revision))
             }
         }
     }
 
-    /// What is under `key` once what is pending is done, and the key in the names that the state has already,
-    /// so that each name is kept once.
+    /// Returns the entry for `key`, taking `pending` into account. Also returns a copy of the key that reuses existing
+    /// strings to save memory.
     fn current(&self, pending: &Pending, key: Key) -> Result<(Key, Option<Arc<Entry>>), StoreError> {
         let state = self.read();
-        let Some((tenant, resource, objects)) = state.names(&key.tenant, &key.resource) else {
+        let Some((tenant, resource, objects)) = state.interned(&key.tenant, &key.resource) else {
             return Err(StoreError::NoTenant { tenant: key.tenant });
         };
-        let (found, namespace) = objects.map_or((None, None), |objects| objects.look((&key.namespace, &key.name)));
+        let (found, namespace) = objects.map_or((None, None), |objects| objects.lookup((&key.namespace, &key.name)));
         let current = match pending.get(&key) {
             Some(entry) => entry.as_ref(),
             None => found,
@@ -149,8 +151,7 @@ impl Shared {
     }
 }
 
-/// The entry that `key` gets.
-fn place(key: Key, revision: u64, body: Content) -> (Tenant, Entry) {
+fn new_entry(key: Key, revision: u64, body: Content) -> (Tenant, Entry) {
     let Key { tenant, resource, namespace, name } = key;
     let revision = Revision(revision);
     (tenant, Entry { resource, namespace, name, revision, body: body.at(revision) })
@@ -173,13 +174,13 @@ impl Prepared {
         Prepared { change: Some(Change::Object(Arc::new(event))), outcome }
     }
 
-    fn wide(change: Option<Change>, revision: u64) -> Self {
+    fn tenant_wide(change: Option<Change>, revision: u64) -> Self {
         let revision = if change.is_some() { revision } else { revision - 1 };
         Prepared { change, outcome: Outcome { revision: Revision(revision), entry: None } }
     }
 
-    /// Notes what it leaves under its key, for the writes after it.
-    pub(crate) fn pend(&self, pending: &mut Pending) {
+    /// Records the change in `pending` so that later writes in the batch see it.
+    pub(crate) fn add_to_pending(&self, pending: &mut Pending) {
         if let Some(Change::Object(event)) = &self.change {
             let entry = (event.kind != EventKind::Deleted).then(|| event.entry.clone());
             pending.insert(event.entry.key(&event.tenant), entry);

@@ -1,13 +1,14 @@
-//! The state in memory: what every tenant has now, and the history that leads there. Pure but for the
-//! bells; the engines decide when a change is made and seen.
+//! The in-memory state: every tenant's current objects and the event history.
+//!
+//! Its only side effect is notifying watchers. The backends decide when to apply changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::cursor::Portion;
+use crate::cursor::EventBatch;
 use crate::historical_list::View;
-use crate::history::{Change, History, HistoryLimits, Seed, Trail, cost};
-use crate::notifier::{Bell, Bells};
+use crate::history::{Change, History, HistoryLimits, ScopeHistory, SharedTemplate, cost};
+use crate::notifier::{Notifier, Notifiers};
 use crate::objects::{Objects, name_of};
 use crate::{Entry, Event, EventKind, Key, ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
 
@@ -15,55 +16,56 @@ use crate::{Entry, Event, EventKind, Key, ListQuery, Resource, Revision, Scope, 
 #[derive(Debug)]
 pub(crate) struct Collection {
     pub(crate) objects: Objects,
-    trail: Trail,
+    history: ScopeHistory,
 }
 
-/// A tenant's key space. It is there until the tenant is dropped, whether or not it has objects.
+/// A tenant's key space. It exists until the tenant is dropped, even if it is empty.
 #[derive(Debug)]
-pub(crate) struct Space {
+pub(crate) struct KeySpace {
     pub(crate) collections: BTreeMap<Resource, Collection>,
-    trail: Trail,
-    /// The template it began with, and the revision of that, while the history reaches so far.
-    seed: Option<(u64, Arc<Seed>)>,
-    /// The bytes of its objects as the history counts them; those of a template count for each tenant that
-    /// shares them.
+    history: ScopeHistory,
+    /// The revision and template of the tenant's creation, until that revision is compacted.
+    template: Option<(u64, Arc<SharedTemplate>)>,
+    /// Total [`cost`] of the objects. Template objects count toward every tenant that shares them.
     bytes: usize,
 }
 
-impl Space {
-    /// Notes that nothing of it up to `floor` is in the history.
-    fn raise(&mut self, floor: u64) {
-        let trails = self.collections.values_mut().map(|collection| &mut collection.trail);
-        trails.chain([&mut self.trail]).for_each(|trail| trail.floor = trail.floor.max(floor));
+impl KeySpace {
+    /// Advances the compact revision of the tenant and all its collections.
+    fn mark_compacted(&mut self, compact_revision: u64) {
+        let histories = self.collections.values_mut().map(|collection| &mut collection.history);
+        histories
+            .chain([&mut self.history])
+            .for_each(|history| history.compact_revision = history.compact_revision.max(compact_revision));
     }
 }
 
-/// Everything.
+/// The objects, history and watch notifiers of all tenants.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) revision: u64,
-    pub(crate) spaces: BTreeMap<Tenant, Space>,
+    pub(crate) spaces: BTreeMap<Tenant, KeySpace>,
     pub(crate) history: History,
-    /// The bytes of all tenants.
-    live: usize,
-    /// By name.
-    pub(crate) seeds: BTreeMap<String, Arc<Seed>>,
-    /// Where tenants were dropped, while the history reaches so far: nothing of theirs before is known.
+    /// Total [`cost`] of all tenants' objects.
+    live_bytes: usize,
+    /// Templates by ID.
+    pub(crate) templates: BTreeMap<String, Arc<SharedTemplate>>,
+    /// The revision at which each tenant was dropped, until it is compacted. The tenant has no history before it.
     dropped: BTreeMap<Tenant, u64>,
-    bells: Bells,
+    notifiers: Notifiers,
 }
 
 impl State {
-    /// An empty state at `revision`.
+    /// Creates an empty state at `revision`.
     pub(crate) fn new(revision: u64, limits: HistoryLimits) -> Self {
         State {
             revision,
             spaces: BTreeMap::new(),
             history: History::new(revision, limits),
-            live: 0,
-            seeds: BTreeMap::new(),
+            live_bytes: 0,
+            templates: BTreeMap::new(),
             dropped: BTreeMap::new(),
-            bells: Bells::default(),
+            notifiers: Notifiers::default(),
         }
     }
 
@@ -71,14 +73,13 @@ impl State {
         self.spaces.get(tenant)?.collections.get(resource)
     }
 
-    /// The object called `key`.
     pub(crate) fn get(&self, key: &Key) -> Option<&Arc<Entry>> {
         self.collection(&key.tenant, &key.resource)?.objects.get((&key.namespace, &key.name))
     }
 
-    /// The same names, as the state has them already if it does, and the objects that are there; `None` where
-    /// the tenant has no key space.
-    pub(crate) fn names<'a>(
+    /// Returns the state's own copies of the names, where it has them, and the collection's objects. Returns `None` if
+    /// the tenant does not exist.
+    pub(crate) fn interned<'a>(
         &'a self,
         tenant: &Tenant,
         resource: &'a Resource,
@@ -90,28 +91,26 @@ impl State {
         })
     }
 
-    /// The tenant of that name.
+    /// Returns the tenant `name`, reusing an existing allocation if possible.
     pub(crate) fn tenant(&self, name: &str) -> Tenant {
         self.spaces.get_key_value(name).map_or_else(|| Tenant::logical(name), |(tenant, _)| tenant.clone())
     }
 
-    /// The resource of that name.
+    /// Returns the resource `name`, reusing an existing allocation if possible.
     pub(crate) fn resource(&self, tenant: &str, name: &str) -> Resource {
         let known = self.spaces.get(tenant).and_then(|space| space.collections.get_key_value(name));
         known.map_or_else(|| Resource::stored(name), |(resource, _)| resource.clone())
     }
 
-    /// Whether the key space of a tenant is there.
-    pub(crate) fn has(&self, tenant: &Tenant) -> bool {
+    pub(crate) fn has_tenant(&self, tenant: &Tenant) -> bool {
         self.spaces.contains_key(tenant)
     }
 
-    /// The tenants whose key spaces are there.
     pub(crate) fn tenants(&self) -> Vec<Tenant> {
         self.spaces.keys().cloned().collect()
     }
 
-    /// The collections of a tenant that have objects.
+    /// Returns the tenant's non-empty collections and their object counts.
     pub(crate) fn resources(&self, tenant: &Tenant) -> Vec<(Resource, usize)> {
         let collections = self.spaces.get(tenant).into_iter().flat_map(|space| &space.collections);
         collections
@@ -120,62 +119,62 @@ impl State {
             .collect()
     }
 
-    /// The newest revision of a scope that the history no longer holds.
-    fn floor(&self, scope: &WatchScope) -> u64 {
-        let (tenant, trail) = match scope {
-            WatchScope::All => return self.history.floor(),
-            WatchScope::Tenant(tenant) => (tenant, self.spaces.get(tenant).map(|space| &space.trail)),
+    /// Returns the latest compacted revision in `scope`.
+    fn compact_revision(&self, scope: &WatchScope) -> u64 {
+        let (tenant, history) = match scope {
+            WatchScope::All => return self.history.compact_revision(),
+            WatchScope::Tenant(tenant) => (tenant, self.spaces.get(tenant).map(|space| &space.history)),
             WatchScope::Scope(Scope { tenant, resource, .. }) => {
-                (tenant, self.collection(tenant, resource).map(|collection| &collection.trail))
+                (tenant, self.collection(tenant, resource).map(|collection| &collection.history))
             }
         };
-        trail.map_or_else(|| self.floor_of_absent(tenant), |trail| trail.floor)
+        history.map_or_else(|| self.default_compact_revision(tenant), |history| history.compact_revision)
     }
 
-    /// How far the history of something that is not there now reaches back.
-    fn floor_of_absent(&self, tenant: &Tenant) -> u64 {
-        self.history.floor().max(self.dropped.get(tenant).copied().unwrap_or(0))
+    /// Returns the compact revision for a tenant or collection that does not currently exist.
+    fn default_compact_revision(&self, tenant: &Tenant) -> u64 {
+        self.history.compact_revision().max(self.dropped.get(tenant).copied().unwrap_or(0))
     }
 
-    /// Makes the next change, which is `revision`.
+    /// Applies `change` as `revision`, which must be the next revision.
     pub(crate) fn apply(&mut self, revision: u64, change: Change) {
         debug_assert_eq!(revision, self.revision + 1);
         self.revision = revision;
         match &change {
             Change::Object(event) => self.apply_event(event),
-            Change::Instantiated(tenant, seed) => self.apply_seed(revision, tenant, seed),
+            Change::Instantiated(tenant, template) => self.apply_instantiate(revision, tenant, template),
             Change::Dropped(tenant) => self.apply_drop(revision, tenant),
         }
         self.history.push(Some(change));
         self.evict(0);
     }
 
-    /// Passes over the next revision, of which nothing is known. Only while repairing.
-    pub(crate) fn pass(&mut self) {
+    /// Consumes the next revision without a change. Used only during repair.
+    pub(crate) fn skip_revision(&mut self) {
         self.revision += 1;
         self.history.push(None);
         self.evict(0);
     }
 
-    /// Goes on from a later revision, of whose history nothing is known. Only while loading.
-    pub(crate) fn jump(&mut self, revision: u64) {
+    /// Advances to `revision` and compacts all history. Used only during loading.
+    pub(crate) fn bump_revision(&mut self, revision: u64) {
         self.evict(self.revision);
         self.revision = revision;
         self.history = History::new(revision, self.history.limits());
-        self.spaces.values_mut().for_each(|space| space.raise(revision));
+        self.spaces.values_mut().for_each(|space| space.mark_compacted(revision));
     }
 
-    /// Puts an event that is already part of the objects into the history. Only while loading.
-    pub(crate) fn recall(&mut self, revision: u64, change: Option<Change>) {
+    /// Appends a change to the history without applying it to the objects. Used only during loading.
+    pub(crate) fn restore_history(&mut self, revision: u64, change: Option<Change>) {
         match &change {
-            Some(Change::Object(event)) => self.follow(event),
-            Some(Change::Instantiated(tenant, seed)) => {
-                self.space(tenant).seed = Some((revision, seed.clone()));
+            Some(Change::Object(event)) => self.record_event(event),
+            Some(Change::Instantiated(tenant, template)) => {
+                self.space(tenant).template = Some((revision, template.clone()));
             }
             Some(Change::Dropped(tenant)) => {
                 self.dropped.insert(tenant.clone(), revision);
                 if let Some(space) = self.spaces.get_mut(tenant) {
-                    space.raise(revision);
+                    space.mark_compacted(revision);
                 }
             }
             None => (),
@@ -183,175 +182,174 @@ impl State {
         self.history.push(change);
     }
 
-    /// The key space of a tenant, begun if it is not there. Whether it may begin was decided before.
-    pub(crate) fn space(&mut self, tenant: &Tenant) -> &mut Space {
+    /// Returns the tenant's key space, creating it if necessary. The caller must have checked that this is allowed.
+    pub(crate) fn space(&mut self, tenant: &Tenant) -> &mut KeySpace {
         if !self.spaces.contains_key(tenant) {
-            let trail = Trail::new(self.floor_of_absent(tenant));
-            let space = Space { collections: BTreeMap::new(), trail, seed: None, bytes: 0 };
+            let history = ScopeHistory::new(self.default_compact_revision(tenant));
+            let space = KeySpace { collections: BTreeMap::new(), history, template: None, bytes: 0 };
             self.spaces.insert(tenant.clone(), space);
         }
-        self.spaces.get_mut(tenant).expect("was put there just now")
+        self.spaces.get_mut(tenant).expect("inserted above")
     }
 
     fn collection_mut(&mut self, tenant: &Tenant, resource: &Resource) -> (&mut Collection, &mut usize) {
-        let floor = self.floor_of_absent(tenant);
+        let compact_revision = self.default_compact_revision(tenant);
         let space = self.space(tenant);
         if !space.collections.contains_key(resource) {
-            let collection = Collection { objects: Objects::default(), trail: Trail::new(floor) };
+            let collection = Collection { objects: Objects::default(), history: ScopeHistory::new(compact_revision) };
             space.collections.insert(resource.clone(), collection);
         }
-        let collection = space.collections.get_mut(resource).expect("was put there just now");
+        let collection = space.collections.get_mut(resource).expect("inserted above");
         (collection, &mut space.bytes)
     }
 
-    /// Puts an object in its place, without history. Only while loading.
-    pub(crate) fn place(&mut self, tenant: &Tenant, entry: Arc<Entry>) {
+    /// Inserts or replaces an object without recording an event.
+    pub(crate) fn insert(&mut self, tenant: &Tenant, entry: Arc<Entry>) {
         let added = cost(&entry);
         let (collection, bytes) = self.collection_mut(tenant, &entry.resource.clone());
-        let freed = collection.objects.put(entry).map_or(0, |before| cost(&before));
+        let freed = collection.objects.put(entry).map_or(0, |previous| cost(&previous));
         *bytes = *bytes + added - freed;
-        self.live = self.live + added - freed;
+        self.live_bytes = self.live_bytes + added - freed;
     }
 
-    /// Makes `objects` all that an empty collection has, without history.
-    pub(crate) fn place_all(&mut self, tenant: &Tenant, resource: &Resource, objects: &Objects) {
+    /// Fills an empty collection with `objects` without recording events.
+    pub(crate) fn insert_all(&mut self, tenant: &Tenant, resource: &Resource, objects: &Objects) {
         let added = objects.iter_from(0).map(|entry| cost(entry)).sum::<usize>();
         let (collection, bytes) = self.collection_mut(tenant, resource);
         debug_assert!(collection.objects.is_empty());
         collection.objects = objects.clone();
         *bytes += added;
-        self.live += added;
+        self.live_bytes += added;
     }
 
     fn apply_event(&mut self, event: &Arc<Event>) {
         match event.kind {
-            EventKind::Added | EventKind::Modified => self.place(&event.tenant, event.entry.clone()),
+            EventKind::Added | EventKind::Modified => self.insert(&event.tenant, event.entry.clone()),
             EventKind::Deleted => {
                 let (collection, bytes) = self.collection_mut(&event.tenant, &event.entry.resource);
-                if let Some(before) = collection.objects.remove(name_of(&event.entry)) {
-                    *bytes -= cost(&before);
-                    self.live -= cost(&before);
+                if let Some(previous) = collection.objects.remove(name_of(&event.entry)) {
+                    *bytes -= cost(&previous);
+                    self.live_bytes -= cost(&previous);
                 }
             }
         }
-        self.follow(event);
+        self.record_event(event);
     }
 
-    /// Appends an event to the trails it belongs to.
-    fn follow(&mut self, event: &Arc<Event>) {
-        self.collection_mut(&event.tenant, &event.entry.resource).0.trail.push(event.clone());
-        self.space(&event.tenant).trail.push(event.clone());
+    /// Appends an event to the histories of its collection and tenant.
+    fn record_event(&mut self, event: &Arc<Event>) {
+        self.collection_mut(&event.tenant, &event.entry.resource).0.history.push(event.clone());
+        self.space(&event.tenant).history.push(event.clone());
     }
 
-    fn apply_seed(&mut self, revision: u64, tenant: &Tenant, seed: &Arc<Seed>) {
-        self.seeds.entry(seed.id.clone()).or_insert_with(|| seed.clone());
-        for (resource, objects) in &seed.collections {
-            self.place_all(tenant, resource, objects);
+    fn apply_instantiate(&mut self, revision: u64, tenant: &Tenant, template: &Arc<SharedTemplate>) {
+        self.templates.entry(template.id.clone()).or_insert_with(|| template.clone());
+        for (resource, objects) in &template.collections {
+            self.insert_all(tenant, resource, objects);
         }
-        self.space(tenant).seed = Some((revision, seed.clone()));
+        self.space(tenant).template = Some((revision, template.clone()));
     }
 
     fn apply_drop(&mut self, revision: u64, tenant: &Tenant) {
         if let Some(space) = self.spaces.remove(tenant) {
-            self.live -= space.bytes;
-            space.trail.since(0).for_each(|event| self.history.blank(event.revision.0));
-            space.seed.iter().for_each(|(revision, _)| self.history.blank(*revision));
+            self.live_bytes -= space.bytes;
+            space.history.since(0).for_each(|event| self.history.clear_slot(event.revision.0));
+            space.template.iter().for_each(|(revision, _)| self.history.clear_slot(*revision));
         }
         if let Some(earlier) = self.dropped.insert(tenant.clone(), revision) {
-            self.history.blank(earlier);
+            self.history.clear_slot(earlier);
         }
-        self.bells.forget_tenant(tenant, revision);
+        self.notifiers.compact_tenant(tenant, revision);
     }
 
-    /// Lets go what exceeds the bounds of the history, and everything up to `least`.
-    pub(crate) fn evict(&mut self, least: u64) {
-        while let Some((revision, change)) = self.history.evict(least, self.live) {
+    /// Compacts all revisions up to `up_to`, and more if the history exceeds its limits.
+    pub(crate) fn evict(&mut self, up_to: u64) {
+        while let Some((revision, change)) = self.history.evict(up_to, self.live_bytes) {
             match change {
-                Some(Change::Object(event)) => self.forget(&event),
-                Some(Change::Instantiated(tenant, _)) => self.forget_seed(revision, &tenant),
+                Some(Change::Object(event)) => self.compact_event(&event),
+                Some(Change::Instantiated(tenant, _)) => self.compact_instantiation(revision, &tenant),
                 Some(Change::Dropped(tenant)) => drop(self.dropped.remove(&tenant)),
                 None => (),
             }
         }
     }
 
-    fn forget(&mut self, event: &Event) {
-        self.bells.forget(event);
+    fn compact_event(&mut self, event: &Event) {
+        self.notifiers.compact_event(event);
         let Some(space) = self.spaces.get_mut(&event.tenant) else { return };
-        space.trail.forget(event);
+        space.history.compact_event(event);
         if let Some(collection) = space.collections.get_mut(&event.entry.resource) {
-            collection.trail.forget(event);
-            if collection.objects.is_empty() && collection.trail.is_empty() {
+            collection.history.compact_event(event);
+            if collection.objects.is_empty() && collection.history.is_empty() {
                 space.collections.remove(&event.entry.resource);
             }
         }
     }
 
-    fn forget_seed(&mut self, revision: u64, tenant: &Tenant) {
-        self.bells.forget_all_of(tenant, revision);
+    fn compact_instantiation(&mut self, revision: u64, tenant: &Tenant) {
+        self.notifiers.compact_instantiation(tenant, revision);
         let Some(space) = self.spaces.get_mut(tenant) else { return };
-        space.seed = None;
-        space.raise(revision);
-        space.collections.retain(|_, collection| !collection.objects.is_empty() || !collection.trail.is_empty());
+        space.template = None;
+        space.mark_compacted(revision);
+        space.collections.retain(|_, collection| !collection.objects.is_empty() || !collection.history.is_empty());
     }
 
-    /// Whether there is any watch.
     #[cfg(test)]
     pub(crate) fn is_watched(&self) -> bool {
-        !self.bells.is_empty()
+        !self.notifiers.is_empty()
     }
 
-    /// Wakes those who wait for any of `changes`.
-    pub(crate) fn ring(&self, changes: &[Change]) {
-        self.bells.ring(changes);
+    /// Wakes the watchers affected by `changes`.
+    pub(crate) fn notify_watchers(&self, changes: &[Change]) {
+        self.notifiers.notify_watchers(changes);
     }
 
-    /// Begins a watch of `scope` after `from`.
-    pub(crate) fn hang(&mut self, scope: &WatchScope, from: u64) -> Result<Arc<Bell>, StoreError> {
-        let bell = self.bells.hang(scope, self.floor(scope));
-        let floor = bell.floor();
-        if from < floor {
-            self.bells.leave(scope);
-            return Err(StoreError::Compacted { asked: Revision(from), oldest: Revision(floor) });
+    /// Registers a watch of `scope` that starts after revision `from`.
+    pub(crate) fn register(&mut self, scope: &WatchScope, from: u64) -> Result<Arc<Notifier>, StoreError> {
+        let notifier = self.notifiers.register(scope, self.compact_revision(scope));
+        let compact_revision = notifier.compact_revision();
+        if from < compact_revision {
+            self.notifiers.unregister(scope);
+            return Err(StoreError::Compacted { asked: Revision(from), oldest: Revision(compact_revision) });
         }
-        Ok(bell)
+        Ok(notifier)
     }
 
-    /// Ends a watch, which still holds its bell.
-    pub(crate) fn leave(&mut self, scope: &WatchScope) {
-        self.bells.leave(scope);
+    /// Unregisters a watch. The caller must still hold its notifier.
+    pub(crate) fn unregister(&mut self, scope: &WatchScope) {
+        self.notifiers.unregister(scope);
     }
 
-    /// Lets all history up to `least` go and ends the watches that have not got so far.
-    pub(crate) fn compact(&mut self, least: u64) {
-        self.evict(least.min(self.revision));
-        self.bells.wake_all();
+    /// Compacts the history up to `up_to`, which ends the watches that have fallen behind.
+    pub(crate) fn compact(&mut self, up_to: u64) {
+        self.evict(up_to.min(self.revision));
+        self.notifiers.wake_all();
     }
 
-    /// Adds events of `scope` after `cursor` to `out` until that is full; returns the revision up to which
-    /// `out` has all of them.
-    pub(crate) fn read(&self, scope: &WatchScope, cursor: u64, out: &mut Portion) -> u64 {
+    /// Appends the events in `scope` after `cursor` to `out` until it is full. Returns the revision up to which all
+    /// events have been read.
+    pub(crate) fn read(&self, scope: &WatchScope, cursor: u64, out: &mut EventBatch) -> u64 {
         match scope {
             WatchScope::All => self.read_all(cursor, out),
             WatchScope::Tenant(tenant) => match self.spaces.get(tenant) {
-                Some(space) => self.read_trail(&space.trail, space, (tenant, None, None), cursor, out),
+                Some(space) => self.read_scope(&space.history, space, (tenant, None, None), cursor, out),
                 None => cursor.max(self.revision),
             },
             WatchScope::Scope(Scope { tenant, resource, namespace }) => {
                 let found = self.spaces.get(tenant).and_then(|space| Some((space, space.collections.get(resource)?)));
                 let Some((space, collection)) = found else { return cursor.max(self.revision) };
-                let narrow = (tenant, Some(resource), namespace.as_ref());
-                self.read_trail(&collection.trail, space, narrow, cursor, out)
+                let filter = (tenant, Some(resource), namespace.as_ref());
+                self.read_scope(&collection.history, space, filter, cursor, out)
             }
         }
     }
 
-    fn read_all(&self, cursor: u64, out: &mut Portion) -> u64 {
+    fn read_all(&self, cursor: u64, out: &mut EventBatch) -> u64 {
         for (revision, change) in self.history.since(cursor) {
             match change {
                 Some(Change::Object(event)) => out.push(event.clone()),
-                Some(Change::Instantiated(tenant, seed)) => {
-                    seed.events(tenant, revision, None).for_each(|event| out.push(event));
+                Some(Change::Instantiated(tenant, template)) => {
+                    template.events(tenant, revision, None).for_each(|event| out.push(event));
                 }
                 Some(Change::Dropped(_)) | None => (),
             }
@@ -362,34 +360,34 @@ impl State {
         cursor.max(self.revision)
     }
 
-    fn read_trail(
+    fn read_scope(
         &self,
-        trail: &Trail,
-        space: &Space,
+        history: &ScopeHistory,
+        space: &KeySpace,
         (tenant, resource, namespace): (&Tenant, Option<&Resource>, Option<&Arc<str>>),
         cursor: u64,
-        out: &mut Portion,
+        out: &mut EventBatch,
     ) -> u64 {
-        let wanted = |event: &Arc<Event>| namespace.is_none_or(|namespace| event.entry.namespace == *namespace);
-        let mut seed = space.seed.as_ref().filter(|(revision, _)| *revision > cursor);
-        for event in trail.since(cursor) {
-            if let Some((revision, sown)) = seed.take_if(|(revision, _)| *revision < event.revision.0) {
-                sown.events(tenant, *revision, resource).filter(wanted).for_each(|event| out.push(event));
+        let in_namespace = |event: &Arc<Event>| namespace.is_none_or(|namespace| event.entry.namespace == *namespace);
+        let mut creation = space.template.as_ref().filter(|(revision, _)| *revision > cursor);
+        for event in history.since(cursor) {
+            if let Some((revision, template)) = creation.take_if(|(revision, _)| *revision < event.revision.0) {
+                template.events(tenant, *revision, resource).filter(in_namespace).for_each(|event| out.push(event));
             }
-            if wanted(event) {
+            if in_namespace(event) {
                 out.push(event.clone());
             }
             if out.is_full() {
                 return event.revision.0;
             }
         }
-        if let Some((revision, sown)) = seed {
-            sown.events(tenant, *revision, resource).filter(wanted).for_each(|event| out.push(event));
+        if let Some((revision, template)) = creation {
+            template.events(tenant, *revision, resource).filter(in_namespace).for_each(|event| out.push(event));
         }
         cursor.max(self.revision)
     }
 
-    /// The collection of `query` as it was at the revision asked for.
+    /// Returns the queried collection at the requested revision.
     pub(crate) fn view(&self, query: &ListQuery) -> Result<View, StoreError> {
         let Scope { tenant, resource, .. } = &query.scope;
         let at = query.at.map_or(self.revision, |at| at.0);
@@ -397,18 +395,20 @@ impl State {
             return Err(StoreError::Future { asked: Revision(at), current: Revision(self.revision) });
         }
         let collection = self.collection(tenant, resource);
-        let floor = collection.map_or_else(|| self.floor_of_absent(tenant), |collection| collection.trail.floor);
-        if at < floor {
-            return Err(StoreError::Compacted { asked: Revision(at), oldest: Revision(floor) });
+        let compact_revision = collection
+            .map_or_else(|| self.default_compact_revision(tenant), |collection| collection.history.compact_revision);
+        if at < compact_revision {
+            return Err(StoreError::Compacted { asked: Revision(at), oldest: Revision(compact_revision) });
         }
         let Some(collection) = collection else { return Ok(View::new(at, Objects::default())) };
-        let seeded = self.spaces.get(tenant).and_then(|space| space.seed.as_ref()).map(|(revision, _)| *revision);
-        // Before its template the key space was empty; what came after that needs no undoing.
-        let (mut view, until) = match seeded.filter(|seeded| at < *seeded) {
-            Some(seeded) => (View::new(at, Objects::default()), seeded),
+        let created_at =
+            self.spaces.get(tenant).and_then(|space| space.template.as_ref()).map(|(revision, _)| *revision);
+        // The key space was empty before it was instantiated, so later events need no undoing.
+        let (mut view, until) = match created_at.filter(|created_at| at < *created_at) {
+            Some(created_at) => (View::new(at, Objects::default()), created_at),
             None => (View::new(at, collection.objects.clone()), u64::MAX),
         };
-        for event in collection.trail.since(at).rev().filter(|event| event.revision.0 < until) {
+        for event in collection.history.since(at).rev().filter(|event| event.revision.0 < until) {
             view.undo(event);
         }
         Ok(view)

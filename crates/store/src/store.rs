@@ -1,4 +1,4 @@
-//! The trait that every engine fulfils, and what can go wrong.
+//! The [`Store`] and [`Watch`] traits that every backend implements, and their errors.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -7,110 +7,146 @@ use async_trait::async_trait;
 
 use crate::{Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Tenant, WatchScope, Write};
 
-/// Why a store did not do what it was asked.
+/// An error from a store operation.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The expectation of a write did not hold; nothing was written.
-    #[error("the object is not as expected")]
+    /// The write's precondition failed. Nothing was written.
+    #[error("the object does not match the write's precondition")]
     Conflict {
-        /// What is there; absent if nothing is.
+        /// The stored object, if it exists.
         current: Option<Arc<Entry>>,
     },
-    /// There is no such key space; nothing was written.
-    #[error("there is no key space of tenant {tenant:?}: it was dropped, or never begun")]
-    NoTenant {
-        /// Whose it would be.
-        tenant: Tenant,
-    },
-    /// The history asked for is no longer there.
-    #[error("revision {asked} is older than the history kept, which begins at {oldest}")]
+    /// The tenant does not exist. Nothing was written.
+    #[error("storage tenant {tenant:?} does not exist: it was dropped or never created")]
+    NoTenant { tenant: Tenant },
+    /// The requested revision has been compacted.
+    #[error("revision {asked} has been compacted; the oldest available revision is {oldest}")]
     Compacted {
-        /// What was asked for.
+        /// The requested revision.
         asked: Revision,
-        /// The oldest revision that can be asked for.
+        /// The oldest available revision.
         oldest: Revision,
     },
-    /// The revision asked for has not happened yet.
-    #[error("revision {asked} lies in the future, the newest is {current}")]
+    /// The requested revision is newer than the current one.
+    #[error("revision {asked} is a future revision; the current revision is {current}")]
     Future {
-        /// What was asked for.
+        /// The requested revision.
         asked: Revision,
-        /// The newest.
+        /// The latest revision.
         current: Revision,
     },
-    /// Writes are refused until a restart or a repair; reads go on.
+    /// The store rejects writes until it is restarted or repaired. Reads still work.
     #[error("the store is read-only: {reason}")]
     ReadOnly {
-        /// Why, in words that clients may see: they name no file of the server.
+        /// The cause. It contains no server paths and is safe to show to clients.
         reason: Arc<str>,
     },
-    /// The write was sent, and whether it happened is not known.
-    #[error("the reply was lost: {reason}")]
+    /// The write was submitted and may or may not have been applied.
+    #[error("the outcome of the write is unknown: {reason}")]
     Unknown {
-        /// Why, in words that clients may see.
+        /// The cause, which is safe to show to clients.
         reason: Arc<str>,
     },
-    /// The store does not answer; nothing was written.
+    /// The store cannot be reached. Nothing was written.
     #[error("the store is not available: {reason}")]
-    Unavailable {
-        /// Why.
-        reason: Arc<str>,
-    },
+    Unavailable { reason: Arc<str> },
 }
 
 /// A revisioned object store.
 ///
 /// # Guarantees
-/// - A write that was acknowledged is durable and seen by every later read.
-/// - Writes are totally ordered by revision; a read or a page shows all writes up to its revision.
-/// - A watch delivers every event of its scope after its start, once, in order, or ends with
-///   [`StoreError::Compacted`].
-/// - A dropped future of [`Store::commit`] does not undo the write.
-/// - A key space is there from [`Write::Instantiate`] to [`Write::DropTenant`], also while it has no objects.
-///   Nothing is written outside: a write that comes after the drop of its tenant ends with
-///   [`StoreError::NoTenant`].
+/// - An acknowledged write is durable and visible to every later read.
+/// - Writes are totally ordered by revision. A read reflects all writes up to its revision.
+/// - A watch delivers every event in its scope exactly once and in order, or ends with [`StoreError::Compacted`].
+/// - Dropping the future returned by [`Store::commit`] does not roll back the write.
+/// - A tenant exists from [`Write::Instantiate`] to [`Write::DropTenant`], even while it is empty. At any other time,
+///   writes to it fail with [`StoreError::NoTenant`].
+///
+/// # Examples
+///
+/// Create an object, update it with compare-and-swap, and watch the change:
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use allotment_machinery::{json, object::Encoded};
+/// use allotment_store::{
+///     EventKind, Expect, Key, Memory, Resource, Store, StoreError, Template, Tenant, WatchScope, Write,
+/// };
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), StoreError> {
+/// let store = Memory::default();
+///
+/// // A tenant must exist before it accepts writes.
+/// let tenant = Tenant::platform();
+/// let template = Arc::new(Template { id: "empty".into(), entries: Vec::new() });
+/// store.commit(Write::Instantiate { tenant: tenant.clone(), template }).await?;
+///
+/// let resource = Resource::new("configmaps", "");
+/// let key = Key { tenant, resource, namespace: "default".into(), name: "settings".into() };
+/// let put = |expect, color: &str| {
+///     let object = json!({"metadata": {"name": "settings", "uid": "1234"}, "data": {"color": color}});
+///     let body = object.as_object().and_then(Encoded::of).expect("the object has a UID");
+///     Write::Put { key: key.clone(), expect, body }
+/// };
+/// let created = store.commit(put(Expect::Absent, "red")).await?.revision;
+/// let updated = store.commit(put(Expect::Revision(created), "green")).await?.revision;
+///
+/// // A write that is based on a stale revision fails and changes nothing.
+/// let stale = store.commit(put(Expect::Revision(created), "blue")).await;
+/// assert!(matches!(stale, Err(StoreError::Conflict { .. })));
+/// assert_eq!(store.get(&key).await?.map(|entry| entry.revision), Some(updated));
+///
+/// // A watch replays the events after its start revision.
+/// let mut watch = store.watch(WatchScope::All, created).await?;
+/// let event = watch.next().await?;
+/// assert_eq!((event.kind, event.revision), (EventKind::Modified, updated));
+/// # Ok(())
+/// # }
+/// ```
 #[async_trait]
 pub trait Store: Debug + Send + Sync + 'static {
-    /// Does one write.
+    /// Commits one write atomically.
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError>;
 
-    /// The newest state of one object.
+    /// Returns the latest version of an object.
     async fn get(&self, key: &Key) -> Result<Option<Arc<Entry>>, StoreError>;
 
-    /// A range of objects.
+    /// Returns one page of a collection.
     async fn list(&self, query: ListQuery) -> Result<Page, StoreError>;
 
-    /// Events of `scope` after the revision `from`; a revision in the future waits for it.
+    /// Watches the events in `scope` after revision `from`. If `from` is a future revision, the watch waits for it.
     async fn watch(&self, scope: WatchScope, from: Revision) -> Result<Box<dyn Watch>, StoreError>;
 
-    /// The newest revision.
+    /// Returns the latest revision.
     async fn revision(&self) -> Result<Revision, StoreError>;
 
-    /// Whether it takes writes, as far as it knows without trying one: nothing, or why they are refused.
+    /// Returns an error if the store is known to reject writes. Does not attempt a write.
     async fn writable(&self) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// The tenants whose key space is there, in order.
+    /// Returns all tenants, sorted by name.
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError>;
 
-    /// The collections of a tenant that have objects, and how many, in order.
+    /// Returns the tenant's non-empty collections and their object counts, sorted by resource.
     async fn resources(&self, tenant: &Tenant) -> Result<Vec<(Resource, usize)>, StoreError>;
 }
 
-/// A running watch. It holds no queue: it reads the store's bounded history, and one that falls behind
-/// what is kept there ends with [`StoreError::Compacted`].
+/// An active watch. It reads from the store's history instead of a per-watcher queue, and ends with
+/// [`StoreError::Compacted`] if it falls too far behind.
 #[async_trait]
 pub trait Watch: Debug + Send {
-    /// The next event; waits for it. Cancel-safe.
+    /// Waits for the next event. This method is cancel-safe.
     async fn next(&mut self) -> Result<Arc<Event>, StoreError>;
 
-    /// The next event, if it is at hand. Never waits, and may answer nothing although something has happened:
-    /// it is for taking at once what [`Watch::next`] began.
+    /// Returns the next event without waiting, to drain a batch after [`Watch::next`]. It may return `None` even if
+    /// newer events exist.
     fn ready(&mut self) -> Result<Option<Arc<Event>>, StoreError> {
         Ok(None)
     }
 
-    /// All events of the scope up to this revision have been delivered.
+    /// Returns the revision up to which all events in the scope have been delivered.
     fn progress(&self) -> Revision;
 }

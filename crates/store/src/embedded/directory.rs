@@ -1,4 +1,4 @@
-//! The real folder: only its owner may look into it, only one process may have it open.
+//! The on-disk store directory. Only its owner may access it, and only one process may open it.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -11,29 +11,29 @@ use async_trait::async_trait;
 use super::files::{FileWriter, Files};
 use super::{LOCK, OpenError};
 
-/// A folder on disk. Its calls block.
+/// A directory on disk, accessed with blocking I/O.
 #[derive(Debug)]
-pub(crate) struct Folder {
+pub(crate) struct Directory {
     path: PathBuf,
     lock: Mutex<Option<File>>,
 }
 
-impl Folder {
-    /// The folder `path`, made if it is absent. Refused if others than its owner may read it or a file
-    /// in it: keys may lie in the objects.
+impl Directory {
+    /// Opens `path`, creating it if necessary. Fails if other users can access the directory or a file in it, because
+    /// objects may contain private keys.
     pub(crate) fn open(path: &Path) -> Result<Self, OpenError> {
         let io = |action| move |source| OpenError::Io { action, path: path.display().to_string(), source };
-        if !path.try_exists().map_err(io("look at"))? {
-            DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(io("make"))?;
+        if !path.try_exists().map_err(io("stat"))? {
+            DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(io("create"))?;
         }
         check_mode(path, 0o700)?;
         for entry in path.read_dir().map_err(io("list"))? {
             let entry = entry.map_err(io("list"))?;
-            if entry.file_type().map_err(io("look at"))?.is_file() {
+            if entry.file_type().map_err(io("stat"))?.is_file() {
                 check_mode(&entry.path(), 0o600)?;
             }
         }
-        Ok(Folder { path: path.to_owned(), lock: Mutex::new(None) })
+        Ok(Directory { path: path.to_owned(), lock: Mutex::new(None) })
     }
 
     fn options() -> OpenOptions {
@@ -44,16 +44,16 @@ impl Folder {
 }
 
 fn check_mode(path: &Path, wanted: u32) -> Result<(), OpenError> {
-    let shown = path.display().to_string();
+    let display_path = path.display().to_string();
     let mode = match path.metadata() {
         Ok(metadata) => metadata.mode() & 0o777,
-        Err(source) => return Err(OpenError::Io { action: "look at", path: shown, source }),
+        Err(source) => return Err(OpenError::Io { action: "stat", path: display_path, source }),
     };
-    if mode & 0o077 == 0 { Ok(()) } else { Err(OpenError::TooWide { path: shown, mode, wanted }) }
+    if mode & 0o077 == 0 { Ok(()) } else { Err(OpenError::TooWide { path: display_path, mode, wanted }) }
 }
 
 #[async_trait]
-impl Files for Folder {
+impl Files for Directory {
     fn blocks(&self) -> bool {
         true
     }
@@ -115,15 +115,15 @@ impl Files for Folder {
     }
 }
 
-/// Zeros are written so many at once.
+/// Source buffer for preallocation.
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
 #[derive(Debug)]
 struct DiskFile {
     file: File,
-    /// Where the next write goes.
+    /// The write position.
     end: u64,
-    /// How long the file is at least.
+    /// A lower bound on the file's length.
     len: u64,
 }
 

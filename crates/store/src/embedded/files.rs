@@ -1,42 +1,41 @@
-//! What the durable engine needs of a folder, as traits; the real folder stands in [`super::directory`].
+//! The file system interface of the embedded backend. [`super::directory`] implements it on disk.
 //!
-//! A simulated folder forgets what was not synced, so that tests see what a power cut does.
+//! Tests use a simulated implementation that loses unsynced data on power failure.
 
 use std::fmt::Debug;
 use std::io;
 
 use async_trait::async_trait;
 
-/// A flat folder of files.
+/// A directory of files, without subdirectories.
 #[async_trait]
 pub trait Files: Debug + Send + Sync + 'static {
-    /// Whether calls block their thread; the engine then gives them threads of its own. Otherwise they
-    /// are plain futures, and everything runs as tasks of the runtime that it was opened in.
+    /// Returns whether calls block the current thread. If so, the store runs them on dedicated threads. Otherwise it
+    /// runs them as tasks on the runtime that opened it.
     fn blocks(&self) -> bool;
 
-    /// How messages name the file `name`.
+    /// Returns the path of `name` for use in messages.
     fn path(&self, name: &str) -> String;
 
-    /// Keeps other processes out until this value is dropped; `false` if one is in. It makes a file
-    /// `lock` for that.
+    /// Locks the file `lock` until this value is dropped. Returns `false` if another process holds the lock.
     async fn lock(&self) -> io::Result<bool>;
 
-    /// The names of all files.
+    /// Lists all file names.
     async fn names(&self) -> io::Result<Vec<String>>;
 
-    /// Bytes of the file `name` from `offset` on: `len` of them, less only at the end of the file.
+    /// Reads `len` bytes at `offset`. Returns fewer only at the end of the file.
     async fn read(&self, name: &str, offset: u64, len: usize) -> io::Result<Vec<u8>>;
 
-    /// How long the file `name` is.
+    /// Returns the file's length in bytes.
     async fn len(&self, name: &str) -> io::Result<u64>;
 
-    /// Makes an empty file `name`, or empties it.
+    /// Creates a file, truncating it if it exists.
     async fn create(&self, name: &str) -> io::Result<Box<dyn FileWriter>>;
 
-    /// Opens the file `name` to write behind its first `end` bytes, which are there.
+    /// Opens a file for writing at offset `end`, which must not exceed its length.
     async fn append(&self, name: &str, end: u64) -> io::Result<Box<dyn FileWriter>>;
 
-    /// Renames a file, over another if there is one.
+    /// Renames a file, replacing `to` if it exists.
     async fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
     /// Removes a file.
@@ -46,23 +45,23 @@ pub trait Files: Debug + Send + Sync + 'static {
     async fn sync_folder(&self) -> io::Result<()>;
 }
 
-/// A file that is written at its end, behind which there may be room for more already.
+/// An append-only file. Space after the write position may be preallocated.
 #[async_trait]
 pub trait FileWriter: Debug + Send {
-    /// Appends all of `bytes`. An error may leave a part of them, but never all: the last byte is then as it was
-    /// before, so that what ends with another byte can be told not to have been written.
+    /// Appends all of `bytes`. A failed call may write some bytes, but never the last one. The caller relies on this to
+    /// prove that a frame is incomplete.
     async fn write(&mut self, bytes: &[u8]) -> io::Result<()>;
 
-    /// Writes `bytes` behind the end, which stays where it is: the next write replaces them.
+    /// Writes `bytes` without advancing the write position, so the next write overwrites them.
     async fn mark(&mut self, bytes: &[u8]) -> io::Result<()>;
 
-    /// Fills the file with zeros up to `len` bytes behind its end. What is written there later does not make
-    /// the file longer, so that syncing it is a write of its bytes alone.
+    /// Extends the file with zeros to `len` bytes past the write position. Later writes into this space do not change
+    /// the file size, which makes syncing them cheaper.
     async fn reserve(&mut self, len: u64) -> io::Result<()>;
 
-    /// Makes what was written durable.
+    /// Makes all previous writes durable.
     async fn sync(&mut self) -> io::Result<()>;
 
-    /// Cuts the file to `len` bytes, which is its end from then on.
+    /// Truncates the file to `len` bytes and moves the write position there.
     async fn truncate(&mut self, len: u64) -> io::Result<()>;
 }

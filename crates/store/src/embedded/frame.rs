@@ -1,15 +1,14 @@
-//! The unit of the log and of snapshots: a checksummed frame.
+//! Checksummed frames, the unit of I/O for the log and for snapshots.
 //!
-//! One frame is one group commit: it is there whole or not at all. Since a frame is only written once the
-//! one before it is synced, nothing valid can follow a torn one: a valid frame behind a broken one is
-//! damage, not a power cut.
+//! Each log frame is one atomic group commit. A frame is written only after the previous one is synced, so no valid
+//! frame can follow a torn write. A valid frame after an invalid one therefore indicates corruption.
 //!
-//! A frame without records begins a file. Another one is the seal of a log that has come to rest: it says
-//! that what is before it was synced, and the next frame replaces it. Behind the last frame there may be
-//! zeros, which are room for more.
+//! A log segment starts with an empty frame. When the log is idle, the writer appends another empty frame, the *seal*,
+//! to show that everything before it was synced. The next frame overwrites the seal. Preallocated zeros may follow the
+//! last frame.
 //!
-//! Layout, little-endian: magic 4 · CRC-32C of all that follows 4 · payload length 4 · records 4 ·
-//! first revision 8 · payload. The magic has bytes that UTF-8 never has, so no object can contain one.
+//! The layout is little-endian, with sizes in bytes: magic (4), CRC-32C of the rest (4), payload length (4), record
+//! count (4), first revision (8), payload. The magic is invalid UTF-8, so it cannot occur in an object's JSON.
 
 use std::io;
 
@@ -17,20 +16,19 @@ use super::files::Files;
 
 const MAGIC: [u8; 4] = [0xff, b'A', 0xfe, b'L'];
 
-/// Bytes before the payload.
-pub(super) const HEADER: usize = 24;
+pub(super) const HEADER_LEN: usize = 24;
 
-/// Read at once: large enough that the calls do not count, small beside the memory of the objects.
-const READ: usize = 1 << 20;
+/// Read size: large enough to amortize system calls, and small compared to the loaded objects.
+const READ_CHUNK_BYTES: usize = 1 << 20;
 
-/// A buffer with room for a header.
-pub(super) fn begin() -> Vec<u8> {
-    vec![0; HEADER]
+/// Returns a frame buffer with space reserved for the header.
+pub(super) fn new_buffer() -> Vec<u8> {
+    vec![0; HEADER_LEN]
 }
 
-/// Fills in the header of a frame begun with [`begin`].
-pub(super) fn seal(frame: &mut [u8], first: u64, records: u32) {
-    let length = (frame.len() - HEADER) as u32;
+/// Fills in the header of a buffer from [`new_buffer`].
+pub(super) fn finalize(frame: &mut [u8], first: u64, records: u32) {
+    let length = (frame.len() - HEADER_LEN) as u32;
     frame[..4].copy_from_slice(&MAGIC);
     frame[8..12].copy_from_slice(&length.to_le_bytes());
     frame[12..16].copy_from_slice(&records.to_le_bytes());
@@ -39,30 +37,29 @@ pub(super) fn seal(frame: &mut [u8], first: u64, records: u32) {
     frame[4..8].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// A header as it was read; not yet known to be right.
+/// A parsed frame header. Parsing does not verify the checksum.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Header {
     crc: u32,
     length: usize,
-    /// How many records the payload has.
+    /// Number of records in the payload.
     pub(super) records: u32,
-    /// The revision of the first of them.
+    /// Revision of the first record.
     pub(super) first: u64,
 }
 
 impl Header {
-    /// How long the frame is.
-    fn whole(&self) -> u64 {
-        (HEADER + self.length) as u64
+    fn frame_len(&self) -> u64 {
+        (HEADER_LEN + self.length) as u64
     }
 
-    /// The revision of the last of its records.
+    /// Returns the revision of the last record.
     pub(super) fn last(&self) -> u64 {
         self.first + u64::from(self.records.saturating_sub(1))
     }
 
     fn parse(bytes: &[u8]) -> Option<Header> {
-        let (magic, rest) = bytes.get(..HEADER)?.split_first_chunk::<4>()?;
+        let (magic, rest) = bytes.get(..HEADER_LEN)?.split_first_chunk::<4>()?;
         let (crc, rest) = rest.split_first_chunk::<4>()?;
         let (length, rest) = rest.split_first_chunk::<4>()?;
         let (records, rest) = rest.split_first_chunk::<4>()?;
@@ -77,21 +74,21 @@ impl Header {
     }
 }
 
-/// Whether a whole, right frame begins `bytes`.
+/// Returns whether `bytes` starts with a complete frame that has a valid checksum.
 fn is_frame(bytes: &[u8]) -> bool {
     Header::parse(bytes)
-        .and_then(|header| Some((header, bytes.get(8..HEADER + header.length)?)))
+        .and_then(|header| Some((header, bytes.get(8..HEADER_LEN + header.length)?)))
         .is_some_and(|(header, covered)| crc32c::crc32c(covered) == header.crc)
 }
 
-/// The headers of all right frames anywhere in `bytes`.
+/// Returns the headers of all valid frames in `bytes`, at any offset.
 pub(super) fn frames_in(bytes: &[u8]) -> Vec<Header> {
     let mut found = Vec::new();
     let mut at = 0;
     while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
         match Header::parse(rest).filter(|_| is_frame(rest)) {
             Some(header) => {
-                at += HEADER + header.length;
+                at += HEADER_LEN + header.length;
                 found.push(header);
             }
             None => at += 1,
@@ -100,15 +97,15 @@ pub(super) fn frames_in(bytes: &[u8]) -> Vec<Header> {
     found
 }
 
-/// Reads the frames of one file in order.
+/// A sequential reader of the frames in one file.
 #[derive(Debug)]
 pub(super) struct Frames<'a> {
     files: &'a dyn Files,
     name: &'a str,
-    /// Where in the file `buffer` ends.
+    /// File offset of the end of `buffer`.
     read: u64,
     buffer: Vec<u8>,
-    /// Where in `buffer` the next frame begins.
+    /// Offset of the next frame in `buffer`.
     start: usize,
 }
 
@@ -117,17 +114,17 @@ impl<'a> Frames<'a> {
         Frames { files, name, read: 0, buffer: Vec::new(), start: 0 }
     }
 
-    /// Where in the file the next frame begins.
+    /// Returns the file offset of the next frame.
     pub(super) fn offset(&self) -> u64 {
         self.read - (self.buffer.len() - self.start) as u64
     }
 
-    /// Reads on until `len` bytes from `start` are there; `false` if the file ends before.
+    /// Buffers at least `len` bytes after `start`. Returns `false` if the file ends first.
     async fn fill(&mut self, len: usize) -> io::Result<bool> {
         while self.buffer.len() - self.start < len {
             self.buffer.drain(..self.start);
             self.start = 0;
-            let more = self.files.read(self.name, self.read, (len - self.buffer.len()).max(READ)).await?;
+            let more = self.files.read(self.name, self.read, (len - self.buffer.len()).max(READ_CHUNK_BYTES)).await?;
             if more.is_empty() {
                 return Ok(false);
             }
@@ -137,33 +134,33 @@ impl<'a> Frames<'a> {
         Ok(true)
     }
 
-    /// The next frame; `None` at the end or at something that is no frame, which [`Frames::offset`] tells
-    /// from the length of the file.
+    /// Returns the next frame, or `None` at the end of the file or at invalid data. Compare [`Frames::offset`] with the
+    /// file's length to distinguish the two.
     pub(super) async fn next(&mut self) -> io::Result<Option<(Header, &[u8])>> {
-        let Some(header) = self.look().await? else { return Ok(None) };
-        let payload = self.start + HEADER..self.start + HEADER + header.length;
+        let Some(header) = self.peek().await? else { return Ok(None) };
+        let payload = self.start + HEADER_LEN..self.start + HEADER_LEN + header.length;
         self.start = payload.end;
         Ok(Some((header, &self.buffer[payload])))
     }
 
-    /// The header of the frame that begins here, if that is right.
-    async fn look(&mut self) -> io::Result<Option<Header>> {
-        if !self.fill(HEADER).await? {
+    /// Returns the next frame's header if the frame is valid, without advancing.
+    async fn peek(&mut self) -> io::Result<Option<Header>> {
+        if !self.fill(HEADER_LEN).await? {
             return Ok(None);
         }
         let Some(header) = self.header() else { return Ok(None) };
-        // A wrong length must not make us read what is not there.
-        let left = self.files.len(self.name).await?.saturating_sub(self.offset());
-        let whole = header.whole() <= left && self.fill(HEADER + header.length).await?;
-        Ok(Some(header).filter(|_| whole && is_frame(&self.buffer[self.start..])))
+        // A corrupt length must not cause a read or an allocation beyond the end of the file.
+        let remaining = self.files.len(self.name).await?.saturating_sub(self.offset());
+        let complete = header.frame_len() <= remaining && self.fill(HEADER_LEN + header.length).await?;
+        Ok(Some(header).filter(|_| complete && is_frame(&self.buffer[self.start..])))
     }
 
-    /// What stands where a header should be, right or not, as far as it was read.
+    /// Parses the buffered bytes at the current position as a header.
     fn header(&self) -> Option<Header> {
         Header::parse(&self.buffer[self.start..])
     }
 
-    /// Goes on from something that is no frame to the next one, or to the end; how many bytes were passed over.
+    /// Skips invalid data up to the next valid frame or the end of the file. Returns the number of bytes skipped.
     pub(super) async fn resync(&mut self) -> io::Result<u64> {
         let from = self.offset();
         if !self.fill(1).await? {
@@ -173,12 +170,12 @@ impl<'a> Frames<'a> {
         loop {
             let magic = self.buffer[self.start..].iter().position(|byte| *byte == MAGIC[0]);
             self.start = magic.map_or(self.buffer.len(), |at| self.start + at);
-            if !self.fill(HEADER).await? {
+            if !self.fill(HEADER_LEN).await? {
                 self.start = self.buffer.len();
                 return Ok(self.offset() - from);
             }
             if self.buffer[self.start] == MAGIC[0] {
-                if self.look().await?.is_some() {
+                if self.peek().await?.is_some() {
                     return Ok(self.offset() - from);
                 }
                 self.start += 1;
@@ -186,21 +183,21 @@ impl<'a> Frames<'a> {
         }
     }
 
-    /// What lies behind `offset`, to the end of the file.
+    /// Inspects the bytes from `offset` to the end of the file.
     pub(super) async fn tail(&mut self, offset: u64) -> io::Result<Tail> {
-        let left = self.files.len(self.name).await?.saturating_sub(offset);
-        let rest = self.files.read(self.name, offset, left as usize).await?;
+        let remaining = self.files.len(self.name).await?.saturating_sub(offset);
+        let rest = self.files.read(self.name, offset, remaining as usize).await?;
         let used = rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let has_frame = (1..used).any(|at| rest[at] == MAGIC[0] && is_frame(&rest[at..]));
         Ok(Tail { used: used as u64, has_frame })
     }
 }
 
-/// What lies behind the last right frame.
+/// A summary of the bytes after the last valid frame.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tail {
-    /// Bytes up to the last that is not zero.
+    /// Length without trailing zeros.
     pub(super) used: u64,
-    /// Whether there is a right frame anywhere in it.
+    /// Whether the tail contains a valid frame.
     pub(super) has_frame: bool,
 }

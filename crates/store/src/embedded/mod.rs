@@ -1,9 +1,11 @@
-//! The durable engine: a log of group commits in a folder, with snapshots that let the log begin anew.
+//! The durable backend: a write-ahead log with group commit, and snapshots that allow old log segments to be deleted.
 //!
-//! What is in memory answers reads; the log makes it come back. Files: `FORMAT` says what the folder is,
-//! `lock` keeps a second process out, `log-<revision>` are segments named by their first revision,
-//! `snapshot-<revision>` is all there was at that revision. How objects lie in memory is left to
-//! [`crate::state`], when what is written to [`writer`].
+//! Reads are served from memory ([`crate::state`]), and [`writer`] persists writes. The store directory contains:
+//!
+//! - `FORMAT`: the format version.
+//! - `lock`: the lock that excludes other processes.
+//! - `log-<revision>`: log segments, named by their first revision.
+//! - `snapshot-<revision>`: the full state at that revision.
 
 mod directory;
 mod files;
@@ -48,8 +50,8 @@ const LOCK: &str = "lock";
 const SNAPSHOT_TMP: &str = "snapshot.tmp";
 const LOG_TMP: &str = "log.tmp";
 
-/// Writes that may wait for the writer. More wait at their callers, who hold connections that are counted.
-const QUEUE: usize = 1024;
+/// Capacity of the writer's queue. Further callers wait, and the server's connection limit bounds their number.
+const QUEUE_CAPACITY: usize = 1024;
 
 fn log_name(first: u64) -> String {
     format!("log-{first:020}")
@@ -67,91 +69,94 @@ fn snapshot_revision(name: &str) -> Option<u64> {
     name.strip_prefix("snapshot-").filter(|digits| digits.len() == 20)?.parse().ok()
 }
 
-/// Why a folder could not be opened. Each variant is one for the operator to act on.
+/// An error opening a store directory. Every variant requires operator action.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Others may read what is in it.
-    #[error("{path} is open to others (mode {mode:04o}), but may hold keys; mend it with: chmod {wanted:04o} {path}")]
+    /// The permissions allow access by other users.
+    #[error(
+        "{path} is accessible by other users (mode {mode:04o}) and may contain private keys; run: chmod {wanted:04o} \
+     {path}"
+    )]
     TooWide {
-        /// The folder or the file.
+        /// The directory or file.
         path: String,
-        /// Its permissions.
+        /// The current permissions.
         mode: u32,
-        /// What they should be.
+        /// The required permissions.
         wanted: u32,
     },
-    /// Another process has it open.
-    #[error("{path} is in use by another process; stop that one, or choose another folder")]
+    /// Another process holds the lock.
+    #[error("{path} is in use by another process; stop that process or choose another directory")]
     Locked {
-        /// The folder.
+        /// The store directory.
         path: String,
     },
-    /// It holds something else.
-    #[error("{path} is not empty and holds no store (found {found}); choose another folder")]
+    /// The directory contains unrelated files.
+    #[error("{path} is not empty and does not contain a store (found {found}); choose another directory")]
     Foreign {
-        /// The folder.
+        /// The store directory.
         path: String,
-        /// A file in it.
+        /// The name of one unexpected file.
         found: String,
     },
-    /// A newer version of this program wrote it.
-    #[error("{path} has format {found}, and this program knows up to {supported}; use a newer one")]
+    /// A newer release wrote the directory.
+    #[error("{path} has format {found}, but this release supports only formats up to {supported}; use a newer release")]
     Newer {
-        /// The folder.
+        /// The store directory.
         path: String,
-        /// Its format.
+        /// The directory's format version.
         found: u32,
-        /// The newest known here.
+        /// The latest supported format version.
         supported: u32,
     },
-    /// The file that says what the folder is makes no sense.
-    #[error("{path} does not say which format the folder has; restore the folder from a backup")]
+    /// The `FORMAT` file is missing or invalid.
+    #[error("{path} does not contain a valid format version; restore the directory from a backup")]
     Format {
-        /// That file.
+        /// The `FORMAT` file.
         path: String,
     },
-    /// A file is broken elsewhere than at the end of the log, where a power cut may break it.
+    /// A file is corrupt. A torn write at the end of the log does not count as corruption.
     #[error(
-        "{file} is damaged at byte {offset}: {reason}; restore the folder from a backup, or see what `allot store repair` can keep"
+        "{file} is damaged at byte {offset}: {reason}; restore the directory from a backup, or run `allot store \
+         repair` to see what can be recovered"
     )]
     Damaged {
-        /// The file.
+        /// The corrupt file.
         file: String,
-        /// Where.
+        /// The byte offset of the corruption.
         offset: u64,
-        /// What is wrong.
+        /// The check that failed.
         reason: String,
     },
-    /// The operating system says no.
+    /// A file system operation failed.
     #[error("cannot {action} {path}")]
     Io {
-        /// What was tried.
+        /// The operation, as a verb.
         action: &'static str,
-        /// On what.
+        /// The directory or file.
         path: String,
-        /// What it said.
         source: io::Error,
     },
 }
 
-/// How to open a store.
+/// Options for [`Embedded::open`].
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// How much history is kept, in memory and over restarts.
+    /// Limits on the history, both in memory and across restarts.
     pub history: HistoryLimits,
-    /// Bytes of log after which a snapshot is written, at least. The log may also grow as long as the last
-    /// snapshot, so that each byte is written about twice whatever the size.
+    /// Minimum log size that triggers a snapshot. The log may also grow to the size of the last snapshot, which keeps
+    /// write amplification at about two for any store size.
     pub snapshot_after_bytes: u64,
-    /// Zeros that are written behind the end of the log, for writes to come: a disk makes a file longer much
-    /// more slowly than it writes into what is there.
+    /// Space to preallocate at the end of the log. Overwriting zeros is much faster than extending a file.
     pub log_reserve_bytes: u64,
-    /// After so long without a write the log is brought to rest: sealed, and given room for more. At once is
-    /// for tests: under load each group of writes would cost another write.
+    /// Idle time after which the writer seals the log and preallocates space. Use zero only in tests: under load it
+    /// adds a write to every group commit.
     pub rest_after: Duration,
 }
 
 impl Default for Options {
-    /// 16 MiB of log are read in some 50 ms; 1 MiB of room is filled in the time of a few syncs.
+    /// Returns the defaults. Replaying 16 MiB of log takes about 50 ms, and preallocating 1 MiB takes as long as a few
+    /// syncs.
     fn default() -> Self {
         Options {
             history: HistoryLimits::default(),
@@ -162,42 +167,42 @@ impl Default for Options {
     }
 }
 
-/// What a folder holds.
+/// A summary of a store directory's contents.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// The newest revision.
+    /// The latest revision.
     pub revision: u64,
-    /// How many objects there are, of all tenants.
+    /// Number of objects across all tenants.
     pub objects: u64,
-    /// How many tenants have objects.
+    /// Number of tenants.
     pub tenants: u64,
-    /// After which revision watches can begin.
+    /// The compact revision, which is the earliest revision that a watch can start from.
     pub history_after: u64,
-    /// The snapshot that was read, and its bytes.
+    /// File name and size in bytes of the loaded snapshot.
     pub snapshot: Option<(String, u64)>,
-    /// The segments of the log that were read.
+    /// The log segments that were replayed.
     pub segments: Vec<SegmentReport>,
 }
 
-/// What one segment of the log holds.
+/// A summary of one log segment.
 #[derive(Clone, Debug, Default)]
 pub struct SegmentReport {
-    /// Its file name.
+    /// The file name.
     pub name: String,
-    /// Group commits.
+    /// Number of group commits.
     pub frames: u64,
-    /// Writes.
+    /// Number of writes.
     pub records: u64,
-    /// Up to which byte it is right.
+    /// Length of the valid prefix.
     pub bytes: u64,
-    /// Bytes after that, but for zeros: the torn end of a write that was never acknowledged.
+    /// Bytes after the valid prefix, excluding trailing zeros. They belong to a torn, unacknowledged write.
     pub torn: u64,
 }
 
 impl Report {
     fn describe(&mut self, state: &State) {
         self.revision = state.revision;
-        self.history_after = state.history.floor();
+        self.history_after = state.history.compact_revision();
         let tenants = state.tenants();
         self.tenants = tenants.len() as u64;
         let counts = tenants.iter().flat_map(|tenant| state.resources(tenant));
@@ -205,15 +210,15 @@ impl Report {
     }
 }
 
-/// Reads the store in the folder `dir` and says what is there, without changing it.
+/// Verifies the store in `dir` and summarizes its contents without modifying it.
 ///
 /// # Errors
-/// As [`Embedded::open`]; it must not be in use.
+/// See [`Embedded::open`]. The store must not be in use.
 pub async fn check(dir: &Path) -> Result<Report, OpenError> {
-    let files = existing(dir)?;
+    let files = open_existing(dir)?;
     let checked = files.clone();
-    run_apart(&files, async move {
-        if recover::recognise(&*checked).await?.is_none() {
+    run_io(&files, async move {
+        if recover::detect_format(&*checked).await?.is_none() {
             return Ok(Report::default());
         }
         lock(&*checked).await?;
@@ -222,40 +227,43 @@ pub async fn check(dir: &Path) -> Result<Report, OpenError> {
     .await
 }
 
-/// Says what [`repair()`] would do to the store in the folder `dir`, without changing it.
+/// Reports what [`repair()`] would do to the store in `dir`, without modifying it.
 ///
 /// # Errors
-/// As [`Embedded::open`], but for damage, which is what it is about.
+/// See [`Embedded::open`]. Corruption is reported in the result, not as an error.
 pub async fn plan_repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
-    let files = existing(dir)?;
+    let files = open_existing(dir)?;
     let planned = files.clone();
-    run_apart(&files, async move {
+    run_io(&files, async move {
         lock(&*planned).await?;
         repair::plan(&planned, restored).await
     })
     .await
 }
 
-/// Repairs the store in the folder `dir`: the log is cut where it stops being right, of a damaged snapshot what is
-/// right is kept, what is lost is put aside in files that nothing reads, and the revision jumps, so that clients
-/// see that they have missed something. `restored`: also where nothing is damaged, since the folder comes from a
-/// backup and clients may have seen what came after that. Does nothing if there is nothing to do.
+/// Repairs the store in `dir`. Does nothing if the store is intact and `restored` is false.
+///
+/// The repair truncates the log at the first corruption, keeps the valid frames of a corrupt snapshot, and quarantines
+/// copies of the corrupt files. It then bumps the revision so that clients relist.
+///
+/// Set `restored` after restoring a backup. This bumps the revision even without corruption, because clients may have
+/// seen later revisions.
 ///
 /// # Errors
-/// As [`plan_repair`].
+/// See [`plan_repair`].
 pub async fn repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
-    let files = existing(dir)?;
+    let files = open_existing(dir)?;
     let repaired = files.clone();
-    run_apart(&files, async move { repair::apply(&repaired, restored).await }).await
+    run_io(&files, async move { repair::apply(&repaired, restored).await }).await
 }
 
-/// The folder `dir`, which is there and holds a store.
-fn existing(dir: &Path) -> Result<Arc<dyn Files>, OpenError> {
+/// Opens `dir` without creating it.
+fn open_existing(dir: &Path) -> Result<Arc<dyn Files>, OpenError> {
     if !dir.is_dir() {
         let source = io::Error::from(io::ErrorKind::NotFound);
         return Err(OpenError::Io { action: "read", path: dir.display().to_string(), source });
     }
-    Ok(Arc::new(directory::Folder::open(dir)?))
+    Ok(Arc::new(directory::Directory::open(dir)?))
 }
 
 async fn lock(files: &dyn Files) -> Result<(), OpenError> {
@@ -266,81 +274,81 @@ async fn lock(files: &dyn Files) -> Result<(), OpenError> {
     }
 }
 
-/// A durable store in a folder. Clones are the same store.
+/// A durable store in a local directory. Clones share the same store.
 #[derive(Clone, Debug)]
 pub struct Embedded {
     shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
-    /// Why writes are refused, if they are.
-    broken: Arc<OnceLock<Arc<str>>>,
+    /// Set once a disk failure makes the store read-only.
+    read_only_reason: Arc<OnceLock<Arc<str>>>,
     report: Arc<Report>,
-    /// The writer, where it is a task; dropped with the last clone.
+    /// Owns the writer when it runs as a task. Dropping the last clone aborts it.
     _tasks: Arc<JoinSet<()>>,
 }
 
 impl Embedded {
-    /// Opens the folder `dir`, which is made if it is absent, and reads it.
+    /// Opens and loads the store in `dir`, creating the directory if necessary.
     ///
     /// # Errors
-    /// Every variant of [`OpenError`]; but for [`OpenError::Io`] the folder is then as it was.
+    /// Returns any [`OpenError`]. Except after [`OpenError::Io`], the directory is unchanged.
     pub async fn open(dir: &Path, options: Options) -> Result<Self, OpenError> {
-        Self::open_on(Arc::new(directory::Folder::open(dir)?), options).await
+        Self::open_on(Arc::new(directory::Directory::open(dir)?), options).await
     }
 
-    /// Opens a store on other files than a folder's.
+    /// Opens a store on a custom [`Files`] implementation.
     ///
     /// # Errors
-    /// As [`Embedded::open`].
+    /// See [`Embedded::open`].
     pub async fn open_on(files: Arc<dyn Files>, options: Options) -> Result<Self, OpenError> {
         let opened = files.clone();
-        let (writer, state, report) = run_apart(&files, async move { writer::open(opened, options).await }).await?;
+        let (writer, state, report) = run_io(&files, async move { writer::open(opened, options).await }).await?;
         for segment in report.segments.iter().filter(|segment| segment.torn > 0) {
             tracing::warn!(
                 file = segment.name,
                 offset = segment.bytes,
                 bytes = segment.torn,
-                "cut the torn end of the log"
+                "truncated a torn write at the end of the log"
             );
         }
-        let (commands, queue) = mpsc::channel(QUEUE);
+        let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
         let shared = Arc::new(Shared::new(state));
-        let broken = Arc::new(OnceLock::new());
+        let read_only_reason = Arc::new(OnceLock::new());
         let mut tasks = JoinSet::new();
-        let task = Writer::new(writer, shared.clone(), broken.clone()).run(queue);
+        let task = Writer::new(writer, shared.clone(), read_only_reason.clone()).run(queue);
         spawn(files.blocks(), &mut tasks, "store-writer", task).map_err(|source| OpenError::Io {
             action: "start a thread for",
             path: files.path(""),
             source,
         })?;
-        Ok(Embedded { shared, commands, broken, report: Arc::new(report), _tasks: Arc::new(tasks) })
+        Ok(Embedded { shared, commands, read_only_reason, report: Arc::new(report), _tasks: Arc::new(tasks) })
     }
 
-    /// What was found when it was opened.
+    /// Returns a summary of the store's contents at the time it was opened.
     pub fn report(&self) -> &Report {
         &self.report
     }
 
-    /// Why writes are refused, if they are: the disk is full, read-only, or failed. It names no file.
+    /// Returns why writes are rejected if the disk is full, read-only or has failed. The reason contains no paths.
     pub fn read_only(&self) -> Option<Arc<str>> {
-        self.broken.get().cloned()
+        self.read_only_reason.get().cloned()
     }
 
-    /// Forgets all history up to `revision`, or up to the newest, in memory.
+    /// Compacts the in-memory history up to `revision`, capped at the latest revision.
     pub fn compact(&self, revision: Revision) {
         self.shared.write().compact(revision.0);
     }
 
-    /// Waits until nothing is written any more, since the writer has ended: it panicked, if [`Embedded::close`] was not called.
-    /// What was acknowledged is in the folder.
+    /// Waits until the writer has stopped. Unless [`Embedded::close`] was called, this means that it panicked. All
+    /// acknowledged writes are on disk.
     pub async fn ended(&self) {
         self.commands.closed().await;
     }
 
-    /// Finishes what was sent and lets the folder go; later writes are refused, reads go on.
+    /// Completes queued writes and releases the directory. Later writes fail, but reads keep working.
     pub async fn close(&self) {
         let (done, closed) = oneshot::channel();
         if self.commands.send(Command::Close(done)).await.is_ok() {
-            // An error means that the writer is gone, which is as good.
+            // An error means that the writer has already stopped.
             let _ = closed.await;
         }
     }
@@ -353,13 +361,15 @@ fn closed() -> StoreError {
 #[async_trait]
 impl Store for Embedded {
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
-        let (reply, answer) = oneshot::channel();
-        let gone = || match self.read_only() {
+        let (responder, response) = oneshot::channel();
+        let writer_stopped = || match self.read_only() {
             Some(reason) => StoreError::ReadOnly { reason },
             None => closed(),
         };
-        self.commands.send(Command::Write(write.into(), reply)).await.map_err(|_| gone())?;
-        answer.await.unwrap_or_else(|_| Err(StoreError::Unknown { reason: "the store was closed meanwhile".into() }))
+        self.commands.send(Command::Write(write.into(), responder)).await.map_err(|_| writer_stopped())?;
+        response
+            .await
+            .unwrap_or_else(|_| Err(StoreError::Unknown { reason: "the store was closed during the write".into() }))
     }
 
     async fn get(&self, key: &Key) -> Result<Option<Arc<Entry>>, StoreError> {
@@ -395,7 +405,7 @@ impl Store for Embedded {
     }
 }
 
-/// Runs a future by itself: on a thread of its own if it blocks, else as a task of the set.
+/// Spawns `future` on a dedicated thread if it blocks, and in `tasks` otherwise.
 fn spawn(
     blocks: bool,
     tasks: &mut JoinSet<()>,
@@ -403,7 +413,7 @@ fn spawn(
     future: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     if blocks {
-        // It waits for channels and for time to pass, so it needs no sockets.
+        // The future only awaits channels and timers, so the runtime needs no I/O driver.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         std::thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(future))?;
     } else {
@@ -412,8 +422,8 @@ fn spawn(
     Ok(())
 }
 
-/// Runs a future that may block, and waits for it.
-async fn run_apart<T: Send + 'static>(
+/// Awaits `future`, running it on a dedicated thread if `files` uses blocking I/O.
+async fn run_io<T: Send + 'static>(
     files: &Arc<dyn Files>,
     future: impl Future<Output = Result<T, OpenError>> + Send + 'static,
 ) -> Result<T, OpenError> {
@@ -425,9 +435,9 @@ async fn run_apart<T: Send + 'static>(
     let (done, result) = oneshot::channel();
     let mut tasks = JoinSet::new();
     let task = async move {
-        // Nobody waits any more if the caller was dropped.
+        // The send fails if the caller was cancelled.
         let _ = done.send(future.await);
     };
     spawn(true, &mut tasks, "store-open", task).map_err(io.clone())?;
-    result.await.unwrap_or_else(|_| Err(io(io::Error::other("the thread that reads it ended"))))
+    result.await.unwrap_or_else(|_| Err(io(io::Error::other("the loader thread exited unexpectedly"))))
 }

@@ -1,44 +1,45 @@
-//! Records: what the payloads of frames consist of. Numbers are LEB128, strings and bodies follow their
-//! length. Reading trusts nothing: whatever does not fit is `None`.
+//! Encoding of the records in a frame's payload.
+//!
+//! Integers use LEB128. Strings and bodies are length-prefixed. Decoders return `None` for malformed input.
 
 use std::sync::Arc;
 
 use crate::body::Body;
-use crate::history::{Change, Seed};
+use crate::history::{Change, SharedTemplate};
 use crate::{Entry, EventKind, Resource, Revision};
 
-/// In the log: an object's new state.
+/// Log record: an object's new state.
 pub(super) const PUT: u8 = 1;
-/// In the log: an object is gone; its last state.
+/// Log record: a deletion, with the object's final state.
 pub(super) const DELETE: u8 = 2;
-/// A template's objects, before the first record that names it. Has no revision of its own.
+/// A template's objects. Precedes the first reference to the template and consumes no revision.
 pub(super) const TEMPLATE: u8 = 3;
-/// A tenant begins with the objects of a template.
+/// The creation of a tenant from a template.
 pub(super) const INSTANTIATE: u8 = 4;
-/// A tenant is gone.
+/// The removal of a tenant.
 pub(super) const DROP: u8 = 5;
-/// The revision goes on elsewhere, and nothing of the history before is known any more.
-pub(super) const JUMP: u8 = 6;
-/// In snapshots: its revision and how far its history reaches.
+/// A revision bump, which also compacts all earlier history.
+pub(super) const BUMP: u8 = 6;
+/// Snapshot record: the snapshot's revision and compact revision.
 pub(super) const HEAD: u8 = 16;
-/// In snapshots: an entry that others refer to by its number.
+/// Snapshot record: an entry that later records reference by index.
 pub(super) const SHARED: u8 = 17;
-/// In snapshots: the collection to which the following objects belong.
+/// Snapshot record: the collection of the objects that follow.
 pub(super) const COLLECTION: u8 = 18;
-/// In snapshots: an object.
+/// Snapshot record: an inline object.
 pub(super) const OBJECT: u8 = 19;
-/// In snapshots: an object that is a shared entry.
+/// Snapshot record: an object that references a shared entry.
 pub(super) const OBJECT_SHARED: u8 = 20;
-/// In snapshots: an event.
+/// Snapshot record: an event in the history.
 pub(super) const EVENT: u8 = 21;
-/// In snapshots: a revision of which nothing is known.
+/// Snapshot record: a revision with no recorded change.
 pub(super) const GAP: u8 = 22;
-/// In snapshots: a tenant's key space, before its collections.
+/// Snapshot record: a tenant's key space. Precedes its collections.
 pub(super) const SPACE: u8 = 24;
-/// In snapshots: the end, with the number of objects.
+/// Snapshot record: the trailer, with the object count.
 pub(super) const END: u8 = 23;
 
-/// Appends a number.
+/// Appends a LEB128 integer.
 pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -47,44 +48,43 @@ pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// Appends bytes.
+/// Appends length-prefixed bytes.
 pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
-/// Set in the number of a splice, which has 32 bits: the body is packed, and its length unpacked stands before it.
-/// Format 1 does not know it.
-const PACKED: u64 = 1 << 32;
+/// Flag above the 32-bit splice offset. It marks a compressed body, which is preceded by its uncompressed length. Added
+/// in format 2.
+const COMPRESSED_FLAG: u64 = 1 << 32;
 
-/// Appends what an entry has beside its collection and its revision.
+/// Appends an entry, without its resource and revision.
 pub(super) fn put_entry(out: &mut Vec<u8>, entry: &Entry) {
     put_bytes(out, entry.namespace.as_bytes());
     put_bytes(out, entry.name.as_bytes());
     let splice = u64::from(entry.body.splice());
-    match entry.body.packed() {
+    match entry.body.uncompressed_len() {
         Some(len) => {
-            put_number(out, splice | PACKED);
+            put_number(out, splice | COMPRESSED_FLAG);
             put_number(out, u64::from(len));
         }
         None => put_number(out, splice),
     }
-    put_bytes(out, entry.body.held());
+    put_bytes(out, entry.body.raw());
 }
 
-/// Appends a template.
-pub(super) fn put_template(out: &mut Vec<u8>, seed: &Seed) {
+pub(super) fn put_template(out: &mut Vec<u8>, template: &SharedTemplate) {
     out.push(TEMPLATE);
-    put_bytes(out, seed.id.as_bytes());
-    put_number(out, seed.entries.first().map_or(0, |entry| entry.revision.0));
-    put_number(out, seed.entries.len() as u64);
-    for entry in &seed.entries {
+    put_bytes(out, template.id.as_bytes());
+    put_number(out, template.entries.first().map_or(0, |entry| entry.revision.0));
+    put_number(out, template.entries.len() as u64);
+    for entry in &template.entries {
         put_bytes(out, entry.resource.as_str().as_bytes());
         put_entry(out, entry);
     }
 }
 
-/// Appends a change as the log has it.
+/// Appends the log record for `change`.
 pub(super) fn put_change(out: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Object(event) => {
@@ -93,10 +93,10 @@ pub(super) fn put_change(out: &mut Vec<u8>, change: &Change) {
             put_bytes(out, event.entry.resource.as_str().as_bytes());
             put_entry(out, &event.entry);
         }
-        Change::Instantiated(tenant, seed) => {
+        Change::Instantiated(tenant, template) => {
             out.push(INSTANTIATE);
             put_bytes(out, tenant.as_str().as_bytes());
-            put_bytes(out, seed.id.as_bytes());
+            put_bytes(out, template.id.as_bytes());
         }
         Change::Dropped(tenant) => {
             out.push(DROP);
@@ -105,11 +105,11 @@ pub(super) fn put_change(out: &mut Vec<u8>, change: &Change) {
     }
 }
 
-/// Reads records.
+/// A decoder over the unread part of a payload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Input<'a>(pub(super) &'a [u8]);
 
-/// What [`put_entry`] wrote.
+/// A decoded entry, as written by [`put_entry`].
 #[derive(Clone)]
 pub(super) struct RawEntry<'a> {
     pub(super) namespace: &'a str,
@@ -119,30 +119,30 @@ pub(super) struct RawEntry<'a> {
 
 #[derive(Clone)]
 enum RawBody<'a> {
-    /// A form, and its splice.
+    /// Uncompressed JSON and its splice offset.
     Plain(&'a [u8], u32),
-    Packed(Body),
+    Compressed(Body),
 }
 
 impl RawEntry<'_> {
-    /// The entry. `names` are those of the one that it takes the place of; `beside` is the namespace of one
-    /// near it, so that equal ones are kept once.
+    /// Builds the entry. To save memory, it reuses the name strings of the `previous` version, or the namespace string
+    /// of a `neighbor` if that is equal.
     pub(super) fn entry(
         self,
         resource: Resource,
         revision: u64,
-        names: Option<&Entry>,
-        beside: Option<&Arc<str>>,
+        previous: Option<&Entry>,
+        neighbor: Option<&Arc<str>>,
     ) -> Arc<Entry> {
-        let beside = beside.filter(|beside| ***beside == *self.namespace);
-        let (namespace, name) = match names {
-            Some(names) => (names.namespace.clone(), names.name.clone()),
-            None => (beside.cloned().unwrap_or_else(|| Arc::from(self.namespace)), Arc::from(self.name)),
+        let neighbor = neighbor.filter(|neighbor| ***neighbor == *self.namespace);
+        let (namespace, name) = match previous {
+            Some(previous) => (previous.namespace.clone(), previous.name.clone()),
+            None => (neighbor.cloned().unwrap_or_else(|| Arc::from(self.namespace)), Arc::from(self.name)),
         };
         let revision = Revision(revision);
         let body = match self.body {
-            RawBody::Plain(form, splice) => Body::read(form, splice, revision),
-            RawBody::Packed(body) => body,
+            RawBody::Plain(json, splice) => Body::read(json, splice, revision),
+            RawBody::Compressed(body) => body,
         };
         Arc::new(Entry { resource, namespace, name, revision, body })
     }
@@ -185,19 +185,19 @@ impl<'a> Input<'a> {
     pub(super) fn entry(&mut self) -> Option<RawEntry<'a>> {
         let (namespace, name) = (self.text()?, self.text()?);
         let number = self.number()?;
-        let splice = u32::try_from(number & !PACKED).ok()?;
-        let body = if number & PACKED > 0 {
+        let splice = u32::try_from(number & !COMPRESSED_FLAG).ok()?;
+        let body = if number & COMPRESSED_FLAG > 0 {
             let len = self.number()?;
-            RawBody::Packed(Body::read_packed(self.bytes()?, len, splice)?)
+            RawBody::Compressed(Body::read_compressed(self.bytes()?, len, splice)?)
         } else {
-            let form = self.bytes()?;
-            ((splice as usize) < form.len()).then_some(RawBody::Plain(form, splice))?
+            let json = self.bytes()?;
+            ((splice as usize) < json.len()).then_some(RawBody::Plain(json, splice))?
         };
         Some(RawEntry { namespace, name, body })
     }
 
-    /// What [`put_template`] wrote behind its first byte.
-    pub(super) fn template(&mut self) -> Option<Seed> {
+    /// Decodes the output of [`put_template`], after the record type byte.
+    pub(super) fn template(&mut self) -> Option<SharedTemplate> {
         let id = self.text()?.to_owned();
         let (revision, count) = (self.number()?, self.number()?);
         let mut entries: Vec<Arc<Entry>> = Vec::new();
@@ -208,6 +208,6 @@ impl<'a> Input<'a> {
             let entry = self.entry()?.entry(resource, revision, None, entries.last().map(|last| &last.namespace));
             entries.push(entry);
         }
-        Some(Seed::from_entries(id, entries))
+        Some(SharedTemplate::from_entries(id, entries))
     }
 }

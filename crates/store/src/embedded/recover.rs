@@ -1,17 +1,17 @@
-//! Reads a folder: which one it is, the newest snapshot, the log behind it. Changes nothing; what is to be
-//! mended is said in [`Recovered`].
+//! Read-only recovery: detects the format, loads the latest snapshot and replays the log. [`Recovered`] describes the
+//! cleanup that the caller must perform.
 //!
-//! A torn end of the last segment is what a power cut leaves of a write that nobody was told of; it is
-//! cut. Anything else that is not right stops the start.
+//! A power failure can leave a torn, unacknowledged write at the end of the last segment, which is safe to truncate.
+//! Any other corruption prevents the store from opening.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
 use super::files::Files;
-use super::frame::{Frames, HEADER};
+use super::frame::{Frames, HEADER_LEN};
 use super::record::*;
-use super::rescue::{GAPS, rescue};
+use super::rescue::{MAX_REPORTED_GAPS, rescue};
 use super::snapshot::Loader;
 use super::{FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, LOCK, OpenError, Report, SegmentReport};
 use super::{log_name, log_revision, snapshot_revision};
@@ -20,15 +20,15 @@ use crate::objects::name_of;
 use crate::state::State;
 use crate::{Event, EventKind, Revision, Tenant};
 
-/// What was read, and what has to be mended before it can be written on.
+/// The recovered state, and the cleanup needed before the store accepts writes.
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub(super) state: State,
-    /// The segment to write on.
+    /// The segment to append to.
     pub(super) log: String,
-    /// How much of it is right; 0 if even its header is not.
+    /// Length of the segment's valid prefix, or 0 if its header is invalid.
     pub(super) log_len: u64,
-    /// How long the snapshot is.
+    /// Size of the snapshot in bytes.
     pub(super) snapshot_len: u64,
     /// Files that are no longer needed.
     pub(super) obsolete: Vec<String>,
@@ -40,14 +40,14 @@ fn io(files: &dyn Files, action: &'static str, name: &str) -> impl FnOnce(io::Er
     move |source| OpenError::Io { action, path, source }
 }
 
-/// The format of a folder of ours; `None` if it is empty, or the making of it was interrupted. What an older format
-/// says the present one says too.
-pub(super) async fn recognise(files: &dyn Files) -> Result<Option<u32>, OpenError> {
+/// Returns the directory's format version, or `None` if it is empty or its initialization was interrupted. The current
+/// format is a superset of the older ones.
+pub(super) async fn detect_format(files: &dyn Files) -> Result<Option<u32>, OpenError> {
     let names = files.names().await.map_err(io(files, "list", ""))?;
     if !names.iter().any(|name| name == FORMAT) {
         for name in &names {
             let unfinished =
-                *name == log_name(1) && files.len(name).await.map_err(io(files, "look at", name))? <= HEADER as u64;
+                *name == log_name(1) && files.len(name).await.map_err(io(files, "stat", name))? <= HEADER_LEN as u64;
             if !unfinished && name != LOCK && name != FORMAT_TMP {
                 return Err(OpenError::Foreign { path: files.path(""), found: name.clone() });
             }
@@ -66,50 +66,49 @@ pub(super) async fn recognise(files: &dyn Files) -> Result<Option<u32>, OpenErro
     }
 }
 
-/// Where the log stops being right.
+/// Corruption found in the log or the snapshot.
 #[derive(Debug)]
 pub(super) struct Damage {
     /// File, offset and reason.
-    pub(super) what: String,
-    /// The segments that are not right, from which byte on, in order.
+    pub(super) description: String,
+    /// The segments to discard, in order, each with the offset at which the loss starts.
     pub(super) lost: Vec<(String, u64)>,
-    /// The snapshot that is not right, if it is that, and what was saved of it.
+    /// The snapshot's file name and losses, if it is corrupt.
     pub(super) snapshot: Option<(String, Losses)>,
     error: OpenError,
 }
 
-/// What is lost of a damaged snapshot.
+/// The data lost from a corrupt snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Losses {
-    /// Objects; absent where nobody can say how many. Some of them may be there again since they were written
-    /// later.
+    /// Number of lost objects, if known. Later writes in the log may have restored some of them.
     pub objects: Option<u64>,
-    /// Bytes that make no sense.
+    /// Number of unreadable bytes.
     pub bytes: u64,
-    /// Where objects are missing, each place in words; not all, if there are many.
+    /// Descriptions of the missing key ranges. A long list is truncated.
     pub gaps: Vec<String>,
 }
 
-/// Reads everything.
+/// Loads the store, failing on any corruption.
 pub(super) async fn load(files: &dyn Files, limits: HistoryLimits) -> Result<Recovered, OpenError> {
-    match load_some(files, limits, false).await? {
+    match load_with(files, limits, false).await? {
         (recovered, None) => Ok(recovered),
         (_, Some(damage)) => Err(damage.error),
     }
 }
 
-/// Reads what is right of the snapshot, and the log as far as it is right: what a repair keeps.
-pub(super) async fn load_what_is_right(
+/// Loads the data that a repair keeps: the valid snapshot frames and the valid prefix of the log.
+pub(super) async fn load_valid_data(
     files: &dyn Files,
     limits: HistoryLimits,
 ) -> Result<(Recovered, Option<Damage>), OpenError> {
-    load_some(files, limits, true).await
+    load_with(files, limits, true).await
 }
 
-async fn load_some(
+async fn load_with(
     files: &dyn Files,
     limits: HistoryLimits,
-    rescues: bool,
+    rescue_snapshot: bool,
 ) -> Result<(Recovered, Option<Damage>), OpenError> {
     let names = files.names().await.map_err(io(files, "list", ""))?;
     let mut snapshots: Vec<_> = names.iter().filter_map(|name| Some((snapshot_revision(name)?, name))).collect();
@@ -123,25 +122,25 @@ async fn load_some(
     let mut snapshot_len = 0;
     let mut damage = None;
     if let Some((revision, name)) = snapshots.pop() {
-        snapshot_len = files.len(name).await.map_err(io(files, "look at", name))?;
+        snapshot_len = files.len(name).await.map_err(io(files, "stat", name))?;
         state = match load_snapshot(files, name, revision, limits).await {
-            Err(error @ OpenError::Damaged { .. }) if rescues => {
-                let saved = rescue(files, name, revision, limits).await.map_err(io(files, "read", name))?;
-                let losses = Losses { objects: saved.lost_objects, bytes: saved.lost_bytes, gaps: saved.gaps };
+            Err(error @ OpenError::Damaged { .. }) if rescue_snapshot => {
+                let rescued = rescue(files, name, revision, limits).await.map_err(io(files, "read", name))?;
+                let losses = Losses { objects: rescued.lost_objects, bytes: rescued.lost_bytes, gaps: rescued.gaps };
                 damage = Some(Damage { snapshot: Some((name.clone(), losses)), ..Damage::new(error, Vec::new()) });
-                saved.state
+                rescued.state
             }
             loaded => loaded?,
         };
         report.snapshot = Some(((*name).clone(), snapshot_len));
     }
-    let mut bare = damage.is_some().then(Bare::default);
+    let mut orphans = damage.is_some().then(OrphanedTenants::default);
     obsolete.extend(snapshots.into_iter().map(|(_, name)| name.clone()));
     let needed = segments.partition_point(|(first, _)| *first <= state.revision);
     obsolete.extend(segments.drain(..needed).map(|(_, name)| name));
-    // A segment without a record may be left from a change of segments that was interrupted.
+    // An interrupted log rotation can leave an empty segment.
     while let [.., _, (_, last)] = segments.as_slice() {
-        if files.len(last).await.map_err(io(files, "look at", last))? > HEADER as u64 {
+        if files.len(last).await.map_err(io(files, "stat", last))? > HEADER_LEN as u64 {
             break;
         }
         obsolete.extend(segments.pop().map(|(_, name)| name));
@@ -153,13 +152,13 @@ async fn load_some(
     }
     let last = segments.len().saturating_sub(1);
     for (index, (first, name)) in segments.iter().enumerate() {
-        match load_segment(files, name, *first, &mut state, index == last, bare.as_mut()).await {
+        match load_segment(files, name, *first, &mut state, index == last, orphans.as_mut()).await {
             Ok(segment) => {
                 (log, log_len) = (name.clone(), segment.bytes);
                 report.segments.push(segment);
             }
             Err(OpenError::Damaged { file, offset, reason }) => {
-                if offset >= HEADER as u64 {
+                if offset >= HEADER_LEN as u64 {
                     (log, log_len) = (name.clone(), offset);
                 }
                 let later = segments[index + 1..].iter().map(|(_, name)| (name.clone(), 0));
@@ -174,8 +173,8 @@ async fn load_some(
             Err(error) => return Err(error),
         }
     }
-    if let (Some((_, losses)), Some(bare)) = (damage.as_mut().and_then(|damage| damage.snapshot.as_mut()), bare) {
-        losses.gaps.extend(bare.gaps());
+    if let (Some((_, losses)), Some(orphans)) = (damage.as_mut().and_then(|damage| damage.snapshot.as_mut()), orphans) {
+        losses.gaps.extend(orphans.gaps());
     }
     report.describe(&state);
     Ok((Recovered { state, log, log_len, snapshot_len, obsolete, report }, damage))
@@ -183,16 +182,16 @@ async fn load_some(
 
 impl Damage {
     fn new(error: OpenError, lost: Vec<(String, u64)>) -> Self {
-        let what = match &error {
+        let description = match &error {
             OpenError::Damaged { file, offset, reason } => format!("{file} at byte {offset}: {reason}"),
             other => other.to_string(),
         };
-        Damage { what, lost, snapshot: None, error }
+        Damage { description, lost, snapshot: None, error }
     }
 
-    /// That of a snapshot and that of the log behind it.
+    /// Combines snapshot corruption with corruption in the log that follows it.
     fn and(self, later: Damage) -> Self {
-        Damage { what: format!("{}; {}", self.what, later.what), lost: later.lost, ..self }
+        Damage { description: format!("{}; {}", self.description, later.description), lost: later.lost, ..self }
     }
 }
 
@@ -209,16 +208,16 @@ async fn load_snapshot(
     loop {
         let offset = frames.offset();
         let Some((header, payload)) = frames.next().await.map_err(io(files, "read", name))? else { break };
-        let fits = header.first == revision && loader.load(Input(payload), header.records).is_some();
-        if !fits {
-            return Err(damaged(offset, "its records make no sense"));
+        let valid = header.first == revision && loader.load(Input(payload), header.records).is_some();
+        if !valid {
+            return Err(damaged(offset, "invalid records"));
         }
     }
-    let len = files.len(name).await.map_err(io(files, "look at", name))?;
+    let len = files.len(name).await.map_err(io(files, "stat", name))?;
     if frames.offset() != len {
-        return Err(damaged(frames.offset(), "the checksum is wrong"));
+        return Err(damaged(frames.offset(), "checksum mismatch"));
     }
-    loader.finish().ok_or_else(|| damaged(len, "its end is missing"))
+    loader.finish().ok_or_else(|| damaged(len, "the snapshot is truncated"))
 }
 
 async fn load_segment(
@@ -227,7 +226,7 @@ async fn load_segment(
     first: u64,
     state: &mut State,
     last: bool,
-    mut bare: Option<&mut Bare>,
+    mut orphans: Option<&mut OrphanedTenants>,
 ) -> Result<SegmentReport, OpenError> {
     let damaged = |offset, reason: String| OpenError::Damaged { file: files.path(name), offset, reason };
     let mut report = SegmentReport { name: name.to_owned(), ..SegmentReport::default() };
@@ -236,106 +235,111 @@ async fn load_segment(
         return Err(damaged(0, missing));
     }
     let mut frames = Frames::new(files, name);
-    let mut headed = false;
+    let mut has_header = false;
     loop {
         report.bytes = frames.offset();
         let offset = frames.offset();
         let Some((header, payload)) = frames.next().await.map_err(io(files, "read", name))? else { break };
-        if header.first != state.revision + 1 || (header.records > 0 && !headed) {
+        if header.first != state.revision + 1 || (header.records > 0 && !has_header) {
             let reason = format!("revision {} follows {}", header.first, state.revision);
             return Err(damaged(offset, reason));
         }
-        // The seal.
-        if header.records == 0 && headed {
+        // A second empty frame is the seal.
+        if header.records == 0 && has_header {
             break;
         }
-        headed = true;
-        let replayed = replay(state, Input(payload), header.records, bare.as_deref_mut());
-        replayed.ok_or_else(|| damaged(offset, "its records make no sense".to_owned()))?;
+        has_header = true;
+        let replayed = replay(state, Input(payload), header.records, orphans.as_deref_mut());
+        replayed.ok_or_else(|| damaged(offset, "invalid records".to_owned()))?;
         report.frames += u64::from(header.records > 0);
         report.records += u64::from(header.records);
     }
-    let behind = frames.offset();
-    let tail = frames.tail(behind).await.map_err(io(files, "read", name))?;
-    report.torn = if tail.used > 0 { behind - report.bytes + tail.used } else { 0 };
-    let torn_header = !headed && tail.used > HEADER as u64;
+    let tail_start = frames.offset();
+    let tail = frames.tail(tail_start).await.map_err(io(files, "read", name))?;
+    report.torn = if tail.used > 0 { tail_start - report.bytes + tail.used } else { 0 };
+    let torn_header = !has_header && tail.used > HEADER_LEN as u64;
     if report.torn > 0 && (!last || torn_header || tail.has_frame) {
-        return Err(damaged(report.bytes, "the checksum is wrong, and it is not the end of the log".to_owned()));
+        return Err(damaged(report.bytes, "checksum mismatch before the end of the log".to_owned()));
     }
     Ok(report)
 }
 
-/// Tenants that were begun with a template that is lost, and which one. Their key spaces are there, with what was
-/// written to them since.
+/// Tenants whose template was lost, mapped to the template ID. They keep their key space and later writes.
 #[derive(Debug, Default)]
-struct Bare(BTreeMap<Tenant, String>);
+struct OrphanedTenants(BTreeMap<Tenant, String>);
 
-impl Bare {
-    /// What is missing, in words.
+impl OrphanedTenants {
+    /// Describes the missing objects.
     fn gaps(&self) -> Vec<String> {
-        let told = self.0.iter().take(GAPS);
-        let mut gaps: Vec<_> = told
-            .map(|(tenant, template)| format!("all that template {template} gave tenant {}", tenant.as_str()))
+        let listed = self.0.iter().take(MAX_REPORTED_GAPS);
+        let mut gaps: Vec<_> = listed
+            .map(|(tenant, template)| format!("objects from template {template} in tenant {}", tenant.as_str()))
             .collect();
-        if self.0.len() > GAPS {
-            gaps.push(format!("all that lost templates gave {} more tenants", self.0.len() - GAPS));
+        if self.0.len() > MAX_REPORTED_GAPS {
+            gaps.push(format!("objects from lost templates in {} more tenants", self.0.len() - MAX_REPORTED_GAPS));
         }
         gaps
     }
 
-    /// Passes over a change of something that is missing; a key space is begun all the same.
-    fn pass(&mut self, state: &mut State, change: Told) {
-        state.pass();
-        if let Told::Bare(tenant, template) = change {
+    /// Skips a record that refers to lost data. A tenant with a lost template still gets its key space.
+    fn skip(&mut self, state: &mut State, change: Record) {
+        state.skip_revision();
+        if let Record::MissingTemplate(tenant, template) = change {
             state.space(&tenant);
             self.0.insert(tenant, template);
         }
     }
 }
 
-/// Does again what the records of a frame say; `None` if they make no sense. Where parts of the state are missing,
-/// what is done to them is passed over, and `bare` is there to note it.
-fn replay(state: &mut State, mut input: Input<'_>, records: u32, mut bare: Option<&mut Bare>) -> Option<()> {
-    let mut left = records;
-    while left > 0 {
+/// Applies the records of one frame. Returns `None` if they are invalid.
+///
+/// During a repair, `orphans` is set and records that refer to lost data are skipped.
+fn replay(
+    state: &mut State,
+    mut input: Input<'_>,
+    records: u32,
+    mut orphans: Option<&mut OrphanedTenants>,
+) -> Option<()> {
+    let mut remaining = records;
+    while remaining > 0 {
         let kind = input.byte()?;
         if kind == TEMPLATE {
-            let seed = Arc::new(input.template()?);
-            state.seeds.insert(seed.id.clone(), seed);
+            let template = Arc::new(input.template()?);
+            state.templates.insert(template.id.clone(), template);
             continue;
         }
-        if kind == JUMP {
+        if kind == BUMP {
             let target = input.number()?;
-            state.jump(Some(target).filter(|target| *target > state.revision)?);
-            left -= 1;
+            state.bump_revision(Some(target).filter(|target| *target > state.revision)?);
+            remaining -= 1;
             continue;
         }
-        match (change(state, kind, &mut input)?, bare.as_deref_mut()) {
-            (Told::Change(change), bare) => {
-                if let (Change::Dropped(tenant), Some(bare)) = (&change, bare) {
-                    bare.0.remove(tenant);
+        match (decode_record(state, kind, &mut input)?, orphans.as_deref_mut()) {
+            (Record::Change(change), orphans) => {
+                if let (Change::Dropped(tenant), Some(orphans)) = (&change, orphans) {
+                    orphans.0.remove(tenant);
                 }
                 state.apply(state.revision + 1, change);
             }
-            (missing, Some(bare)) => bare.pass(state, missing),
+            (missing, Some(orphans)) => orphans.skip(state, missing),
             (_, None) => return None,
         }
-        left -= 1;
+        remaining -= 1;
     }
     input.is_empty().then_some(())
 }
 
-/// What a record says.
-enum Told {
+/// A decoded log record.
+enum Record {
     Change(Change),
-    /// What it is about is not there.
-    Nothing,
-    /// A tenant begins with a template that is not there.
-    Bare(Tenant, String),
+    /// The deletion of an object that does not exist.
+    MissingObject,
+    /// The creation of a tenant from an unknown template.
+    MissingTemplate(Tenant, String),
 }
 
-/// What a record says; `None` if it makes no sense.
-fn change(state: &State, kind: u8, input: &mut Input<'_>) -> Option<Told> {
+/// Decodes one record. Returns `None` if it is malformed.
+fn decode_record(state: &State, kind: u8, input: &mut Input<'_>) -> Option<Record> {
     let name = input.text()?;
     let tenant = state.tenant(name);
     match kind {
@@ -344,29 +348,29 @@ fn change(state: &State, kind: u8, input: &mut Input<'_>) -> Option<Told> {
             let raw = input.entry()?;
             let objects = state.spaces.get(&tenant).and_then(|space| space.collections.get(&resource));
             let name = (raw.namespace, raw.name);
-            let (found, beside) = objects.map_or((None, None), |collection| collection.objects.look(name));
+            let (found, neighbor) = objects.map_or((None, None), |collection| collection.objects.lookup(name));
             let previous = found.cloned();
             let kind = match (kind, &previous) {
                 (PUT, None) => EventKind::Added,
                 (PUT, Some(_)) => EventKind::Modified,
                 (_, Some(_)) => EventKind::Deleted,
-                (_, None) => return Some(Told::Nothing),
+                (_, None) => return Some(Record::MissingObject),
             };
             let revision = state.revision + 1;
-            let entry = raw.entry(resource, revision, previous.as_deref(), beside);
+            let entry = raw.entry(resource, revision, previous.as_deref(), neighbor);
             debug_assert_eq!(name_of(&entry), name);
             let revision = Revision(revision);
             let event = Event { tenant, revision, kind, entry, previous };
-            Some(Told::Change(Change::Object(Arc::new(event))))
+            Some(Record::Change(Change::Object(Arc::new(event))))
         }
         INSTANTIATE => {
-            let template = input.text()?;
-            Some(match state.seeds.get(template) {
-                Some(seed) => Told::Change(Change::Instantiated(tenant, seed.clone())),
-                None => Told::Bare(tenant, template.to_owned()),
+            let template_id = input.text()?;
+            Some(match state.templates.get(template_id) {
+                Some(template) => Record::Change(Change::Instantiated(tenant, template.clone())),
+                None => Record::MissingTemplate(tenant, template_id.to_owned()),
             })
         }
-        DROP => Some(Told::Change(Change::Dropped(tenant))),
+        DROP => Some(Record::Change(Change::Dropped(tenant))),
         _ => None,
     }
 }

@@ -1,8 +1,8 @@
-//! Repairing a folder that is damaged, or that was restored from a backup: what is right is kept, what is not is
-//! put aside, and the revision jumps, so that nobody takes what comes for what was lost.
+//! Repair of a corrupt or restored store directory.
 //!
-//! Of a damaged log all before the damage is kept; of a damaged snapshot all frames that are right, and what the
-//! log behind it says. Both together become a new snapshot.
+//! A repair keeps the valid data, quarantines the corrupt files, and bumps the revision so that lost revisions are
+//! never reused. A corrupt log is truncated at the first bad frame. A corrupt snapshot is rebuilt from its valid frames
+//! and the log that follows it.
 
 use std::io;
 use std::sync::Arc;
@@ -10,72 +10,71 @@ use std::sync::atomic::AtomicBool;
 
 use super::files::Files;
 use super::frame::{self, Header};
-use super::record::{JUMP, put_number};
+use super::record::{BUMP, put_number};
 use super::recover::{self, Damage, Losses, Recovered};
-use super::snapshot::Image;
-use super::writer::{no_records, write_format};
+use super::snapshot::Snapshot;
+use super::writer::{empty_frame, write_format};
 use super::{FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
 use crate::history::HistoryLimits;
 
-/// How far the revision jumps beyond everything that can have been seen: a folder loses fewer writes than that,
-/// and a revision has room for billions of such jumps.
-const JUMP_BY: u64 = 1_000_000_000;
+/// Amount added to the latest known revision, like etcd's `--bump-revision`. It exceeds any plausible number of lost
+/// writes, and a `u64` allows billions of bumps.
+const REVISION_BUMP: u64 = 1_000_000_000;
 
-/// What files put aside begin with. Nothing reads them any more.
-const ASIDE: &str = "damaged-";
+/// Prefix of quarantined files. The store never reads them.
+const QUARANTINE_PREFIX: &str = "damaged-";
 
-/// Copied at once.
-const COPY: usize = 1 << 20;
+const COPY_CHUNK_BYTES: usize = 1 << 20;
 
-/// What a repair does, or would do.
+/// The result or plan of a repair.
 #[derive(Clone, Debug, Default)]
 pub struct Repair {
-    /// Where the folder is damaged: file, offset and what is wrong; absent if it is not.
+    /// The file, offset and cause of the corruption, if any.
     pub damage: Option<String>,
-    /// What is lost of the snapshot, if it is that which is damaged.
+    /// The losses from the snapshot, if it is corrupt.
     pub snapshot: Option<Losses>,
-    /// The newest revision that is kept.
+    /// The latest recovered revision.
     pub revision: u64,
-    /// How many objects are kept, of all tenants.
+    /// Number of recovered objects across all tenants.
     pub objects: u64,
-    /// Writes behind the damage of the log that can still be read. They are lost; there may be more.
+    /// Number of readable writes discarded after the corruption in the log. The actual loss may be higher.
     pub lost_writes: u64,
-    /// Bytes of the log behind its damage. They are lost.
+    /// Number of bytes discarded from the log.
     pub lost_bytes: u64,
-    /// The files that keep what is lost.
+    /// Paths of the quarantined copies of corrupt files.
     pub aside: Vec<String>,
-    /// The revision from which the store goes on, if it jumps.
+    /// The revision after the bump, if there is one.
     pub jumps_to: Option<u64>,
 }
 
-/// Looks at a folder and says what a repair of it would do.
+/// Plans a repair without modifying the directory.
 pub(super) async fn plan(files: &Arc<dyn Files>, restored: bool) -> Result<Repair, OpenError> {
-    Ok(survey(&**files, restored).await?.0)
+    Ok(inspect(&**files, restored).await?.0)
 }
 
-/// Repairs a folder. Done again after a crash, it goes on.
+/// Repairs the directory. It is safe to rerun after a crash.
 pub(super) async fn apply(files: &Arc<dyn Files>, restored: bool) -> Result<Repair, OpenError> {
     lock(&**files).await?;
-    let (repair, recovered, damage) = survey(&**files, restored).await?;
+    let (repair, recovered, damage) = inspect(&**files, restored).await?;
     let Some(target) = repair.jumps_to else { return Ok(repair) };
-    let done = put_aside_and_jump(&**files, &recovered, damage.as_ref(), target).await;
-    done.map_err(|source| OpenError::Io { action: "repair", path: files.path(""), source })?;
+    let result = quarantine_and_bump(&**files, &recovered, damage.as_ref(), target).await;
+    result.map_err(|source| OpenError::Io { action: "repair", path: files.path(""), source })?;
     Ok(repair)
 }
 
-async fn survey(files: &dyn Files, restored: bool) -> Result<(Repair, Recovered, Option<Damage>), OpenError> {
-    if recover::recognise(files).await?.is_none() {
+async fn inspect(files: &dyn Files, restored: bool) -> Result<(Repair, Recovered, Option<Damage>), OpenError> {
+    if recover::detect_format(files).await?.is_none() {
         return Err(OpenError::Format { path: files.path(FORMAT) });
     }
-    let (recovered, damage) = recover::load_what_is_right(files, HistoryLimits::default()).await?;
+    let (recovered, damage) = recover::load_valid_data(files, HistoryLimits::default()).await?;
     let report = &recovered.report;
     let mut repair = Repair { revision: report.revision, objects: report.objects, ..Repair::default() };
-    let mut newest = report.revision;
+    let mut latest = report.revision;
     if let Some(damage) = &damage {
-        repair.damage = Some(damage.what.clone());
+        repair.damage = Some(damage.description.clone());
         if let Some((name, losses)) = &damage.snapshot {
             repair.snapshot = Some(losses.clone());
-            repair.aside.push(files.path(&format!("{ASIDE}{name}")));
+            repair.aside.push(files.path(&format!("{QUARANTINE_PREFIX}{name}")));
         }
         for (name, offset) in &damage.lost {
             let read = async {
@@ -87,36 +86,36 @@ async fn survey(files: &dyn Files, restored: bool) -> Result<(Repair, Recovered,
             let found = frame::frames_in(&bytes);
             repair.lost_bytes += bytes.len() as u64;
             repair.lost_writes += found.iter().map(|header| u64::from(header.records)).sum::<u64>();
-            newest = found.iter().map(Header::last).fold(newest, u64::max);
-            repair.aside.push(files.path(&format!("{ASIDE}{name}")));
+            latest = found.iter().map(Header::last).fold(latest, u64::max);
+            repair.aside.push(files.path(&format!("{QUARANTINE_PREFIX}{name}")));
         }
     }
-    repair.jumps_to = (restored || damage.is_some()).then(|| newest + JUMP_BY);
+    repair.jumps_to = (restored || damage.is_some()).then(|| latest + REVISION_BUMP);
     Ok((repair, recovered, damage))
 }
 
-/// First the lost is copied, then it is cut off, from the end on: a crash in between leaves a damage that is
-/// repaired in the same way.
-async fn put_aside_and_jump(
+/// Copies the corrupt files, removes the lost data from newest to oldest, and bumps the revision. In this order, a
+/// crash leaves corruption that another repair can fix.
+async fn quarantine_and_bump(
     files: &dyn Files,
     recovered: &Recovered,
     damage: Option<&Damage>,
     target: u64,
 ) -> io::Result<()> {
-    // What is written from here on is of the present format.
+    // The writes below use the current format.
     write_format(files).await?;
     let lost = damage.map_or(&[][..], |damage| &damage.lost);
     let snapshot = damage.and_then(|damage| damage.snapshot.as_ref()).map(|(name, _)| name);
     for name in lost.iter().map(|(name, _)| name).chain(snapshot) {
-        copy(files, name, &format!("{ASIDE}{name}")).await?;
+        copy(files, name, &format!("{QUARANTINE_PREFIX}{name}")).await?;
     }
     files.sync_folder().await?;
     if snapshot.is_some() {
-        // It takes the place of the damaged one, or is newer than that, in one step. What the log says is in it,
-        // so that the segments so far are not read any more.
-        let image = Image::of(&recovered.state);
-        image.write(files, SNAPSHOT_TMP, &AtomicBool::new(false)).await?;
-        files.rename(SNAPSHOT_TMP, &snapshot_name(image.revision)).await?;
+        // The rename atomically replaces or supersedes the corrupt snapshot. The new snapshot includes the replayed
+        // log, so the existing segments become obsolete.
+        let rebuilt = Snapshot::capture(&recovered.state);
+        rebuilt.write(files, SNAPSHOT_TMP, &AtomicBool::new(false)).await?;
+        files.rename(SNAPSHOT_TMP, &snapshot_name(rebuilt.revision)).await?;
         files.sync_folder().await?;
     }
     for (name, offset) in lost.iter().rev() {
@@ -126,21 +125,21 @@ async fn put_aside_and_jump(
     }
     files.sync_folder().await?;
     let first = recovered.report.revision + 1;
-    let mut jump = frame::begin();
-    jump.push(JUMP);
-    put_number(&mut jump, target);
-    frame::seal(&mut jump, first, 1);
-    // The segment that goes on may be lost as a whole.
+    let mut bump = frame::new_buffer();
+    bump.push(BUMP);
+    put_number(&mut bump, target);
+    frame::finalize(&mut bump, first, 1);
+    // The active segment may have been lost entirely.
     if snapshot.is_none() && files.names().await?.contains(&recovered.log) {
         let mut log = files.append(&recovered.log, recovered.log_len).await?;
         log.truncate(recovered.log_len).await?;
-        log.write(&jump).await?;
+        log.write(&bump).await?;
         return log.sync().await;
     }
-    // It appears with its jump: without it, the folder would pass for one that is right.
+    // Create the segment and its bump record atomically. Without the bump, the directory would appear intact.
     let mut log = files.create(LOG_TMP).await?;
-    log.write(&no_records(first)).await?;
-    log.write(&jump).await?;
+    log.write(&empty_frame(first)).await?;
+    log.write(&bump).await?;
     log.sync().await?;
     files.rename(LOG_TMP, &log_name(first)).await?;
     files.sync_folder().await
@@ -150,7 +149,7 @@ async fn copy(files: &dyn Files, from: &str, to: &str) -> io::Result<()> {
     let mut copy = files.create(to).await?;
     let mut offset = 0;
     loop {
-        let bytes = files.read(from, offset, COPY).await?;
+        let bytes = files.read(from, offset, COPY_CHUNK_BYTES).await?;
         if bytes.is_empty() {
             return copy.sync().await;
         }
@@ -162,7 +161,7 @@ async fn copy(files: &dyn Files, from: &str, to: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conformance::{begin, body, key, noise, template};
+    use crate::conformance::{body, create_tenant, key, noise, template};
     use crate::embedded::simulated::{Disk, DiskFaults};
     use crate::{Embedded, Expect, Options, Revision, Store, StoreError, Tenant, WatchScope, Write};
 
@@ -170,12 +169,12 @@ mod tests {
         Embedded::open_on(Arc::new(disk.clone()), Options::default()).await
     }
 
-    /// A disk with a snapshot and a segment of several writes; the segment, and where its frames begin.
-    async fn worn() -> (Disk, String, Vec<usize>) {
+    /// Returns a disk with a snapshot and a log segment of several writes, the segment's name and its frame offsets.
+    async fn disk_with_log() -> (Disk, String, Vec<usize>) {
         let disk = Disk::default();
         let small = Options { snapshot_after_bytes: 400, ..Options::default() };
         let store = Embedded::open_on(Arc::new(disk.clone()), small).await.expect("opens");
-        begin(&store, "t").await;
+        create_tenant(&store, "t").await;
         for name in 0..5 {
             put(&store, &format!("{name:02}")).await;
         }
@@ -186,21 +185,21 @@ mod tests {
         }
         store.close().await;
         let segment = store_segment(&disk).await;
-        let bytes = disk.bytes(&segment).expect("is there");
-        let begins = begins(&bytes);
-        (disk, segment, begins)
+        let bytes = disk.bytes(&segment).expect("exists");
+        let offsets = frame_offsets(&bytes);
+        (disk, segment, offsets)
     }
 
-    /// Where the frames of a whole file begin.
-    fn begins(bytes: &[u8]) -> Vec<usize> {
-        let mut begins = vec![0];
-        while begins[begins.len() - 1] < bytes.len() {
-            let at = begins[begins.len() - 1];
+    /// Returns the offset of each frame in an intact file.
+    fn frame_offsets(bytes: &[u8]) -> Vec<usize> {
+        let mut offsets = vec![0];
+        while offsets[offsets.len() - 1] < bytes.len() {
+            let at = offsets[offsets.len() - 1];
             let length = u32::from_le_bytes(bytes[at + 8..at + 12].try_into().expect("four bytes"));
-            begins.push(at + frame::HEADER + length as usize);
+            offsets.push(at + frame::HEADER_LEN + length as usize);
         }
-        begins.pop();
-        begins
+        offsets.pop();
+        offsets
     }
 
     async fn store_segment(disk: &Disk) -> String {
@@ -217,92 +216,92 @@ mod tests {
         Arc::new(disk.clone())
     }
 
-    fn broken(disk: &Disk, segment: &str, at: usize) -> (Disk, Vec<u8>) {
-        let broken = disk.after_exit();
-        let mut bytes = disk.bytes(segment).expect("is there");
+    fn corrupt_frame(disk: &Disk, segment: &str, at: usize) -> (Disk, Vec<u8>) {
+        let corrupt = disk.after_exit();
+        let mut bytes = disk.bytes(segment).expect("exists");
         bytes[at + 20] ^= 0x55;
-        broken.set_bytes(segment, bytes.clone());
-        (broken, bytes)
+        corrupt.set_bytes(segment, bytes.clone());
+        (corrupt, bytes)
     }
 
     #[tokio::test]
-    async fn what_is_right_is_kept_the_rest_put_aside_and_the_revision_jumps() {
-        let (disk, segment, begins) = worn().await;
-        let whole = open(&disk.after_exit()).await.expect("opens").report().clone();
-        assert!(begins.len() > 4 && whole.snapshot.is_some(), "there is something to break: {begins:?}");
-        for (index, at) in begins[..begins.len() - 1].iter().enumerate() {
-            let (broken, bytes) = broken(&disk, &segment, *at);
-            assert!(matches!(open(&broken).await, Err(OpenError::Damaged { .. })));
-            let planned = plan(&files(&broken), false).await.expect("can be repaired");
-            assert_eq!(broken.bytes(&segment).expect("is there"), bytes, "a plan changes nothing");
-            let repair = apply(&files(&broken), false).await.expect("repairs");
-            assert_eq!(format!("{repair:?}"), format!("{planned:?}"), "it does what it said");
-            // The frame that is broken holds a write nobody can count; that of the segment's head holds none.
+    async fn truncates_and_quarantines_corrupt_log() {
+        let (disk, segment, offsets) = disk_with_log().await;
+        let intact = open(&disk.after_exit()).await.expect("opens").report().clone();
+        assert!(offsets.len() > 4 && intact.snapshot.is_some(), "fixture is too small: {offsets:?}");
+        for (index, at) in offsets[..offsets.len() - 1].iter().enumerate() {
+            let (corrupt, bytes) = corrupt_frame(&disk, &segment, *at);
+            assert!(matches!(open(&corrupt).await, Err(OpenError::Damaged { .. })));
+            let planned = plan(&files(&corrupt), false).await.expect("can be repaired");
+            assert_eq!(corrupt.bytes(&segment).expect("exists"), bytes, "a plan changes nothing");
+            let repair = apply(&files(&corrupt), false).await.expect("repairs");
+            assert_eq!(format!("{repair:?}"), format!("{planned:?}"), "the repair matches its plan");
+            // The write in the corrupt frame cannot be counted. The segment's header frame contains no write.
             let kept = repair.objects as usize;
             assert_eq!(repair.lost_writes as usize + kept + usize::from(index > 0), 12, "frame {index}");
             assert_eq!(repair.lost_bytes as usize, bytes.len() - at);
-            assert_eq!(broken.bytes(&format!("damaged-{segment}")).expect("is put aside"), bytes);
+            assert_eq!(corrupt.bytes(&format!("damaged-{segment}")).expect("quarantined copy exists"), bytes);
 
-            let store = open(&broken).await.expect("opens");
+            let store = open(&corrupt).await.expect("opens");
             assert_eq!(store.report().objects, repair.objects);
-            let target = Revision(repair.jumps_to.expect("something is lost"));
-            assert!(target.0 > whole.revision + JUMP_BY / 2);
-            assert_eq!(store.revision().await.expect("answers"), target);
-            let stale = store.watch(WatchScope::All, Revision(whole.revision)).await;
+            let target = Revision(repair.jumps_to.expect("revision is bumped"));
+            assert!(target.0 > intact.revision + REVISION_BUMP / 2);
+            assert_eq!(store.revision().await.expect("read succeeds"), target);
+            let stale = store.watch(WatchScope::All, Revision(intact.revision)).await;
             assert!(matches!(stale, Err(StoreError::Compacted { .. })), "{stale:?}");
             assert_eq!(put(&store, "after").await, Revision(target.0 + 1));
             store.close().await;
-            assert_eq!(open(&broken).await.expect("opens").report().objects, repair.objects + 1);
-            let again = apply(&files(&broken), false).await.expect("has nothing to do");
-            assert_eq!((again.damage, again.jumps_to), (None, None));
+            assert_eq!(open(&corrupt).await.expect("opens").report().objects, repair.objects + 1);
+            let second_repair = apply(&files(&corrupt), false).await.expect("has nothing to do");
+            assert_eq!((second_repair.damage, second_repair.jumps_to), (None, None));
         }
     }
 
     #[tokio::test]
-    async fn a_power_cut_in_a_repair_leaves_what_can_be_repaired() {
-        let (disk, segment, begins) = worn().await;
-        let (broken, bytes) = broken(&disk, &segment, begins[2]);
-        let whole = broken.after_exit();
-        apply(&files(&whole), false).await.expect("repairs");
-        for cut in 1..=whole.operations() {
+    async fn log_repair_resumes_after_power_failure() {
+        let (disk, segment, offsets) = disk_with_log().await;
+        let (corrupt, bytes) = corrupt_frame(&disk, &segment, offsets[2]);
+        let intact = corrupt.after_exit();
+        apply(&files(&intact), false).await.expect("repairs");
+        for cut in 1..=intact.operations() {
             for seed in 0..4 {
-                let disk = broken.after_exit();
+                let disk = corrupt.after_exit();
                 disk.set_faults(DiskFaults { cut_at: Some(cut), ..DiskFaults::default() });
                 drop(apply(&files(&disk), false).await);
                 let found = disk.after_power_cut(cut * 7 + seed);
-                let repair = apply(&files(&found), false).await.expect("goes on");
+                let repair = apply(&files(&found), false).await.expect("repair resumes");
                 let store = open(&found).await.expect("opens");
                 assert_eq!(store.report().objects, repair.objects, "cut at {cut}");
-                let kept = found.bytes(&format!("damaged-{segment}")).expect("is put aside");
+                let kept = found.bytes(&format!("damaged-{segment}")).expect("quarantined copy exists");
                 assert_eq!(kept, bytes, "cut at {cut}");
             }
         }
     }
 
     #[tokio::test]
-    async fn a_missing_segment_is_begun_anew_and_a_restored_folder_only_jumps() {
-        let (disk, segment, _) = worn().await;
-        let gone = disk.after_exit();
-        Files::remove(&gone, &segment).await.expect("removes");
-        let repair = apply(&files(&gone), false).await.expect("repairs");
+    async fn repairs_missing_segment_and_restored_backup() {
+        let (disk, segment, _) = disk_with_log().await;
+        let without_segment = disk.after_exit();
+        Files::remove(&without_segment, &segment).await.expect("removes");
+        let repair = apply(&files(&without_segment), false).await.expect("repairs");
         assert!(repair.damage.is_some_and(|damage| damage.ends_with("the file is missing")));
-        assert_eq!(open(&gone).await.expect("opens").report().objects, repair.objects);
+        assert_eq!(open(&without_segment).await.expect("opens").report().objects, repair.objects);
 
         let restored = disk.after_exit();
-        let repair = apply(&files(&restored), true).await.expect("jumps");
+        let repair = apply(&files(&restored), true).await.expect("revision is bumped");
         assert_eq!((repair.damage, repair.aside.len(), repair.objects), (None, 0, 12));
         let store = open(&restored).await.expect("opens");
-        assert_eq!(store.revision().await.expect("answers").0, repair.jumps_to.expect("jumps"));
+        assert_eq!(store.revision().await.expect("read succeeds").0, repair.jumps_to.expect("revision is bumped"));
         assert_eq!(store.report().objects, 12);
         let foreign = plan(&files(&Disk::default()), false).await;
         assert!(matches!(foreign, Err(OpenError::Format { .. })), "{foreign:?}");
     }
 
-    /// How many objects the folders below have in their snapshot, and how many more in the log.
-    const OLD: usize = 12;
-    const NEW: usize = 3;
+    /// Number of fixture objects in the snapshot.
+    const SNAPSHOT_OBJECTS: usize = 12;
+    const LOG_OBJECTS: usize = 3;
 
-    /// By turns one that is held as it is and one that is packed to half.
+    /// Returns a payload that is incompressible for even numbers and compresses to half for odd ones.
     fn text(name: usize) -> String {
         let noise = noise(60_000, name as u64);
         format!("{name:02}-{}", noise.repeat(1 + name % 2))
@@ -312,42 +311,41 @@ mod tests {
         format!("{name:02}")
     }
 
-    /// A disk with a snapshot of several frames, behind which the log has new objects, one that was changed and
-    /// one that was deleted; the snapshot's name, and where its frames begin. `remembers`: so many of the writes
-    /// are in the snapshot's history too.
-    async fn large(remembers: usize) -> (Disk, String, Vec<usize>) {
+    /// Returns a disk with a multi-frame snapshot, the snapshot's name and its frame offsets. The log after it has
+    /// creates, one update and one delete. The snapshot's history has up to `history_len` events.
+    async fn disk_with_snapshot(history_len: usize) -> (Disk, String, Vec<usize>) {
         let disk = Disk::default();
-        let history = HistoryLimits { events: remembers, ..HistoryLimits::default() };
-        let whole = Options { history, snapshot_after_bytes: 1, ..Options::default() };
+        let history = HistoryLimits { events: history_len, ..HistoryLimits::default() };
+        let eager_snapshots = Options { history, snapshot_after_bytes: 1, ..Options::default() };
         let store = Embedded::open_on(Arc::new(disk.clone()), Options { history, ..Options::default() }).await;
         let store = store.expect("opens");
-        begin(&store, "t").await;
-        for number in 0..OLD {
+        create_tenant(&store, "t").await;
+        for number in 0..SNAPSHOT_OBJECTS {
             put_text(&store, number, &text(number), Expect::Absent).await;
         }
         store.close().await;
-        let store = Embedded::open_on(Arc::new(disk.clone()), whole).await.expect("opens");
-        // What is written asks for the snapshot.
-        begin(&store, "second").await;
+        let store = Embedded::open_on(Arc::new(disk.clone()), eager_snapshots).await.expect("opens");
+        // This write triggers the snapshot.
+        create_tenant(&store, "second").await;
         while !disk.names().await.expect("lists").iter().any(|name| name.starts_with("snapshot-")) {
             tokio::task::yield_now().await;
         }
         store.close().await;
         let store = open(&disk).await.expect("opens");
-        for number in OLD..OLD + NEW {
+        for number in SNAPSHOT_OBJECTS..SNAPSHOT_OBJECTS + LOG_OBJECTS {
             put_text(&store, number, &text(number), Expect::Absent).await;
         }
-        let first = store.get(&key("t", "a", &name(0))).await.expect("answers").expect("is there");
+        let first = store.get(&key("t", "a", &name(0))).await.expect("read succeeds").expect("exists");
         put_text(&store, 0, "changed", Expect::Revision(first.revision)).await;
-        let second = store.get(&key("t", "a", &name(1))).await.expect("answers").expect("is there");
+        let second = store.get(&key("t", "a", &name(1))).await.expect("read succeeds").expect("exists");
         let delete = Write::Delete { key: key("t", "a", &name(1)), expect: second.revision, last: None };
         store.commit(delete).await.expect("deletes");
         store.close().await;
         let names = disk.names().await.expect("lists");
         let snapshot = names.into_iter().find(|name| name.starts_with("snapshot-")).expect("a snapshot");
-        let bytes = disk.bytes(&snapshot).expect("is there");
-        let begins = begins(&bytes);
-        (disk, snapshot, begins)
+        let bytes = disk.bytes(&snapshot).expect("exists");
+        let offsets = frame_offsets(&bytes);
+        (disk, snapshot, offsets)
     }
 
     async fn put_text(store: &Embedded, number: usize, text: &str, expect: Expect) {
@@ -355,14 +353,14 @@ mod tests {
         store.commit(write).await.expect("writes");
     }
 
-    /// The numbers of the objects that are there; each has to be as it was last written.
+    /// Returns the numbers of the surviving objects and asserts that each has its latest content.
     async fn kept(store: &Embedded) -> Vec<usize> {
         let mut kept = Vec::new();
-        for number in 0..OLD + NEW {
-            if let Some(entry) = store.get(&key("t", "a", &name(number))).await.expect("answers") {
-                let wanted = if number == 0 { "changed".to_owned() } else { text(number) };
+        for number in 0..SNAPSHOT_OBJECTS + LOG_OBJECTS {
+            if let Some(entry) = store.get(&key("t", "a", &name(number))).await.expect("read succeeds") {
+                let expected = if number == 0 { "changed".to_owned() } else { text(number) };
                 let body = String::from_utf8_lossy(&entry.body()).into_owned();
-                assert!(body.contains(&format!("\"{wanted}\"")), "{number} is another one");
+                assert!(body.contains(&format!("\"{expected}\"")), "{number} has unexpected content");
                 kept.push(number);
             }
         }
@@ -370,126 +368,136 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_a_damaged_snapshot_all_frames_but_the_broken_one_are_kept() {
-        for remembers in [1, 6, 1000] {
-            let (disk, snapshot, begins) = large(remembers).await;
-            assert!(begins.len() > 2, "there are frames to lose: {begins:?}");
-            let whole = open(&disk.after_exit()).await.expect("opens").report().clone();
-            let mut most = 0;
-            for at in &begins {
-                let (broken, bytes) = broken(&disk, &snapshot, *at + 4);
-                assert!(matches!(open(&broken).await, Err(OpenError::Damaged { .. })));
-                let planned = plan(&files(&broken), false).await.expect("can be repaired");
-                assert_eq!(broken.bytes(&snapshot).expect("is there"), bytes, "a plan changes nothing");
-                let repair = apply(&files(&broken), false).await.expect("repairs");
-                assert_eq!(format!("{repair:?}"), format!("{planned:?}"), "it does what it said");
-                assert_eq!(broken.bytes(&format!("damaged-{snapshot}")).expect("is put aside"), bytes);
+    async fn keeps_valid_frames_of_corrupt_snapshot() {
+        for history_len in [1, 6, 1000] {
+            let (disk, snapshot, offsets) = disk_with_snapshot(history_len).await;
+            assert!(offsets.len() > 2, "fixture has too few frames: {offsets:?}");
+            let intact = open(&disk.after_exit()).await.expect("opens").report().clone();
+            let mut max_kept = 0;
+            for at in &offsets {
+                let (corrupt, bytes) = corrupt_frame(&disk, &snapshot, *at + 4);
+                assert!(matches!(open(&corrupt).await, Err(OpenError::Damaged { .. })));
+                let planned = plan(&files(&corrupt), false).await.expect("can be repaired");
+                assert_eq!(corrupt.bytes(&snapshot).expect("exists"), bytes, "a plan changes nothing");
+                let repair = apply(&files(&corrupt), false).await.expect("repairs");
+                assert_eq!(format!("{repair:?}"), format!("{planned:?}"), "the repair matches its plan");
+                assert_eq!(corrupt.bytes(&format!("damaged-{snapshot}")).expect("quarantined copy exists"), bytes);
 
-                let store = open(&broken).await.expect("opens");
+                let store = open(&corrupt).await.expect("opens");
                 let kept = kept(&store).await;
                 assert_eq!(kept.len() as u64, repair.objects);
-                assert!([0, OLD, OLD + NEW - 1].iter().all(|number| kept.contains(number)), "the log counts: {kept:?}");
-                assert!(!kept.contains(&1), "it was deleted later");
-                let losses = repair.snapshot.expect("it is the snapshot");
-                // The first and the second are changed and deleted later, so they may be lost without a trace.
-                let missing = OLD + NEW - 1 - kept.len();
+                assert!(
+                    [0, SNAPSHOT_OBJECTS, SNAPSHOT_OBJECTS + LOG_OBJECTS - 1]
+                        .iter()
+                        .all(|number| kept.contains(number)),
+                    "log writes must survive: {kept:?}"
+                );
+                assert!(!kept.contains(&1), "the log deletes this object");
+                let losses = repair.snapshot.expect("snapshot losses are reported");
+                // The log updates object 0 and deletes object 1, so losing them from the snapshot has no visible
+                // effect.
+                let missing = SNAPSHOT_OBJECTS + LOG_OBJECTS - 1 - kept.len();
                 if let Some(lost) = losses.objects {
                     let lost = lost as usize;
                     assert!((missing..=missing + 2).contains(&lost), "{lost} lost, {missing} missing");
                     assert_eq!(lost > 0, !losses.gaps.is_empty(), "{losses:?}");
                 }
-                most = most.max(kept.len());
-                let target = repair.jumps_to.expect("something may be lost");
-                assert!(target > whole.revision + JUMP_BY / 2);
-                assert_eq!(store.revision().await.expect("answers").0, target);
+                max_kept = max_kept.max(kept.len());
+                let target = repair.jumps_to.expect("revision is bumped");
+                assert!(target > intact.revision + REVISION_BUMP / 2);
+                assert_eq!(store.revision().await.expect("read succeeds").0, target);
                 put(&store, "after").await;
                 store.close().await;
-                assert_eq!(open(&broken).await.expect("opens").report().objects, repair.objects + 1);
-                let again = apply(&files(&broken), false).await.expect("has nothing to do");
-                assert_eq!((again.damage, again.jumps_to), (None, None));
+                assert_eq!(open(&corrupt).await.expect("opens").report().objects, repair.objects + 1);
+                let second_repair = apply(&files(&corrupt), false).await.expect("has nothing to do");
+                assert_eq!((second_repair.damage, second_repair.jumps_to), (None, None));
             }
-            assert!(most >= (OLD + NEW) / 2, "at most {most} were kept, of {remembers} remembered");
+            assert!(
+                max_kept >= (SNAPSHOT_OBJECTS + LOG_OBJECTS) / 2,
+                "at most {max_kept} objects survived with a history of {history_len} events"
+            );
         }
     }
 
-    /// The number of bytes that `number` takes as records have it, and how it is written.
-    fn written(number: u64) -> Vec<u8> {
+    fn leb128(number: u64) -> Vec<u8> {
         let mut out = Vec::new();
         put_number(&mut out, number);
         out
     }
 
     #[tokio::test]
-    async fn a_packed_object_that_is_not_what_it_says_is_damage_although_the_checksum_is_right() {
+    async fn detects_wrong_uncompressed_length_despite_valid_checksum() {
         let disk = Disk::default();
         let store = open(&disk).await.expect("opens");
-        begin(&store, "t").await;
+        create_tenant(&store, "t").await;
         put(&store, "before").await;
         let text = "x".repeat(200_000);
         put_text(&store, 0, &text, Expect::Absent).await;
         store.close().await;
         let log = store_segment(&disk).await;
-        let bytes = disk.bytes(&log).expect("is there");
-        let begins = begins(&bytes);
-        // The last one is the seal.
-        let frame = begins[begins.len() - 2];
-        let packed = &bytes[frame..begins[begins.len() - 1]];
-        assert!(packed.len() < 2_000, "it is packed: {}", packed.len());
-        let len = written(body(&text).bytes.len() as u64);
-        let at = packed.windows(len.len()).position(|bytes| bytes == len).expect("says how long it is");
-        for wrong in [written(200_001), written(0x1f_ffff), written(1 << 20), vec![0x80, 0x80, 0], vec![0xff, 0x80, 0]]
-        {
-            assert_eq!(wrong.len(), len.len(), "nothing else moves");
-            let mut frame_bytes = packed.to_vec();
+        let bytes = disk.bytes(&log).expect("exists");
+        let offsets = frame_offsets(&bytes);
+        // The last frame is the seal.
+        let frame = offsets[offsets.len() - 2];
+        let compressed = &bytes[frame..offsets[offsets.len() - 1]];
+        assert!(compressed.len() < 2_000, "expected a compressed frame, got {} bytes", compressed.len());
+        let len = leb128(body(&text).bytes.len() as u64);
+        let at = compressed
+            .windows(len.len())
+            .position(|bytes| bytes == len)
+            .expect("the frame contains the uncompressed length");
+        for wrong in [leb128(200_001), leb128(0x1f_ffff), leb128(1 << 20), vec![0x80, 0x80, 0], vec![0xff, 0x80, 0]] {
+            assert_eq!(wrong.len(), len.len(), "the frame length must not change");
+            let mut frame_bytes = compressed.to_vec();
             frame_bytes[at..at + len.len()].copy_from_slice(&wrong);
-            let first = u64::from_le_bytes(packed[16..24].try_into().expect("eight bytes"));
-            frame::seal(&mut frame_bytes, first, 1);
-            let broken = disk.after_exit();
-            broken.set_bytes(&log, [&bytes[..frame], &frame_bytes, &bytes[frame + packed.len()..]].concat());
-            let error = open(&broken).await.expect_err("is damaged").to_string();
-            assert!(error.contains(&format!("damaged at byte {frame}: its records make no sense")), "{error}");
-            let repair = apply(&files(&broken), false).await.expect("repairs");
+            let first = u64::from_le_bytes(compressed[16..24].try_into().expect("eight bytes"));
+            frame::finalize(&mut frame_bytes, first, 1);
+            let corrupt = disk.after_exit();
+            corrupt.set_bytes(&log, [&bytes[..frame], &frame_bytes, &bytes[frame + compressed.len()..]].concat());
+            let error = open(&corrupt).await.expect_err("is damaged").to_string();
+            assert!(error.contains(&format!("damaged at byte {frame}: invalid records")), "{error}");
+            let repair = apply(&files(&corrupt), false).await.expect("repairs");
             assert_eq!((repair.objects, repair.lost_writes), (1, 1));
-            let store = open(&broken).await.expect("opens");
-            assert!(store.get(&key("t", "a", "before")).await.expect("answers").is_some());
+            let store = open(&corrupt).await.expect("opens");
+            assert!(store.get(&key("t", "a", "before")).await.expect("read succeeds").is_some());
         }
     }
 
     #[tokio::test]
-    async fn whatever_byte_of_a_packed_object_rots_it_is_damage_or_a_torn_end_and_never_another_object() {
-        let (disk, segment, begins) = worn().await;
+    async fn detects_bit_flips_in_compressed_objects() {
+        let (disk, segment, offsets) = disk_with_log().await;
         let store = open(&disk).await.expect("opens");
         put_text(&store, 40, &"x".repeat(100_000), Expect::Absent).await;
         put(&store, "after").await;
         store.close().await;
         let segment = store_segment(&disk).await.max(segment);
-        let bytes = disk.bytes(&segment).expect("is there");
-        let frame = begins[begins.len() - 1];
+        let bytes = disk.bytes(&segment).expect("exists");
+        let frame = offsets[offsets.len() - 1];
         let length = u32::from_le_bytes(bytes[frame + 8..frame + 12].try_into().expect("four bytes")) as usize;
-        for at in frame..frame + frame::HEADER + length {
-            let broken = disk.after_exit();
+        for at in frame..frame + frame::HEADER_LEN + length {
+            let corrupt = disk.after_exit();
             let mut bytes = bytes.clone();
             bytes[at] ^= 0x10;
-            broken.set_bytes(&segment, bytes);
-            assert!(matches!(open(&broken).await, Err(OpenError::Damaged { .. })), "byte {at}");
+            corrupt.set_bytes(&segment, bytes);
+            assert!(matches!(open(&corrupt).await, Err(OpenError::Damaged { .. })), "byte {at}");
         }
     }
 
     async fn instantiate(store: &Embedded, tenant: &str) {
         let write = Write::Instantiate { tenant: Tenant::logical(tenant), template: template() };
-        store.commit(write).await.expect("begins");
+        store.commit(write).await.expect("creates the tenant");
     }
 
-    /// A disk whose snapshot, of one frame, has a template that the log behind it begins more tenants with, one of
-    /// which goes again; the snapshot's name.
-    async fn templated() -> (Disk, String) {
+    /// Returns a disk and the name of its single-frame snapshot, which contains a template. The log creates three more
+    /// tenants from that template and drops one of them.
+    async fn disk_with_template() -> (Disk, String) {
         let disk = Disk::default();
         let store = open(&disk).await.expect("opens");
         instantiate(&store, "first").await;
         store.close().await;
-        let at_once = Options { snapshot_after_bytes: 1, ..Options::default() };
-        let store = Embedded::open_on(Arc::new(disk.clone()), at_once).await.expect("opens");
-        begin(&store, "bare").await;
+        let eager_snapshots = Options { snapshot_after_bytes: 1, ..Options::default() };
+        let store = Embedded::open_on(Arc::new(disk.clone()), eager_snapshots).await.expect("opens");
+        create_tenant(&store, "bare").await;
         while !disk.names().await.expect("lists").iter().any(|name| name.starts_with("snapshot-")) {
             tokio::task::yield_now().await;
         }
@@ -507,43 +515,46 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tenant_whose_template_is_lost_keeps_its_key_space_and_what_it_misses_is_told() {
-        let (disk, snapshot) = templated().await;
-        let (broken, _) = broken(&disk, &snapshot, 4);
-        let repair = apply(&files(&broken), false).await.expect("repairs");
-        let gaps = repair.snapshot.expect("it is the snapshot").gaps;
-        let told: Vec<_> = gaps.iter().filter(|gap| gap.starts_with("all that")).map(String::as_str).collect();
-        let wanted = ["all that template three gave tenant second", "all that template three gave tenant third"];
-        assert_eq!(told, wanted, "{gaps:?}");
+    async fn reports_lost_template_and_keeps_its_tenants() {
+        let (disk, snapshot) = disk_with_template().await;
+        let (corrupt, _) = corrupt_frame(&disk, &snapshot, 4);
+        let repair = apply(&files(&corrupt), false).await.expect("repairs");
+        let gaps = repair.snapshot.expect("snapshot losses are reported").gaps;
+        let reported: Vec<_> = gaps.iter().filter(|gap| gap.starts_with("objects from")).map(String::as_str).collect();
+        let expected = ["objects from template three in tenant second", "objects from template three in tenant third"];
+        assert_eq!(reported, expected, "{gaps:?}");
 
-        let store = open(&broken).await.expect("opens");
-        let tenants = store.tenants().await.expect("answers");
-        assert_eq!(tenants, ["second", "third"].map(Tenant::logical), "one is gone, and the snapshot's are lost");
-        assert!(store.get(&key("second", "a", "own")).await.expect("answers").is_some());
+        let store = open(&corrupt).await.expect("opens");
+        let tenants = store.tenants().await.expect("read succeeds");
+        assert_eq!(tenants, ["second", "third"].map(Tenant::logical), "only live tenants from the log survive");
+        assert!(store.get(&key("second", "a", "own")).await.expect("read succeeds").is_some());
         let write = Write::Put { key: key("third", "a", "own"), expect: Expect::Absent, body: body("own") };
-        store.commit(write).await.expect("the key space takes writes");
-        // The template is not known any more, so that it is written down again with the next tenant.
+        store.commit(write).await.expect("the tenant is writable");
+        // The store has lost the template, so it logs it again for the next tenant.
         instantiate(&store, "fourth").await;
         store.close().await;
-        assert_eq!(open(&broken).await.expect("opens").report().objects, 2 + 3);
+        assert_eq!(open(&corrupt).await.expect("opens").report().objects, 2 + 3);
     }
 
     #[tokio::test]
-    async fn a_power_cut_while_a_snapshot_is_rescued_leaves_what_can_be_repaired() {
-        let (disk, snapshot, begins) = large(6).await;
-        let (broken, bytes) = broken(&disk, &snapshot, begins[1] + 4);
-        let whole = broken.after_exit();
-        let expected = apply(&files(&whole), false).await.expect("repairs").objects;
-        for cut in 1..=whole.operations() {
-            let disk = broken.after_exit();
+    async fn snapshot_repair_resumes_after_power_failure() {
+        let (disk, snapshot, offsets) = disk_with_snapshot(6).await;
+        let (corrupt, bytes) = corrupt_frame(&disk, &snapshot, offsets[1] + 4);
+        let intact = corrupt.after_exit();
+        let expected = apply(&files(&intact), false).await.expect("repairs").objects;
+        for cut in 1..=intact.operations() {
+            let disk = corrupt.after_exit();
             disk.set_faults(DiskFaults { cut_at: Some(cut), ..DiskFaults::default() });
             drop(apply(&files(&disk), false).await);
             let found = disk.after_power_cut(cut * 7);
-            let repair = apply(&files(&found), false).await.expect("goes on");
+            let repair = apply(&files(&found), false).await.expect("repair resumes");
             let store = open(&found).await.expect("opens");
             assert_eq!((repair.objects, store.report().objects), (expected, expected), "cut at {cut}");
-            assert!(store.revision().await.expect("answers").0 > JUMP_BY, "cut at {cut}: it jumped");
-            let aside = found.bytes(&format!("damaged-{snapshot}")).expect("is put aside");
+            assert!(
+                store.revision().await.expect("read succeeds").0 > REVISION_BUMP,
+                "cut at {cut}: revision was not bumped"
+            );
+            let aside = found.bytes(&format!("damaged-{snapshot}")).expect("quarantined copy exists");
             assert_eq!(aside, bytes, "cut at {cut}");
         }
     }

@@ -1,10 +1,10 @@
-//! What can be had of a snapshot that is damaged: the objects of all frames that are right, and where some are
-//! missing. The history is let go: after a repair nobody may go on from it anyway.
+//! Recovers the objects in the valid frames of a corrupt snapshot and reports the gaps. The history is discarded,
+//! because watches cannot resume after a repair.
 //!
-//! Records refer to what earlier frames said: the collection that objects belong to (repeated in each frame, but
-//! not in snapshots of older versions), entries by number, templates by name. What can no longer be known for
-//! certain is left out: entries are numbered by their order, so that all behind the first lost frame that may have
-//! had some are nobody's, and a wrong header, which would say how many those were, is not believed.
+//! Records depend on earlier frames for their collection, for shared entries and for templates. (Each frame repeats the
+//! collection, except in snapshots from older releases.) A record is skipped if its context is uncertain. In
+//! particular, shared entries are indexed by position and the record count in a corrupt header cannot be trusted, so
+//! all shared entries after the first lost frame are unusable.
 
 use std::io;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use crate::history::HistoryLimits;
 use crate::state::State;
 use crate::{Entry, Resource, Tenant};
 
-/// Gaps that are told, at most: more help nobody.
-pub(super) const GAPS: usize = 20;
+/// Maximum number of gaps to report, to keep the output readable.
+pub(super) const MAX_REPORTED_GAPS: usize = 20;
 
-/// What was saved of a damaged snapshot.
+/// The data recovered from a corrupt snapshot.
 #[derive(Debug)]
 pub(super) struct Rescued {
     pub(super) state: State,
-    /// Objects that the snapshot had and that are not there; absent if its end, where they are counted, is lost.
+    /// Number of lost objects, or `None` if the trailer with the object count was lost.
     pub(super) lost_objects: Option<u64>,
-    /// Bytes of frames that are not right.
+    /// Total size of the invalid frames.
     pub(super) lost_bytes: u64,
-    /// Where objects are missing, each place in words.
+    /// Descriptions of the missing key ranges.
     pub(super) gaps: Vec<String>,
 }
 
-/// Reads all that is right of the snapshot `name`, which is of `revision`.
+/// Loads the valid frames of the snapshot `name`, taken at `revision`.
 pub(super) async fn rescue(files: &dyn Files, name: &str, revision: u64, limits: HistoryLimits) -> io::Result<Rescued> {
     let mut frames = Frames::new(files, name);
     let mut salvage = Salvage::new(revision, limits);
@@ -39,26 +39,26 @@ pub(super) async fn rescue(files: &dyn Files, name: &str, revision: u64, limits:
     loop {
         let offset = frames.offset();
         if let Some((header, payload)) = frames.next().await? {
-            let numbered = salvage.shared.len();
+            let shared_len = salvage.shared.len();
             if header.first == revision && salvage.load(Input(payload), header.records).is_some() {
                 continue;
             }
-            // Its checksum is right, so the file was written wrong; the rest of the frame is not to be trusted, nor
-            // the numbers that it gave.
-            salvage.shared.truncate(numbered);
+            // The checksum matches, so the frame was written incorrectly. Discard the rest of it and the shared entries
+            // that it defined.
+            salvage.shared.truncate(shared_len);
             lost_bytes += frames.offset() - offset;
             salvage.skip();
             continue;
         }
-        let passed = frames.resync().await?;
-        if passed == 0 {
+        let skipped = frames.resync().await?;
+        if skipped == 0 {
             break;
         }
-        lost_bytes += passed;
+        lost_bytes += skipped;
         salvage.skip();
     }
-    if let Some(after) = salvage.open.take() {
-        salvage.tell(format!("after {after}"));
+    if let Some(after) = salvage.gap_start.take() {
+        salvage.report_gap(format!("after {after}"));
     }
     let Salvage { state, expected, objects, gaps, .. } = salvage;
     let lost_objects = expected.map(|expected| expected.saturating_sub(objects));
@@ -68,15 +68,15 @@ pub(super) async fn rescue(files: &dyn Files, name: &str, revision: u64, limits:
 #[derive(Debug)]
 struct Salvage {
     state: State,
-    /// Entries by number, as far as nothing before them is lost.
+    /// The shared entries before the first lost frame, by index.
     shared: Vec<Arc<Entry>>,
-    /// Whether the next entry has the next number: false once entries with numbers may have been lost.
-    numbering: bool,
-    place: Option<(Tenant, Resource)>,
-    /// The last object that was read, in words.
+    /// False once a frame is lost, because the indexes of later shared entries are then unknown.
+    indexes_valid: bool,
+    collection: Option<(Tenant, Resource)>,
+    /// Description of the last recovered object.
     last: String,
-    /// Something is missing behind this object, and none has been read since.
-    open: Option<String>,
+    /// The object before the current gap. The next recovered object closes the gap.
+    gap_start: Option<String>,
     gaps: Vec<String>,
     objects: u64,
     expected: Option<u64>,
@@ -87,21 +87,21 @@ impl Salvage {
         Salvage {
             state: State::new(revision, limits),
             shared: Vec::new(),
-            numbering: true,
-            place: None,
-            last: "the begin".to_owned(),
-            open: None,
+            indexes_valid: true,
+            collection: None,
+            last: "the start of the snapshot".to_owned(),
+            gap_start: None,
             gaps: Vec::new(),
             objects: 0,
             expected: None,
         }
     }
 
-    /// A frame, or more than one, is missing here.
+    /// Records that one or more frames are missing at the current position.
     fn skip(&mut self) {
-        self.numbering = false;
-        self.place = None;
-        self.open.get_or_insert_with(|| self.last.clone());
+        self.indexes_valid = false;
+        self.collection = None;
+        self.gap_start.get_or_insert_with(|| self.last.clone());
     }
 
     fn load(&mut self, mut input: Input<'_>, records: u32) -> Option<()> {
@@ -119,14 +119,14 @@ impl Salvage {
                 input.number()?;
             }
             TEMPLATE => {
-                let seed = Arc::new(input.template()?);
-                self.number(&seed.entries);
-                self.state.seeds.insert(seed.id.clone(), seed);
+                let template = Arc::new(input.template()?);
+                self.add_shared(&template.entries);
+                self.state.templates.insert(template.id.clone(), template);
             }
             SHARED => {
                 let (resource, revision) = (Resource::stored(input.text()?), input.number()?);
                 let entry = input.entry()?.entry(resource, revision, None, None);
-                self.number(&[entry]);
+                self.add_shared(&[entry]);
             }
             SPACE => {
                 let tenant = self.state.tenant(input.text()?);
@@ -136,44 +136,44 @@ impl Salvage {
             OBJECT => {
                 let revision = input.number()?;
                 let raw = input.entry()?;
-                if let Some((tenant, resource)) = self.place.clone() {
+                if let Some((tenant, resource)) = self.collection.clone() {
                     self.put(&tenant, raw.entry(resource, revision, None, None));
                 }
             }
             OBJECT_SHARED => {
                 let number = input.number()? as usize;
                 let known = self.shared.get(number).cloned();
-                match (self.place.clone(), known) {
+                match (self.collection.clone(), known) {
                     (Some((tenant, resource)), Some(entry)) if entry.resource == resource => self.put(&tenant, entry),
-                    // It was there, but what it was is lost.
-                    _ => drop(self.open.get_or_insert_with(|| self.last.clone())),
+                    // The referenced entry or its collection was lost.
+                    _ => drop(self.gap_start.get_or_insert_with(|| self.last.clone())),
                 }
             }
             END => self.expected = Some(input.number()?),
-            past => skip_past(past, input)?,
+            other => skip_history_record(other, input)?,
         }
         Some(())
     }
 
     fn load_collection(&mut self, input: &mut Input<'_>) -> Option<()> {
-        let (tenant, resource, template) = (input.text()?, input.text()?, input.text()?);
+        let (tenant, resource, template_id) = (input.text()?, input.text()?, input.text()?);
         let (tenant, resource) = (self.state.tenant(tenant), self.state.resource(tenant, resource));
-        let seed = self.state.seeds.get(template).cloned();
-        match seed.as_ref().and_then(|seed| seed.objects(&resource)) {
+        let template = self.state.templates.get(template_id).cloned();
+        match template.as_ref().and_then(|template| template.objects(&resource)) {
             Some(objects) => {
                 self.objects += objects.len() as u64;
-                self.state.place_all(&tenant, &resource, objects);
+                self.state.insert_all(&tenant, &resource, objects);
             }
-            None if template.is_empty() => {}
-            None => self.tell(format!("all {} of tenant {}", resource.as_str(), tenant.as_str())),
+            None if template_id.is_empty() => {}
+            None => self.report_gap(format!("all {} of tenant {}", resource.as_str(), tenant.as_str())),
         }
-        self.place = Some((tenant, resource));
+        self.collection = Some((tenant, resource));
         Some(())
     }
 
-    /// Gives entries the next numbers, where those are known.
-    fn number(&mut self, entries: &[Arc<Entry>]) {
-        if self.numbering {
+    /// Assigns the next indexes to `entries`, unless a frame has been lost.
+    fn add_shared(&mut self, entries: &[Arc<Entry>]) {
+        if self.indexes_valid {
             self.shared.extend_from_slice(entries);
         }
     }
@@ -183,21 +183,21 @@ impl Salvage {
         let slash = if entry.namespace.is_empty() { "" } else { "/" };
         let (resource, tenant_name) = (entry.resource.as_str(), tenant.as_str());
         self.last = format!("{resource} {}{slash}{} of tenant {tenant_name}", entry.namespace, entry.name);
-        if let Some(after) = self.open.take() {
-            self.tell(format!("between {after} and {}", self.last));
+        if let Some(after) = self.gap_start.take() {
+            self.report_gap(format!("between {after} and {}", self.last));
         }
-        self.state.place(tenant, entry);
+        self.state.insert(tenant, entry);
     }
 
-    fn tell(&mut self, gap: String) {
-        if self.gaps.len() < GAPS {
+    fn report_gap(&mut self, gap: String) {
+        if self.gaps.len() < MAX_REPORTED_GAPS {
             self.gaps.push(gap);
         }
     }
 }
 
-/// Reads a record of the history, and forgets it.
-fn skip_past(kind: u8, input: &mut Input<'_>) -> Option<()> {
+/// Decodes and discards a history record.
+fn skip_history_record(kind: u8, input: &mut Input<'_>) -> Option<()> {
     match kind {
         GAP => {}
         EVENT => {
@@ -220,11 +220,11 @@ fn skip_past(kind: u8, input: &mut Input<'_>) -> Option<()> {
 mod tests {
     use std::sync::atomic::AtomicBool;
 
-    use super::super::frame::HEADER;
+    use super::super::frame::HEADER_LEN;
     use super::super::simulated::Disk;
-    use super::super::snapshot::Image;
+    use super::super::snapshot::Snapshot;
     use super::*;
-    use crate::conformance::{begin, body, noise};
+    use crate::conformance::{body, create_tenant, noise};
     use crate::{Embedded, Expect, Key, Options, Store, Write};
 
     const NAME: &str = "snapshot";
@@ -236,13 +236,13 @@ mod tests {
         Key { tenant: Tenant::logical(tenant), resource, namespace: "a".into(), name: name.as_str().into() }
     }
 
-    /// A disk with a snapshot, nearly all of which are numbered entries of two tenants by turns; its bytes, where
-    /// its frames begin, and its revision.
+    /// Returns a disk with a snapshot, and the snapshot's bytes, frame offsets and revision. The snapshot consists
+    /// mostly of shared entries that alternate between two tenants.
     async fn two_tenants() -> (Disk, Vec<u8>, Vec<usize>, u64) {
         let disk = Disk::default();
         let store = Embedded::open_on(Arc::new(disk.clone()), Options::default()).await.expect("opens");
         for tenant in TENANTS {
-            begin(&store, tenant).await;
+            create_tenant(&store, tenant).await;
         }
         for number in 0..OBJECTS {
             for tenant in TENANTS {
@@ -251,53 +251,61 @@ mod tests {
                 store.commit(write).await.expect("creates");
             }
         }
-        let image = Image::of(&store.shared.read());
-        image.write(&disk, NAME, &AtomicBool::new(false)).await.expect("writes").expect("is not stopped");
+        let snapshot = Snapshot::capture(&store.shared.read());
+        snapshot.write(&disk, NAME, &AtomicBool::new(false)).await.expect("writes").expect("is not stopped");
         store.close().await;
-        let bytes = disk.bytes(NAME).expect("is there");
-        let mut begins = vec![0];
-        while let Some(header) = bytes.get(begins[begins.len() - 1]..).filter(|rest| !rest.is_empty()) {
+        let bytes = disk.bytes(NAME).expect("exists");
+        let mut offsets = vec![0];
+        while let Some(header) = bytes.get(offsets[offsets.len() - 1]..).filter(|rest| !rest.is_empty()) {
             let length = u32::from_le_bytes(header[8..12].try_into().expect("four bytes"));
-            begins.push(begins[begins.len() - 1] + HEADER + length as usize);
+            offsets.push(offsets[offsets.len() - 1] + HEADER_LEN + length as usize);
         }
-        begins.pop();
-        (disk, bytes, begins, image.revision)
+        offsets.pop();
+        (disk, bytes, offsets, snapshot.revision)
     }
 
     #[tokio::test]
-    async fn whatever_byte_of_a_header_is_wrong_no_tenant_gets_an_object_of_another() {
-        let (disk, whole, begins, revision) = two_tenants().await;
-        assert!(begins.len() > 4, "there are frames to lose: {begins:?}");
-        let mut most = 0;
-        for (frame, begin) in begins.iter().enumerate() {
-            for at in 0..HEADER {
-                // The low bit of a count shifts by one; a high one makes it huge.
+    async fn corrupt_header_never_leaks_objects_across_tenants() {
+        let (disk, intact, offsets, revision) = two_tenants().await;
+        assert!(offsets.len() > 4, "fixture has too few frames: {offsets:?}");
+        let mut max_kept = 0;
+        for (frame, offset) in offsets.iter().enumerate() {
+            for at in 0..HEADER_LEN {
+                // Flipping the low bit changes a count by one. Flipping the high bit makes it huge.
                 for bit in [0x01, 0x80] {
-                    let mut bytes = whole.clone();
-                    bytes[begin + at] ^= bit;
+                    let mut bytes = intact.clone();
+                    bytes[offset + at] ^= bit;
                     disk.set_bytes(NAME, bytes);
-                    let saved = rescue(&disk, NAME, revision, HistoryLimits::default()).await.expect("reads");
+                    let rescued = rescue(&disk, NAME, revision, HistoryLimits::default()).await.expect("reads");
                     let case = format!("frame {frame}, byte {at}, bit {bit:#x}");
                     let mut kept = 0;
-                    for (tenant, space) in &saved.state.spaces {
+                    for (tenant, space) in &rescued.state.spaces {
                         for entry in space.collections.values().flat_map(|collection| collection.objects.iter_from(0)) {
                             let body = entry.body();
-                            let told = String::from_utf8_lossy(&body[..200]);
+                            let prefix = String::from_utf8_lossy(&body[..200]);
                             let name = tenant.as_str();
                             assert!(entry.name.starts_with(name), "{case}: {name} got {}", entry.name);
-                            assert!(told.contains(&format!("\"{name} ")), "{case}: {} is another one", entry.name);
+                            assert!(
+                                prefix.contains(&format!("\"{name} ")),
+                                "{case}: {} has unexpected content",
+                                entry.name
+                            );
                             kept += 1;
                         }
                     }
-                    if let Some(lost) = saved.lost_objects {
-                        assert_eq!(kept + lost as usize, TENANTS.len() * OBJECTS, "{case}: all is accounted for");
+                    if let Some(lost) = rescued.lost_objects {
+                        assert_eq!(
+                            kept + lost as usize,
+                            TENANTS.len() * OBJECTS,
+                            "{case}: recovered and lost objects must add up"
+                        );
                     }
-                    let complete = kept == TENANTS.len() * OBJECTS && frame + 1 < begins.len();
-                    assert!(complete || !saved.gaps.is_empty(), "{case}: what is missing is told");
-                    most = most.max(if frame == 0 { 0 } else { kept });
+                    let complete = kept == TENANTS.len() * OBJECTS && frame + 1 < offsets.len();
+                    assert!(complete || !rescued.gaps.is_empty(), "{case}: gaps must be reported");
+                    max_kept = max_kept.max(if frame == 0 { 0 } else { kept });
                 }
             }
         }
-        assert!(most >= OBJECTS, "what was numbered before the lost frame is kept: {most}");
+        assert!(max_kept >= OBJECTS, "entries before the lost frame must survive: {max_kept}");
     }
 }

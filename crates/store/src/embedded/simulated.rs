@@ -1,6 +1,7 @@
-//! A folder in memory that does what disks do when the power goes: it forgets what was not synced, keeps
-//! part of it, or keeps the later part and not the earlier. It can stop at any operation, run out of room,
-//! become read-only, break off in a write and fail to sync. For tests and simulations.
+//! An in-memory directory with fault injection, for tests and simulations.
+//!
+//! A simulated power failure can occur during any operation. It drops, tears or reorders unsynced writes. The disk can
+//! also fill up, become read-only, and fail writes and syncs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,33 +12,33 @@ use async_trait::async_trait;
 
 use super::files::{FileWriter, Files};
 
-/// What this disk does wrong.
+/// The faults that a [`Disk`] injects.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskFaults {
-    /// The power goes in the middle of this operation, counted from 1.
+    /// Cuts the power during the nth mutating operation, counting from 1.
     pub cut_at: Option<u64>,
-    /// This sync of a file, counted from 1, fails, and what it was to make durable never will be.
+    /// Fails the nth file sync, counting from 1. Later syncs do not persist the affected data either.
     pub fail_sync_at: Option<u64>,
-    /// All syncs of files fail so.
+    /// Fails every file sync in the same way.
     pub fail_syncs: bool,
-    /// This write to a file, counted from 1, breaks off half-way with an error.
+    /// Fails the nth write halfway through, counting from 1.
     pub break_write_at: Option<u64>,
-    /// How many more bytes can be written.
+    /// Remaining free space in bytes.
     pub room: Option<usize>,
-    /// Nothing can be changed, as of a file system that went read-only since it found itself damaged.
+    /// Rejects all changes, like a file system that was remounted read-only after an error.
     pub read_only: bool,
-    /// No file can be made, as where there are too many already.
+    /// Fails file creation, like a file system that has run out of inodes.
     pub fail_creates: bool,
-    /// Whoever changes anything panics, as by a fault of the engine itself.
+    /// Panics in every mutating operation, to simulate a bug in the store.
     pub panics: bool,
-    /// Syncs answer well and do nothing.
+    /// Makes syncs report success without persisting anything.
     pub sync_lies: bool,
 }
 
-/// What reaches the disk at once: small, so that also the frames of tests are torn.
-const BLOCK: usize = 32;
+/// Size of an atomic disk write. It is small so that the short frames in tests can be torn.
+const BLOCK_BYTES: usize = 32;
 
-/// A simulated folder. Clones are the same one.
+/// A simulated directory. Clones share the same files.
 #[derive(Clone, Debug, Default)]
 pub struct Disk(Arc<Mutex<Inner>>);
 
@@ -47,29 +48,29 @@ struct Inner {
     operations: u64,
     writes: u64,
     syncs: u64,
-    dead: bool,
+    powered_off: bool,
     files: BTreeMap<u64, Content>,
     names: BTreeMap<String, u64>,
-    /// The names as they were when the folder was last synced.
+    /// The directory entries as of the last directory sync.
     durable_names: BTreeMap<String, u64>,
-    /// What happened to names since then: which went, which came.
+    /// Changes to directory entries since that sync.
     renames: Vec<Rename>,
     next_file: u64,
 }
 
-/// A change of names: one that goes, one that comes.
+/// An atomic change to the directory: a create, a remove or a rename.
 #[derive(Clone, Debug, Default)]
 struct Rename {
-    gone: Option<String>,
-    come: Option<(String, u64)>,
+    removed: Option<String>,
+    added: Option<(String, u64)>,
 }
 
 impl Rename {
     fn apply(self, names: &mut BTreeMap<String, u64>) {
-        if let Some(name) = self.gone {
+        if let Some(name) = self.removed {
             names.remove(&name);
         }
-        names.extend(self.come);
+        names.extend(self.added);
     }
 }
 
@@ -77,7 +78,7 @@ impl Rename {
 struct Content {
     data: Vec<u8>,
     durable: Vec<u8>,
-    /// What a failed sync lost: the cache says it is clean, the disk does not have it.
+    /// Ranges lost by a failed sync. The page cache considers them clean, but they never reached the disk.
     lost: Vec<Range<usize>>,
 }
 
@@ -97,7 +98,7 @@ impl Content {
         });
     }
 
-    /// Writes `bytes` at `at`, which the file may have to become longer for.
+    /// Writes `bytes` at offset `at`, extending the file if necessary.
     fn write(&mut self, at: usize, bytes: &[u8]) {
         let end = at + bytes.len();
         if self.data.len() < end {
@@ -106,80 +107,81 @@ impl Content {
         self.data[at..end].copy_from_slice(bytes);
     }
 
-    /// What may be found after the power was cut.
-    fn survive(&self, dice: &mut impl FnMut(usize) -> usize) -> Vec<u8> {
+    /// Returns one possible state of the file after a power failure.
+    fn survive(&self, rng: &mut impl FnMut(usize) -> usize) -> Vec<u8> {
         if self.data.len() < self.durable.len() {
-            return if dice(2) == 0 { self.durable.clone() } else { self.data.clone() };
+            return if rng(2) == 0 { self.durable.clone() } else { self.data.clone() };
         }
-        // Blocks reach the disk in any order, and what of the file's new length is known by then is open.
-        let blocks = self.data.len().div_ceil(BLOCK);
+        // Blocks reach the disk in any order, and the file's length is persisted independently.
+        let blocks = self.data.len().div_ceil(BLOCK_BYTES);
         let changed = |block: usize| self.block(&self.data, block) != self.block(&self.durable, block);
         let fresh: Vec<usize> = (0..blocks).filter(|block| changed(*block)).collect();
-        let (way, some) = (dice(5), dice(fresh.len() + 1));
-        let mut found = self.durable.clone();
-        found.resize(self.data.len(), 0);
+        let (mode, pivot) = (rng(5), rng(fresh.len() + 1));
+        let mut persisted = self.durable.clone();
+        persisted.resize(self.data.len(), 0);
         for (index, block) in fresh.iter().enumerate() {
-            let written = match way {
+            let written = match mode {
                 0 => false,
-                1 => index < some,
-                // An earlier one did not reach it.
-                2 => index != some,
-                3 => dice(2) == 0,
+                1 => index < pivot,
+                // One block is lost, although later ones were written.
+                2 => index != pivot,
+                3 => rng(2) == 0,
                 _ => true,
             };
             if written {
-                let range = block * BLOCK..((block + 1) * BLOCK).min(self.data.len());
-                found[range.clone()].copy_from_slice(&self.data[range]);
+                let range = block * BLOCK_BYTES..((block + 1) * BLOCK_BYTES).min(self.data.len());
+                persisted[range.clone()].copy_from_slice(&self.data[range]);
             }
         }
         let grown = self.data.len() - self.durable.len();
-        match dice(3) {
-            0 if way == 0 => found.truncate(self.durable.len()),
-            1 => found.truncate(self.durable.len() + dice(grown + 1)),
+        match rng(3) {
+            0 if mode == 0 => persisted.truncate(self.durable.len()),
+            1 => persisted.truncate(self.durable.len() + rng(grown + 1)),
             _ => (),
         }
-        found
+        persisted
     }
 
-    /// A block of `bytes`, zeros where they end.
-    fn block(&self, bytes: &[u8], block: usize) -> [u8; BLOCK] {
-        let mut out = [0; BLOCK];
-        let part = &bytes[(block * BLOCK).min(bytes.len())..((block + 1) * BLOCK).min(bytes.len())];
+    /// Returns one block of `bytes`, padded with zeros.
+    fn block(&self, bytes: &[u8], block: usize) -> [u8; BLOCK_BYTES] {
+        let mut out = [0; BLOCK_BYTES];
+        let part = &bytes[(block * BLOCK_BYTES).min(bytes.len())..((block + 1) * BLOCK_BYTES).min(bytes.len())];
         out[..part.len()].copy_from_slice(part);
         out
     }
 }
 
 impl Inner {
-    fn power(&self) -> io::Result<()> {
-        if self.dead { Err(io::Error::other("the power is off")) } else { Ok(()) }
+    fn check_power(&self) -> io::Result<()> {
+        if self.powered_off { Err(io::Error::other("the power is off")) } else { Ok(()) }
     }
 
-    /// Begins an operation that changes something; `Ok(true)`: the power goes in its middle.
+    /// Starts a mutating operation. Returns `Ok(true)` if the power fails during it.
     fn step(&mut self) -> io::Result<bool> {
-        self.power()?;
-        assert!(!self.faults.panics, "planted");
+        self.check_power()?;
+        assert!(!self.faults.panics, "injected panic");
         if self.faults.read_only {
             return Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem));
         }
         self.operations += 1;
-        self.dead = self.faults.cut_at == Some(self.operations);
-        Ok(self.dead)
+        self.powered_off = self.faults.cut_at == Some(self.operations);
+        Ok(self.powered_off)
     }
 
-    fn rename(&mut self, gone: Option<&str>, come: Option<(&str, u64)>) {
-        let rename = Rename { gone: gone.map(str::to_owned), come: come.map(|(name, file)| (name.to_owned(), file)) };
+    fn rename(&mut self, removed: Option<&str>, added: Option<(&str, u64)>) {
+        let rename =
+            Rename { removed: removed.map(str::to_owned), added: added.map(|(name, file)| (name.to_owned(), file)) };
         rename.clone().apply(&mut self.names);
         self.renames.push(rename);
     }
 
-    /// The names that may be found after the power was cut: those that were durable, with the first few
-    /// changes, or with some of them in any combination.
-    fn surviving_names(&self, dice: &mut impl FnMut(usize) -> usize) -> BTreeMap<String, u64> {
+    /// Returns one possible set of directory entries after a power failure: the durable entries plus a prefix or a
+    /// random subset of the unsynced changes.
+    fn surviving_names(&self, rng: &mut impl FnMut(usize) -> usize) -> BTreeMap<String, u64> {
         let mut names = self.durable_names.clone();
-        let (any, first) = (dice(2) == 0, dice(self.renames.len() + 1));
+        let (any, first) = (rng(2) == 0, rng(self.renames.len() + 1));
         for (index, rename) in self.renames.iter().enumerate() {
-            if if any { dice(2) == 0 } else { index < first } {
+            if if any { rng(2) == 0 } else { index < first } {
                 rename.clone().apply(&mut names);
             }
         }
@@ -200,44 +202,44 @@ impl Disk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An empty folder.
+    /// Creates an empty directory.
     pub fn new(faults: DiskFaults) -> Self {
         let disk = Disk::default();
         disk.inner().faults = faults;
         disk
     }
 
-    /// Changes what goes wrong from now on.
+    /// Replaces the injected faults.
     pub fn set_faults(&self, faults: DiskFaults) {
         self.inner().faults = faults;
     }
 
-    /// How many changing operations there have been.
+    /// Returns the number of mutating operations so far.
     pub fn operations(&self) -> u64 {
         self.inner().operations
     }
 
-    /// How many writes to files there have been.
+    /// Returns the number of file writes so far.
     pub fn writes(&self) -> u64 {
         self.inner().writes
     }
 
-    /// How many syncs of files there have been.
+    /// Returns the number of file syncs so far.
     pub fn syncs(&self) -> u64 {
         self.inner().syncs
     }
 
-    /// The folder after a power cut now, healthy: one of the many that are possible, as `seed` says.
+    /// Returns a fault-free copy of the disk as it could be after a power failure. `seed` selects the outcome.
     pub fn after_power_cut(&self, seed: u64) -> Disk {
         let mut state = seed.wrapping_mul(2).wrapping_add(1);
-        let mut dice = move |sides: usize| {
+        let mut rng = move |bound: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            ((state >> 33) as usize) % sides
+            ((state >> 33) as usize) % bound
         };
         let inner = self.inner();
-        let names = inner.surviving_names(&mut dice);
+        let names = inner.surviving_names(&mut rng);
         let files = names.values().map(|file| {
-            let data = inner.files.get(file).map(|content| content.survive(&mut dice)).unwrap_or_default();
+            let data = inner.files.get(file).map(|content| content.survive(&mut rng)).unwrap_or_default();
             (*file, Content { durable: data.clone(), data, lost: Vec::new() })
         });
         let files = files.collect();
@@ -251,21 +253,21 @@ impl Disk {
         })))
     }
 
-    /// A healthy copy of it as it is, as if the process had ended and the system gone on.
+    /// Returns a fault-free copy that keeps unsynced data, as after a process crash.
     pub fn after_exit(&self) -> Disk {
         let inner = self.inner();
         let faults = DiskFaults::default();
-        let fresh = Inner { dead: false, operations: 0, writes: 0, syncs: 0, faults, ..inner.clone() };
+        let fresh = Inner { powered_off: false, operations: 0, writes: 0, syncs: 0, faults, ..inner.clone() };
         Disk(Arc::new(Mutex::new(fresh)))
     }
 
-    /// The bytes of the file `name`.
+    /// Returns the contents of the file `name`.
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
         let inner = self.inner();
         inner.names.get(name).and_then(|file| inner.files.get(file)).map(|content| content.data.clone())
     }
 
-    /// Replaces the bytes of the file `name`, durably.
+    /// Durably replaces the contents of the file `name`.
     pub fn set_bytes(&self, name: &str, bytes: Vec<u8>) {
         let mut inner = self.inner();
         let file = match inner.names.get(name) {
@@ -299,14 +301,14 @@ impl Files for Disk {
     async fn names(&self) -> io::Result<Vec<String>> {
         tokio::task::yield_now().await;
         let inner = self.inner();
-        inner.power()?;
+        inner.check_power()?;
         Ok(inner.names.keys().cloned().collect())
     }
 
     async fn read(&self, name: &str, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         tokio::task::yield_now().await;
         let mut inner = self.inner();
-        inner.power()?;
+        inner.check_power()?;
         let file = inner.find(name)?;
         let data = &inner.content(file).data;
         let start = (offset as usize).min(data.len());
@@ -315,7 +317,7 @@ impl Files for Disk {
 
     async fn len(&self, name: &str) -> io::Result<u64> {
         let mut inner = self.inner();
-        inner.power()?;
+        inner.check_power()?;
         let file = inner.find(name)?;
         Ok(inner.content(file).data.len() as u64)
     }
@@ -325,20 +327,20 @@ impl Files for Disk {
         let mut inner = self.inner();
         let cut = inner.step()?;
         if inner.faults.fail_creates {
-            return Err(io::Error::other("no file can be made"));
+            return Err(io::Error::other("injected failure to create a file"));
         }
         inner.next_file += 1;
         let file = inner.next_file;
         inner.rename(None, Some((name, file)));
         if cut {
-            return Err(io::Error::other("the power went"));
+            return Err(io::Error::other("simulated power failure"));
         }
         Ok(Box::new(DiskFile { disk: self.clone(), file, end: 0 }))
     }
 
     async fn append(&self, name: &str, end: u64) -> io::Result<Box<dyn FileWriter>> {
         let inner = self.inner();
-        inner.power()?;
+        inner.check_power()?;
         Ok(Box::new(DiskFile { disk: self.clone(), file: inner.find(name)?, end: end as usize }))
     }
 
@@ -348,7 +350,7 @@ impl Files for Disk {
         let cut = inner.step()?;
         let file = inner.find(from)?;
         inner.rename(Some(from), Some((to, file)));
-        if cut { Err(io::Error::other("the power went")) } else { Ok(()) }
+        if cut { Err(io::Error::other("simulated power failure")) } else { Ok(()) }
     }
 
     async fn remove(&self, name: &str) -> io::Result<()> {
@@ -357,14 +359,14 @@ impl Files for Disk {
         let cut = inner.step()?;
         inner.find(name)?;
         inner.rename(Some(name), None);
-        if cut { Err(io::Error::other("the power went")) } else { Ok(()) }
+        if cut { Err(io::Error::other("simulated power failure")) } else { Ok(()) }
     }
 
     async fn sync_folder(&self) -> io::Result<()> {
         tokio::task::yield_now().await;
         let mut inner = self.inner();
         if inner.step()? {
-            return Err(io::Error::other("the power went"));
+            return Err(io::Error::other("simulated power failure"));
         }
         if !inner.faults.sync_lies {
             inner.durable_names = inner.names.clone();
@@ -382,22 +384,22 @@ struct DiskFile {
 }
 
 impl DiskFile {
-    /// Writes at `at` as far as there is room; how much that was.
+    /// Writes at offset `at`. An injected fault or a full disk causes a partial write and an error.
     fn put(&self, at: usize, bytes: &[u8]) -> io::Result<()> {
         let mut inner = self.disk.inner();
         let cut = inner.step()?;
         inner.writes += 1;
         let breaks = inner.faults.break_write_at == Some(inner.writes);
         let room = inner.faults.room.unwrap_or(usize::MAX);
-        let there = inner.content(self.file).data.len().saturating_sub(at);
-        let fits = if cut || breaks { bytes.len() / 2 } else { bytes.len().min(there.saturating_add(room)) };
+        let allocated = inner.content(self.file).data.len().saturating_sub(at);
+        let fits = if cut || breaks { bytes.len() / 2 } else { bytes.len().min(allocated.saturating_add(room)) };
         if let Some(room) = &mut inner.faults.room {
-            *room -= fits.saturating_sub(there);
+            *room -= fits.saturating_sub(allocated);
         }
         inner.content(self.file).write(at, &bytes[..fits]);
         match fits == bytes.len() {
             true => Ok(()),
-            false if cut => Err(io::Error::other("the power went")),
+            false if cut => Err(io::Error::other("simulated power failure")),
             false if breaks => Err(io::Error::other("the disk failed to write")),
             false => Err(io::Error::from(io::ErrorKind::StorageFull)),
         }
@@ -420,13 +422,13 @@ impl FileWriter for DiskFile {
 
     async fn reserve(&mut self, len: u64) -> io::Result<()> {
         tokio::task::yield_now().await;
-        let there = self.disk.inner().content(self.file).data.len();
-        let wanted = self.end + len as usize;
-        self.put(there, &vec![0; wanted.saturating_sub(there)])
+        let allocated = self.disk.inner().content(self.file).data.len();
+        let target_len = self.end + len as usize;
+        self.put(allocated, &vec![0; target_len.saturating_sub(allocated)])
     }
 
     async fn sync(&mut self) -> io::Result<()> {
-        // While a disk syncs, others go on.
+        // Yield so that other tasks run during the sync, as they would with a real disk.
         for _ in 0..4 {
             tokio::task::yield_now().await;
         }
@@ -445,7 +447,7 @@ impl FileWriter for DiskFile {
             return Err(io::Error::other("the disk failed to sync"));
         }
         if cut {
-            return Err(io::Error::other("the power went"));
+            return Err(io::Error::other("simulated power failure"));
         }
         if !lies {
             content.sync();
@@ -459,6 +461,6 @@ impl FileWriter for DiskFile {
         let cut = inner.step()?;
         inner.content(self.file).truncate(len as usize);
         self.end = len as usize;
-        if cut { Err(io::Error::other("the power went")) } else { Ok(()) }
+        if cut { Err(io::Error::other("simulated power failure")) } else { Ok(()) }
     }
 }

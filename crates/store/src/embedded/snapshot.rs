@@ -1,7 +1,7 @@
-//! Snapshots: all objects and the history at one revision, so that the log before it can go.
+//! Snapshots of all objects and the history at one revision. A snapshot makes earlier log segments obsolete.
 //!
-//! Entries that are shared (by tenants of one template, by objects and events) are written once and
-//! referred to by number, so they are shared again after reading.
+//! An entry that is shared between tenants, or between objects and events, is written once and referenced by index. It
+//! is therefore still shared after loading.
 
 use std::collections::HashMap;
 use std::io;
@@ -9,66 +9,66 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::files::{FileWriter, Files};
-use super::frame::{self, HEADER};
+use super::frame::{self, HEADER_LEN};
 use super::record::*;
-use crate::history::{Change, HistoryLimits, Seed};
+use crate::history::{Change, HistoryLimits, SharedTemplate};
 use crate::objects::Objects;
 use crate::state::State;
 use crate::{Entry, Event, EventKind, Resource, Revision, Tenant};
 
-/// Payload of a frame, about: what a checksum covers, and what is in memory twice while written.
-const FRAME: usize = 256 << 10;
+/// Target payload size of a frame. It limits both the data under one checksum and the write buffer.
+const FRAME_BYTES: usize = 256 << 10;
 
-/// All there is at one revision. Cheap to take, since collections are copied on write.
+/// The full state at one revision. It is cheap to capture because collections are copy-on-write.
 #[derive(Debug)]
-pub(super) struct Image {
+pub(super) struct Snapshot {
     pub(super) revision: u64,
-    floor: u64,
-    seeds: Vec<Arc<Seed>>,
+    compact_revision: u64,
+    templates: Vec<Arc<SharedTemplate>>,
     spaces: Vec<(Tenant, Vec<(Resource, Objects)>)>,
     history: Vec<Option<Change>>,
 }
 
-impl Image {
-    pub(super) fn of(state: &State) -> Self {
+impl Snapshot {
+    pub(super) fn capture(state: &State) -> Self {
         let spaces = state.spaces.iter().map(|(tenant, space)| {
-            let filled = space.collections.iter().filter(|(_, collection)| !collection.objects.is_empty());
-            let filled = filled.map(|(resource, collection)| (resource.clone(), collection.objects.clone()));
-            (tenant.clone(), filled.collect())
+            let non_empty = space.collections.iter().filter(|(_, collection)| !collection.objects.is_empty());
+            let non_empty = non_empty.map(|(resource, collection)| (resource.clone(), collection.objects.clone()));
+            (tenant.clone(), non_empty.collect())
         });
-        Image {
+        Snapshot {
             revision: state.revision,
-            floor: state.history.floor(),
-            seeds: state.seeds.values().cloned().collect(),
+            compact_revision: state.history.compact_revision(),
+            templates: state.templates.values().cloned().collect(),
             spaces: spaces.collect(),
             history: state.history.since(0).map(|(_, change)| change.cloned()).collect(),
         }
     }
 
-    /// Writes it to the new file `name` and makes that durable; returns its length. `None`: told to stop.
+    /// Writes and syncs the new file `name`. Returns its length, or `None` if `stop` cancelled the write.
     pub(super) async fn write(&self, files: &dyn Files, name: &str, stop: &AtomicBool) -> io::Result<Option<u64>> {
-        let mut out = Sink {
+        let mut out = FrameWriter {
             file: files.create(name).await?,
             first: self.revision,
-            frame: frame::begin(),
+            frame: frame::new_buffer(),
             records: 0,
             written: 0,
         };
-        let mut numbers = Numbers::default();
+        let mut indexes = EntryIndexes::default();
         out.frame.push(HEAD);
         put_number(&mut out.frame, self.revision);
-        put_number(&mut out.frame, self.floor);
+        put_number(&mut out.frame, self.compact_revision);
         out.end_record().await?;
-        for seed in &self.seeds {
-            put_template(&mut out.frame, seed);
+        for template in &self.templates {
+            put_template(&mut out.frame, template);
             out.end_record().await?;
-            for entry in &seed.entries {
-                numbers.of(entry);
+            for entry in &template.entries {
+                indexes.get_or_assign(entry);
             }
         }
         for event in self.history.iter().flatten().filter_map(Change::event) {
             for entry in [Some(&event.entry), event.previous.as_ref()].into_iter().flatten() {
-                if numbers.of(entry).1 {
+                if indexes.get_or_assign(entry).1 {
                     out.frame.push(SHARED);
                     put_bytes(&mut out.frame, entry.resource.as_str().as_bytes());
                     put_number(&mut out.frame, entry.revision.0);
@@ -85,11 +85,11 @@ impl Image {
                 if stop.load(Ordering::Relaxed) {
                     return Ok(None);
                 }
-                self.write_collection(&mut out, &numbers, (tenant, resource, objects)).await?;
+                self.write_collection(&mut out, &indexes, (tenant, resource, objects)).await?;
             }
         }
         for change in &self.history {
-            write_past(&mut out.frame, &mut numbers, change.as_ref());
+            put_history_record(&mut out.frame, &mut indexes, change.as_ref());
             out.end_record().await?;
         }
         out.frame.push(END);
@@ -103,23 +103,26 @@ impl Image {
 
     async fn write_collection(
         &self,
-        out: &mut Sink,
-        numbers: &Numbers,
+        out: &mut FrameWriter,
+        indexes: &EntryIndexes,
         (tenant, resource, objects): (&Tenant, &Resource, &Objects),
     ) -> io::Result<()> {
-        let seed = self.seeds.iter().find(|seed| seed.objects(resource).is_some_and(|theirs| theirs.is_same(objects)));
-        put_collection(&mut out.frame, tenant, resource, seed.map_or("", |seed| &seed.id));
+        let template = self
+            .templates
+            .iter()
+            .find(|template| template.objects(resource).is_some_and(|shared| shared.ptr_eq(objects)));
+        put_collection(&mut out.frame, tenant, resource, template.map_or("", |template| &template.id));
         out.end_record().await?;
-        if seed.is_some() {
+        if template.is_some() {
             return Ok(());
         }
         for entry in objects.iter_from(0) {
             if out.records == 0 {
-                // Each frame says whose objects it has, so that it can be read without the one before.
+                // Repeat the collection in each frame so that a repair can read the frame on its own.
                 put_collection(&mut out.frame, tenant, resource, "");
                 out.end_record().await?;
             }
-            match numbers.get(entry) {
+            match indexes.get(entry) {
                 Some(number) => {
                     out.frame.push(OBJECT_SHARED);
                     put_number(&mut out.frame, number);
@@ -143,7 +146,7 @@ fn put_collection(out: &mut Vec<u8>, tenant: &Tenant, resource: &Resource, templ
     put_bytes(out, template.as_bytes());
 }
 
-fn write_past(out: &mut Vec<u8>, numbers: &mut Numbers, change: Option<&Change>) {
+fn put_history_record(out: &mut Vec<u8>, indexes: &mut EntryIndexes, change: Option<&Change>) {
     match change {
         None => out.push(GAP),
         Some(Change::Object(event)) => {
@@ -154,33 +157,33 @@ fn write_past(out: &mut Vec<u8>, numbers: &mut Numbers, change: Option<&Change>)
                 EventKind::Deleted => 2,
             });
             put_bytes(out, event.tenant.as_str().as_bytes());
-            put_number(out, numbers.of(&event.entry).0);
-            put_number(out, event.previous.as_ref().map_or(0, |entry| numbers.of(entry).0 + 1));
+            put_number(out, indexes.get_or_assign(&event.entry).0);
+            put_number(out, event.previous.as_ref().map_or(0, |entry| indexes.get_or_assign(entry).0 + 1));
         }
-        Some(wide @ (Change::Instantiated(..) | Change::Dropped(_))) => put_change(out, wide),
+        Some(tenant_wide @ (Change::Instantiated(..) | Change::Dropped(_))) => put_change(out, tenant_wide),
     }
 }
 
-/// The numbers of shared entries, by their address, which is compared and never followed.
+/// Indexes of shared entries, keyed by address. The addresses are never dereferenced.
 #[derive(Debug, Default)]
-struct Numbers(HashMap<usize, u64>);
+struct EntryIndexes(HashMap<usize, u64>);
 
-impl Numbers {
+impl EntryIndexes {
     fn get(&self, entry: &Arc<Entry>) -> Option<u64> {
         self.0.get(&(Arc::as_ptr(entry) as usize)).copied()
     }
 
-    /// The number of an entry, and whether it has just got it.
-    fn of(&mut self, entry: &Arc<Entry>) -> (u64, bool) {
+    /// Returns the entry's index and whether it was newly assigned.
+    fn get_or_assign(&mut self, entry: &Arc<Entry>) -> (u64, bool) {
         let next = self.0.len() as u64;
         let number = *self.0.entry(Arc::as_ptr(entry) as usize).or_insert(next);
         (number, number == next)
     }
 }
 
-/// Writes records in frames.
+/// A writer that groups records into frames.
 #[derive(Debug)]
-struct Sink {
+struct FrameWriter {
     file: Box<dyn FileWriter>,
     first: u64,
     frame: Vec<u8>,
@@ -188,32 +191,32 @@ struct Sink {
     written: u64,
 }
 
-impl Sink {
+impl FrameWriter {
     async fn end_record(&mut self) -> io::Result<()> {
         self.records += 1;
-        if self.frame.len() < HEADER + FRAME { Ok(()) } else { self.flush().await }
+        if self.frame.len() < HEADER_LEN + FRAME_BYTES { Ok(()) } else { self.flush().await }
     }
 
     async fn flush(&mut self) -> io::Result<()> {
-        frame::seal(&mut self.frame, self.first, self.records);
+        frame::finalize(&mut self.frame, self.first, self.records);
         self.file.write(&self.frame).await?;
         self.written += self.frame.len() as u64;
         self.records = 0;
-        self.frame.truncate(HEADER);
+        self.frame.truncate(HEADER_LEN);
         Ok(())
     }
 }
 
-/// Puts a state together from the records of a snapshot.
+/// A builder that reconstructs a [`State`] from snapshot records.
 #[derive(Debug)]
 pub(super) struct Loader {
     state: State,
     revision: u64,
-    /// The revision of the event that comes next.
+    /// Revision of the next history record.
     next: u64,
     shared: Vec<Arc<Entry>>,
-    place: Option<(Tenant, Resource)>,
-    /// The namespace of the object before.
+    collection: Option<(Tenant, Resource)>,
+    /// The previous object's namespace, kept for reuse.
     namespace: Option<Arc<str>>,
     objects: u64,
     ended: bool,
@@ -227,14 +230,14 @@ impl Loader {
             revision: 0,
             next: 0,
             shared: Vec::new(),
-            place: None,
+            collection: None,
             namespace: None,
             objects: 0,
             ended: false,
         }
     }
 
-    /// Takes the records of one frame; `None` if they make no sense.
+    /// Loads the records of one frame. Returns `None` if they are invalid.
     pub(super) fn load(&mut self, mut input: Input<'_>, records: u32) -> Option<()> {
         for _ in 0..records {
             self.load_record(&mut input)?;
@@ -242,7 +245,7 @@ impl Loader {
         input.is_empty().then_some(())
     }
 
-    /// The state; `None` if the snapshot is not whole.
+    /// Returns the state, or `None` if the snapshot is incomplete.
     pub(super) fn finish(mut self) -> Option<State> {
         self.state.revision = self.revision;
         self.state.evict(0);
@@ -255,23 +258,23 @@ impl Loader {
         }
         match input.byte()? {
             HEAD => {
-                let (revision, floor) = (input.number()?, input.number()?);
+                let (revision, compact_revision) = (input.number()?, input.number()?);
                 self.revision = revision;
-                self.next = floor + 1;
-                self.state = State::new(floor, self.state.history.limits());
+                self.next = compact_revision + 1;
+                self.state = State::new(compact_revision, self.state.history.limits());
             }
             TEMPLATE => {
-                let seed = Arc::new(input.template()?);
-                self.shared.extend(seed.entries.iter().cloned());
-                self.state.seeds.insert(seed.id.clone(), seed);
+                let template = Arc::new(input.template()?);
+                self.shared.extend(template.entries.iter().cloned());
+                self.state.templates.insert(template.id.clone(), template);
             }
             SHARED => {
                 let resource = input.text()?;
                 let revision = input.number()?;
                 let known = self.shared.last().map(|entry| &entry.resource).filter(|known| known.as_str() == resource);
                 let resource = known.cloned().unwrap_or_else(|| Resource::stored(resource));
-                let beside = self.shared.last().map(|last| &last.namespace);
-                let entry = input.entry()?.entry(resource, revision, None, beside);
+                let neighbor = self.shared.last().map(|last| &last.namespace);
+                let entry = input.entry()?.entry(resource, revision, None, neighbor);
                 self.shared.push(entry);
             }
             SPACE => {
@@ -280,18 +283,18 @@ impl Loader {
             }
             COLLECTION => self.load_collection(input)?,
             OBJECT => {
-                let (tenant, resource) = self.place.clone()?;
+                let (tenant, resource) = self.collection.clone()?;
                 let revision = input.number()?;
                 let entry = input.entry()?.entry(resource, revision, None, self.namespace.as_ref());
                 self.put(&tenant, entry);
             }
             OBJECT_SHARED => {
-                let (tenant, _) = self.place.clone()?;
+                let (tenant, _) = self.collection.clone()?;
                 let entry = self.shared.get(input.number()? as usize)?.clone();
                 self.put(&tenant, entry);
             }
             END => self.ended = input.number()? == self.objects,
-            past => self.load_past(past, input)?,
+            record_type => self.load_history_record(record_type, input)?,
         }
         Some(())
     }
@@ -299,27 +302,27 @@ impl Loader {
     fn put(&mut self, tenant: &Tenant, entry: Arc<Entry>) {
         self.objects += 1;
         self.namespace = Some(entry.namespace.clone());
-        self.state.place(tenant, entry);
+        self.state.insert(tenant, entry);
     }
 
     fn load_collection(&mut self, input: &mut Input<'_>) -> Option<()> {
         let (tenant, resource) = (input.text()?, input.text()?);
         let (tenant, resource) = (self.state.tenant(tenant), self.state.resource(tenant, resource));
-        let template = input.text()?;
-        if !template.is_empty() {
-            let seed = self.state.seeds.get(template)?.clone();
-            let objects = seed.objects(&resource)?;
+        let template_id = input.text()?;
+        if !template_id.is_empty() {
+            let template = self.state.templates.get(template_id)?.clone();
+            let objects = template.objects(&resource)?;
             self.objects += objects.len() as u64;
-            self.state.place_all(&tenant, &resource, objects);
+            self.state.insert_all(&tenant, &resource, objects);
         }
-        self.place = Some((tenant, resource));
+        self.collection = Some((tenant, resource));
         Some(())
     }
 
-    fn load_past(&mut self, past: u8, input: &mut Input<'_>) -> Option<()> {
+    fn load_history_record(&mut self, record_type: u8, input: &mut Input<'_>) -> Option<()> {
         let revision = self.next;
         self.next += 1;
-        let change = match past {
+        let change = match record_type {
             GAP => None,
             EVENT => {
                 let kind = match input.byte()? {
@@ -340,12 +343,12 @@ impl Loader {
             }
             INSTANTIATE => {
                 let tenant = self.state.tenant(input.text()?);
-                Some(Change::Instantiated(tenant, self.state.seeds.get(input.text()?)?.clone()))
+                Some(Change::Instantiated(tenant, self.state.templates.get(input.text()?)?.clone()))
             }
             DROP => Some(Change::Dropped(self.state.tenant(input.text()?))),
             _ => return None,
         };
-        self.state.recall(revision, change);
+        self.state.restore_history(revision, change);
         Some(())
     }
 }

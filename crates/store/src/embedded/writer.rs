@@ -1,9 +1,8 @@
-//! The one that writes: takes all writes that wait, checks them against memory, appends them as one frame,
-//! syncs, makes them seen, answers; and meanwhile the next ones gather.
+//! The single writer, which implements group commit. It drains the queue, checks preconditions in memory, appends one
+//! frame, syncs, publishes the changes and responds. New writes queue up in the meantime.
 //!
-//! A disk that fails is not argued with: what may not be on it is answered as unknown, and from then on
-//! writes are refused, because nobody knows what such a disk still keeps (a second fsync may succeed
-//! without having written anything).
+//! Disk errors are not retried, because a second fsync can succeed without persisting anything. A write that may or may
+//! not be durable fails with [`StoreError::Unknown`], and the store becomes read-only.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -19,31 +18,31 @@ use super::files::{FileWriter, Files};
 use super::frame;
 use super::record::{put_change, put_template};
 use super::recover::{self, Recovered};
-use super::snapshot::Image;
+use super::snapshot::Snapshot;
 use super::{
     FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, OpenError, Options, Report, SNAPSHOT_TMP, lock, log_name,
     snapshot_name, spawn,
 };
 use crate::history::Change;
-use crate::shared::{Order, Pending, Shared};
+use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{Outcome, StoreError};
 
-/// Bytes after which a frame is closed, so that the first of many large writes need not wait for all.
-const FRAME_BYTES: usize = 4 << 20;
+/// Size at which a batch is committed, so that the first of many large writes does not wait for all of them.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// Writes in one frame at most.
-const FRAME_WRITES: usize = 1024;
+/// Maximum number of writes in one frame.
+const MAX_BATCH_WRITES: usize = 1024;
 
-type Reply = oneshot::Sender<Result<Outcome, StoreError>>;
+type Responder = oneshot::Sender<Result<Outcome, StoreError>>;
 
-/// What the writer is asked to do.
+/// A request to the writer.
 pub(super) enum Command {
-    Write(Order, Reply),
+    Write(Proposal, Responder),
     Close(oneshot::Sender<()>),
 }
 
-/// A folder that is ready to be written on.
+/// A recovered directory that is ready for writes.
 #[derive(Debug)]
 pub(super) struct Opened {
     files: Arc<dyn Files>,
@@ -55,36 +54,36 @@ pub(super) struct Opened {
     templates: BTreeSet<String>,
 }
 
-/// Reads a folder and mends what a power cut left; makes it if it is new.
+/// Loads the directory and cleans up after a crash. Initializes the directory if it is new.
 pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Opened, State, Report), OpenError> {
-    recover::recognise(&*files).await?;
+    recover::detect_format(&*files).await?;
     lock(&*files).await?;
-    // Whoever held the lock until now may just have made the folder.
-    let format = recover::recognise(&*files).await?;
+    // Check again, because the previous lock holder may have just initialized the directory.
+    let format = recover::detect_format(&*files).await?;
     let new = format.is_none();
     if new {
-        let made = make(&*files).await;
-        made.map_err(|source| OpenError::Io { action: "write to", path: files.path(""), source })?;
+        let initialized = initialize(&*files).await;
+        initialized.map_err(|source| OpenError::Io { action: "write to", path: files.path(""), source })?;
     }
     let recovered = recover::load(&*files, options.history).await?;
     let path = files.path(&recovered.log);
-    let mended = mend(&*files, &recovered, new).await;
-    let (log, len) = mended.map_err(|source| OpenError::Io { action: "mend", path, source })?;
+    let prepared = prepare_log(&*files, &recovered, new).await;
+    let (log, len) = prepared.map_err(|source| OpenError::Io { action: "recover", path, source })?;
     if format.is_some_and(|format| format < FORMAT_VERSION) {
-        let raised = write_format(&*files).await;
-        raised.map_err(|source| OpenError::Io { action: "write", path: files.path(FORMAT), source })?;
+        let upgraded = write_format(&*files).await;
+        upgraded.map_err(|source| OpenError::Io { action: "write", path: files.path(FORMAT), source })?;
     }
     let Recovered { state, log: name, snapshot_len, report, .. } = recovered;
-    let templates = state.seeds.keys().cloned().collect();
+    let templates = state.templates.keys().cloned().collect();
     Ok((Opened { files, options, log, name, len, snapshot_len, templates }, state, report))
 }
 
-async fn make(files: &dyn Files) -> io::Result<()> {
-    begin_log(files, 1).await?;
+async fn initialize(files: &dyn Files) -> io::Result<()> {
+    create_segment(files, 1).await?;
     write_format(files).await
 }
 
-/// Says that the folder has the present format, which takes in what older ones say.
+/// Atomically sets `FORMAT` to the current version, which is a superset of the older ones.
 pub(super) async fn write_format(files: &dyn Files) -> io::Result<()> {
     let mut format = files.create(FORMAT_TMP).await?;
     format.write(format!("{FORMAT_PREFIX}{FORMAT_VERSION}\n").as_bytes()).await?;
@@ -93,24 +92,24 @@ pub(super) async fn write_format(files: &dyn Files) -> io::Result<()> {
     files.sync_folder().await
 }
 
-/// Makes a durable segment without records.
-pub(super) async fn begin_log(files: &dyn Files, first: u64) -> io::Result<Box<dyn FileWriter>> {
+/// Creates and syncs an empty log segment.
+pub(super) async fn create_segment(files: &dyn Files, first: u64) -> io::Result<Box<dyn FileWriter>> {
     let mut log = files.create(&log_name(first)).await?;
-    log.write(&no_records(first)).await?;
+    log.write(&empty_frame(first)).await?;
     log.sync().await?;
     files.sync_folder().await?;
     Ok(log)
 }
 
-/// A frame without records: what a segment begins with, and its seal.
-pub(super) fn no_records(first: u64) -> Vec<u8> {
-    let mut frame = frame::begin();
-    frame::seal(&mut frame, first, 0);
+/// Returns a frame without records, used as a segment's header and as its seal.
+pub(super) fn empty_frame(first: u64) -> Vec<u8> {
+    let mut frame = frame::new_buffer();
+    frame::finalize(&mut frame, first, 0);
     frame
 }
 
-async fn mend(files: &dyn Files, recovered: &Recovered, new: bool) -> io::Result<(Box<dyn FileWriter>, u64)> {
-    // A process that ended between a rename and its sync leaves names that are not durable yet.
+async fn prepare_log(files: &dyn Files, recovered: &Recovered, new: bool) -> io::Result<(Box<dyn FileWriter>, u64)> {
+    // A crash between a rename and the directory sync leaves entries that are not durable yet.
     if !new {
         files.sync_folder().await?;
     }
@@ -125,12 +124,12 @@ async fn mend(files: &dyn Files, recovered: &Recovered, new: bool) -> io::Result
     if recovered.report.segments.last().is_some_and(|segment| segment.torn > 0) {
         log.truncate(len).await?;
     }
-    // What was read may be in the cache of a system whose disk does not have it yet.
+    // The recovered data may exist only in the page cache.
     log.sync().await?;
     if len == 0 {
-        log.write(&no_records(recovered.state.revision + 1)).await?;
+        log.write(&empty_frame(recovered.state.revision + 1)).await?;
         log.sync().await?;
-        len = frame::HEADER as u64;
+        len = frame::HEADER_LEN as u64;
     }
     if !recovered.obsolete.is_empty() {
         files.sync_folder().await?;
@@ -138,35 +137,34 @@ async fn mend(files: &dyn Files, recovered: &Recovered, new: bool) -> io::Result
     Ok((log, len))
 }
 
-/// A group of writes on its way to the disk.
-struct Group {
+/// The writes of one group commit.
+struct Batch {
     frame: Vec<u8>,
     first: u64,
     changes: Vec<Change>,
     pending: Pending,
-    answers: Vec<(Reply, Result<Outcome, StoreError>)>,
+    responses: Vec<(Responder, Result<Outcome, StoreError>)>,
     templates: Vec<String>,
 }
 
-/// The writer.
 #[derive(Debug)]
 pub(super) struct Writer {
     files: Arc<dyn Files>,
     options: Options,
     shared: Arc<Shared>,
-    broken: Arc<OnceLock<Arc<str>>>,
+    read_only_reason: Arc<OnceLock<Arc<str>>>,
     log: Box<dyn FileWriter>,
     name: String,
     len: u64,
-    /// Up to which byte the log was filled with zeros.
+    /// File offset at which the preallocated space ends.
     reserved: u64,
-    /// Whether the log has not been brought to rest since it was last written.
-    restless: bool,
-    /// Names of the templates whose objects are on disk.
+    /// Whether the log has been written since it was last sealed.
+    needs_seal: bool,
+    /// IDs of the templates that are already on disk.
     templates: BTreeSet<String>,
-    /// The frame buffer, kept to be used again.
+    /// Reusable frame buffer.
     buffer: Vec<u8>,
-    /// Bytes of log that ask for the next snapshot.
+    /// Log size in bytes that triggers the next snapshot.
     snapshot_at: u64,
     snapshot: Option<oneshot::Receiver<Option<u64>>>,
     stop: Arc<AtomicBool>,
@@ -174,17 +172,17 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(opened: Opened, shared: Arc<Shared>, broken: Arc<OnceLock<Arc<str>>>) -> Self {
+    pub(super) fn new(opened: Opened, shared: Arc<Shared>, read_only_reason: Arc<OnceLock<Arc<str>>>) -> Self {
         let Opened { files, options, log, name, len, snapshot_len, templates } = opened;
         Writer {
             files,
             shared,
-            broken,
+            read_only_reason,
             log,
             name,
             len,
             reserved: len,
-            restless: true,
+            needs_seal: true,
             templates,
             buffer: Vec::new(),
             snapshot_at: options.snapshot_after_bytes.max(snapshot_len),
@@ -195,165 +193,173 @@ impl Writer {
         }
     }
 
-    /// Writes until it is told to close or nobody can ask any more.
+    /// Processes commands until the store is closed or all senders are dropped.
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Command>) {
         let mut commands = Vec::new();
         let mut closing = Vec::new();
         while closing.is_empty() && self.wait(&mut queue, &mut commands).await > 0 {
-            let mut group = self.begin();
+            let mut batch = self.new_batch();
             for command in commands.drain(..) {
                 match command {
                     Command::Close(done) => closing.push(done),
-                    Command::Write(order, reply) => group = self.take(group, order, reply).await,
+                    Command::Write(proposal, responder) => batch = self.stage(batch, proposal, responder).await,
                 }
             }
-            self.finish(group).await;
-            if self.len >= self.snapshot_at && self.is_idle() {
-                self.begin_snapshot().await;
+            self.commit(batch).await;
+            if self.len >= self.snapshot_at && self.can_snapshot() {
+                self.start_snapshot().await;
             }
         }
-        self.rest(true).await;
+        self.seal_log(true).await;
         queue.close();
         self.stop.store(true, Ordering::Relaxed);
         if let Some(snapshot) = self.snapshot.take() {
-            // Whether it was finished or given up: it uses the folder no more.
+            // Wait until the snapshot task, finished or cancelled, has released the directory.
             let _ = snapshot.await;
         }
         drop(self);
         drop(queue);
         for done in closing {
-            // Whoever closed it may not have waited.
+            // The caller of `close` may have been cancelled.
             let _ = done.send(());
         }
     }
 
-    /// Takes all commands that wait, and waits for the first; how many there are, 0 if nobody can ask any more.
-    /// Once nothing has come for a while, the log is brought to rest.
+    /// Waits for queued commands and returns their number, or 0 if all senders are dropped. Seals the log if it becomes
+    /// idle while waiting.
     async fn wait(&mut self, queue: &mut mpsc::Receiver<Command>, commands: &mut Vec<Command>) -> usize {
-        if self.restless {
-            let came = match self.options.rest_after {
+        if self.needs_seal {
+            let received = match self.options.rest_after {
                 Duration::ZERO if queue.is_empty() => None,
-                rest_after => timeout(rest_after, queue.recv_many(commands, FRAME_WRITES)).await.ok(),
+                rest_after => timeout(rest_after, queue.recv_many(commands, MAX_BATCH_WRITES)).await.ok(),
             };
-            if let Some(came) = came {
-                return came;
+            if let Some(received) = received {
+                return received;
             }
-            self.restless = false;
-            self.rest(false).await;
+            self.needs_seal = false;
+            self.seal_log(false).await;
         }
-        queue.recv_many(commands, FRAME_WRITES).await
+        queue.recv_many(commands, MAX_BATCH_WRITES).await
     }
 
-    fn begin(&mut self) -> Group {
+    fn new_batch(&mut self) -> Batch {
         let mut frame = std::mem::take(&mut self.buffer);
         frame.clear();
-        frame.resize(frame::HEADER, 0);
+        frame.resize(frame::HEADER_LEN, 0);
         let first = self.shared.revision().0 + 1;
-        Group { frame, first, changes: Vec::new(), pending: Pending::new(), answers: Vec::new(), templates: Vec::new() }
+        Batch {
+            frame,
+            first,
+            changes: Vec::new(),
+            pending: Pending::new(),
+            responses: Vec::new(),
+            templates: Vec::new(),
+        }
     }
 
-    /// Adds a write to the group, which may have to be finished before or after it.
-    async fn take(&mut self, mut group: Group, order: Order, reply: Reply) -> Group {
-        let wide = order.is_wide();
-        if wide && !group.changes.is_empty() {
-            self.finish(group).await;
-            group = self.begin();
+    /// Adds a write to the batch. A tenant-wide write gets a batch of its own, and a full batch is committed.
+    async fn stage(&mut self, mut batch: Batch, proposal: Proposal, responder: Responder) -> Batch {
+        let tenant_wide = proposal.is_tenant_wide();
+        if tenant_wide && !batch.changes.is_empty() {
+            self.commit(batch).await;
+            batch = self.new_batch();
         }
-        let revision = group.first + group.changes.len() as u64;
-        let answer = match self.shared.prepare(&group.pending, order, revision) {
+        let revision = batch.first + batch.changes.len() as u64;
+        let response = match self.shared.prepare(&batch.pending, proposal, revision) {
             Ok(prepared) => {
-                prepared.pend(&mut group.pending);
+                prepared.add_to_pending(&mut batch.pending);
                 if let Some(change) = prepared.change {
-                    self.add(&mut group, change);
+                    self.add(&mut batch, change);
                 }
                 Ok(prepared.outcome)
             }
             Err(error) => Err(error),
         };
-        group.answers.push((reply, answer));
-        if (wide && !group.changes.is_empty()) || group.frame.len() >= FRAME_BYTES {
-            self.finish(group).await;
-            group = self.begin();
+        batch.responses.push((responder, response));
+        if (tenant_wide && !batch.changes.is_empty()) || batch.frame.len() >= MAX_BATCH_BYTES {
+            self.commit(batch).await;
+            batch = self.new_batch();
         }
-        group
+        batch
     }
 
-    fn add(&self, group: &mut Group, change: Change) {
-        if let Change::Instantiated(_, seed) = &change
-            && !self.templates.contains(&seed.id)
+    fn add(&self, batch: &mut Batch, change: Change) {
+        if let Change::Instantiated(_, template) = &change
+            && !self.templates.contains(&template.id)
         {
-            put_template(&mut group.frame, seed);
-            group.templates.push(seed.id.clone());
+            put_template(&mut batch.frame, template);
+            batch.templates.push(template.id.clone());
         }
-        put_change(&mut group.frame, &change);
-        group.changes.push(change);
+        put_change(&mut batch.frame, &change);
+        batch.changes.push(change);
     }
 
-    /// Makes a group durable and seen, then answers. Also those that changed nothing wait until then: they
-    /// may have seen what the others of the group did.
-    async fn finish(&mut self, mut group: Group) {
+    /// Persists and publishes a batch, then responds. Conflicts and no-ops also wait, because their results may depend
+    /// on other writes in the batch.
+    async fn commit(&mut self, mut batch: Batch) {
         let mut failed = None;
-        if !group.changes.is_empty() {
-            match self.append(&mut group).await {
+        if !batch.changes.is_empty() {
+            match self.append(&mut batch).await {
                 Ok(()) => {
-                    self.templates.append(&mut group.templates.into_iter().collect());
-                    self.shared.publish(group.changes);
+                    self.templates.append(&mut batch.templates.into_iter().collect());
+                    self.shared.publish(batch.changes);
                 }
                 Err(error) => failed = Some(error),
             }
         }
-        self.buffer = group.frame;
-        if self.buffer.capacity() > FRAME_BYTES {
+        self.buffer = batch.frame;
+        if self.buffer.capacity() > MAX_BATCH_BYTES {
             self.buffer = Vec::new();
         }
-        for (reply, answer) in group.answers {
-            // A caller that is gone does not wait for its answer.
-            let _ = reply.send(failed.clone().map_or(answer, Err));
+        for (responder, response) in batch.responses {
+            // The caller may have been cancelled.
+            let _ = responder.send(failed.clone().map_or(response, Err));
         }
     }
 
-    /// What is done while nobody waits: the log is sealed, and gets room for more. Nothing depends on either,
-    /// so that a disk that is full or fails shows itself to the next write. The last rest is durable.
-    async fn rest(&mut self, last: bool) {
-        if self.broken.get().is_some() {
+    /// Seals the idle log and preallocates space. On shutdown, it trims and syncs the log instead of preallocating.
+    ///
+    /// Errors are ignored because correctness depends on neither step. The next write reports a full or failed disk.
+    async fn seal_log(&mut self, shutdown: bool) {
+        if self.read_only_reason.get().is_some() {
             return;
         }
-        if last {
-            // The room that is left is of no use to whoever copies the folder.
+        if shutdown {
+            // Preallocated space would only make backups larger.
             let _ = self.log.truncate(self.len).await;
         }
-        let seal = no_records(self.shared.revision().0 + 1);
+        let seal = empty_frame(self.shared.revision().0 + 1);
         if let Err(error) = self.log.mark(&seal).await {
-            tracing::debug!(%error, "the log was not sealed");
+            tracing::debug!(%error, "failed to seal the log");
             return;
         }
-        if last {
-            // Whether the seal is there after a power cut decides about nothing but how damage is told.
+        if shutdown {
+            // Losing the seal in a power failure only affects how corruption is classified.
             let _ = self.log.sync().await;
         } else if self.reserved < self.len + self.options.log_reserve_bytes / 4 {
             self.reserve(self.len).await;
         }
     }
 
-    /// Makes room behind the log's end, which is `end`.
+    /// Preallocates space after `end`, the current end of the log.
     async fn reserve(&mut self, end: u64) {
-        // Also where it fails: what there was no room for is not tried again soon.
+        // Advance even on failure, so that a full disk is not retried on every write.
         self.reserved = end + self.options.log_reserve_bytes;
         if let Err(error) = self.log.reserve(self.options.log_reserve_bytes).await {
-            tracing::debug!(%error, "no room was made in the log");
+            tracing::debug!(%error, "failed to preallocate log space");
         }
     }
 
-    async fn append(&mut self, group: &mut Group) -> Result<(), StoreError> {
-        if let Some(reason) = self.broken.get() {
+    async fn append(&mut self, batch: &mut Batch) -> Result<(), StoreError> {
+        if let Some(reason) = self.read_only_reason.get() {
             return Err(StoreError::ReadOnly { reason: reason.clone() });
         }
-        frame::seal(&mut group.frame, group.first, group.changes.len() as u32);
-        let end = self.len + group.frame.len() as u64;
-        let (failed, whole) = match self.log.write(&group.frame).await {
+        frame::finalize(&mut batch.frame, batch.first, batch.changes.len() as u32);
+        let end = self.len + batch.frame.len() as u64;
+        let (result, fully_written) = match self.log.write(&batch.frame).await {
             Ok(()) => {
-                self.restless = true;
-                // The file grows anyway; so the syncs to come are cheap.
+                self.needs_seal = true;
+                // This write extends the file anyway, so preallocate now to make later syncs cheap.
                 if end > self.reserved {
                     self.reserve(end).await;
                 }
@@ -361,39 +367,43 @@ impl Writer {
             }
             Err(error) => (Err(error), false),
         };
-        let Err(error) = failed else {
+        let Err(error) = result else {
             self.len = end;
             return Ok(());
         };
-        let action = if whole { "syncing" } else { "writing" };
+        let action = if fully_written { "syncing" } else { "writing" };
         let reason = self.fail(&format!("{action} {}", self.files.path(&self.name)), &error);
-        // A frame that is certainly cut off again was certainly not written.
-        let cut = match self.log.truncate(self.len).await {
+        // If the truncation is durable, the write definitely did not happen.
+        let truncated = match self.log.truncate(self.len).await {
             Ok(()) => self.log.sync().await,
             Err(error) => Err(error),
         };
-        // Nor was one whose last byte is missing. Where that would lie there are zeros, since a seal is shorter than
-        // a frame with records; only one that ends with a zero itself, as an empty text does, may be there all the
-        // same.
-        let unwritten = !whole && group.frame.last() != Some(&0);
-        Err(if cut.is_ok() || unwritten { StoreError::ReadOnly { reason } } else { StoreError::Unknown { reason } })
+        // A failed write also never stores its last byte, and that position holds a zero because a seal is shorter than
+        // any frame with records. The frame can therefore be complete only if it ends in a zero, as it does after an
+        // empty string.
+        let unwritten = !fully_written && batch.frame.last() != Some(&0);
+        Err(if truncated.is_ok() || unwritten {
+            StoreError::ReadOnly { reason }
+        } else {
+            StoreError::Unknown { reason }
+        })
     }
 
-    /// Refuses all writes from now on, since `action` failed; why, in words for clients. Where it was is for the log
-    /// alone: of the server's files its clients need to know nothing.
+    /// Makes the store read-only and returns a reason for clients. `action` is only logged, because it can contain
+    /// server paths.
     fn fail(&self, action: &str, error: &io::Error) -> Arc<str> {
-        tracing::error!(action, %error, "the store is read-only until it is opened again");
+        tracing::error!(action, %error, "disk operation failed; the store is read-only until it is reopened");
         let reason = match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "the disk is full",
             ErrorKind::ReadOnlyFilesystem => "the file system is read-only",
             _ => "the disk failed",
         };
-        self.broken.get_or_init(|| Arc::from(reason)).clone()
+        self.read_only_reason.get_or_init(|| Arc::from(reason)).clone()
     }
 
-    /// Whether no snapshot is being written; takes in the result of the last one.
-    fn is_idle(&mut self) -> bool {
-        let Some(snapshot) = &mut self.snapshot else { return self.broken.get().is_none() };
+    /// Collects the result of the previous snapshot and returns whether a new one can start.
+    fn can_snapshot(&mut self) -> bool {
+        let Some(snapshot) = &mut self.snapshot else { return self.read_only_reason.get().is_none() };
         match snapshot.try_recv() {
             Err(oneshot::error::TryRecvError::Empty) => return false,
             Ok(Some(len)) => self.snapshot_at = self.options.snapshot_after_bytes.max(len),
@@ -402,24 +412,24 @@ impl Writer {
             }
         }
         self.snapshot = None;
-        self.broken.get().is_none() && self.len >= self.snapshot_at
+        self.read_only_reason.get().is_none() && self.len >= self.snapshot_at
     }
 
-    /// Goes on in a new segment, and writes all that lies before it as a snapshot beside.
-    async fn begin_snapshot(&mut self) {
-        let image = Image::of(&self.shared.read());
-        match begin_log(&*self.files, image.revision + 1).await {
+    /// Rotates the log and starts writing a snapshot of the current state in the background.
+    async fn start_snapshot(&mut self) {
+        let snapshot = Snapshot::capture(&self.shared.read());
+        match create_segment(&*self.files, snapshot.revision + 1).await {
             Ok(log) => {
                 self.log = log;
-                self.name = log_name(image.revision + 1);
-                self.len = frame::HEADER as u64;
+                self.name = log_name(snapshot.revision + 1);
+                self.len = frame::HEADER_LEN as u64;
                 self.reserved = self.len;
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot begin a new segment of the log; the old one grows on");
+                tracing::warn!(%error, "failed to rotate the log; continuing with the current segment");
                 self.snapshot_at = self.len + self.options.snapshot_after_bytes;
-                // Left behind, it would contradict what the old one goes on to say. It may not even have been made.
-                if let Err(error) = self.files.remove(&log_name(image.revision + 1)).await
+                // Remove the new segment if it was created, because its revisions would overlap the current one.
+                if let Err(error) = self.files.remove(&log_name(snapshot.revision + 1)).await
                     && error.kind() != ErrorKind::NotFound
                 {
                     self.fail("removing an unfinished segment", &error);
@@ -430,32 +440,32 @@ impl Writer {
         let (done, result) = oneshot::channel();
         let (files, stop) = (self.files.clone(), self.stop.clone());
         let task = async move {
-            let written = write_snapshot(&*files, &image, &stop).await;
-            drop(image);
+            let written = write_snapshot(&*files, &snapshot, &stop).await;
+            drop(snapshot);
             drop(files);
             let len = written.unwrap_or_else(|error| {
-                tracing::warn!(%error, "cannot write a snapshot; the log is kept instead");
+                tracing::warn!(%error, "failed to write a snapshot; keeping the log");
                 None
             });
-            // A writer that is gone does not need to know.
+            // The writer may have stopped.
             let _ = done.send(len);
         };
         match spawn(self.files.blocks(), &mut self.tasks, "store-snapshot", task) {
             Ok(()) => self.snapshot = Some(result),
-            Err(error) => tracing::warn!(%error, "cannot start a thread for a snapshot; the log is kept instead"),
+            Err(error) => tracing::warn!(%error, "failed to start the snapshot thread; keeping the log"),
         }
     }
 }
 
-/// Writes a snapshot, and removes what it stands for only once it is there for good.
-async fn write_snapshot(files: &dyn Files, image: &Image, stop: &AtomicBool) -> io::Result<Option<u64>> {
-    let Some(len) = image.write(files, SNAPSHOT_TMP, stop).await? else { return Ok(None) };
-    let name = snapshot_name(image.revision);
+/// Writes a snapshot and, once it is durable, removes the files that it supersedes.
+async fn write_snapshot(files: &dyn Files, snapshot: &Snapshot, stop: &AtomicBool) -> io::Result<Option<u64>> {
+    let Some(len) = snapshot.write(files, SNAPSHOT_TMP, stop).await? else { return Ok(None) };
+    let name = snapshot_name(snapshot.revision);
     files.rename(SNAPSHOT_TMP, &name).await?;
     files.sync_folder().await?;
     for old in files.names().await? {
-        let stale = super::log_revision(&old).is_some_and(|first| first <= image.revision)
-            || super::snapshot_revision(&old).is_some_and(|revision| revision < image.revision);
+        let stale = super::log_revision(&old).is_some_and(|first| first <= snapshot.revision)
+            || super::snapshot_revision(&old).is_some_and(|revision| revision < snapshot.revision);
         if stale {
             files.remove(&old).await?;
         }

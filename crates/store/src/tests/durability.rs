@@ -1,5 +1,5 @@
-//! What is left when the power goes: at every operation of the disk, in several ways each time. The same
-//! check has to find something when syncs do nothing, or it could not fail.
+//! Crash consistency tests. They cut the power at every disk operation and check several outcomes of each cut. A
+//! control test disables syncs to prove that the check can detect data loss.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,35 +7,34 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::suite::restless;
-use crate::body::PACK_FROM;
-use crate::conformance::{begin, body, key, nothing, template};
+use super::suite::stress_options;
+use crate::body::MIN_COMPRESS_BYTES;
+use crate::conformance::{body, create_tenant, empty_template, key, template};
 use crate::embedded::simulated::{Disk, DiskFaults};
 use crate::{
     Embedded, Event, EventKind, Expect, HistoryLimits, Key, ListQuery, OpenError, Revision, Scope, Store, StoreError,
     Tenant, WatchScope, Write,
 };
 
-/// Name to data of the ConfigMaps of a tenant.
+/// A tenant's ConfigMap data, by name.
 type Contents = BTreeMap<String, String>;
 
-/// What one writer knows of its tenant.
+/// One writer's record of its tenant's expected contents.
 #[derive(Clone, Debug, Default)]
 struct Ledger {
     tenant: String,
-    /// What was acknowledged.
-    sure: Contents,
-    /// What there would be if the write that failed was done after all, if that may be.
-    doubtful: Option<Contents>,
-    newest: Revision,
+    acknowledged: Contents,
+    /// The contents if the last write, whose outcome is unknown, was applied.
+    unconfirmed: Option<Contents>,
+    latest: Revision,
 }
 
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
-    fn roll(&mut self, sides: u64) -> u64 {
+impl Rng {
+    fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % sides
+        (self.0 >> 33) % bound
     }
 }
 
@@ -53,41 +52,41 @@ fn scope_of(key: &Key) -> Scope {
     Scope { tenant: key.tenant.clone(), resource: key.resource.clone(), namespace: None }
 }
 
-/// Random writes to one tenant until one fails.
+/// Issues random writes to one tenant, stopping at the first failure.
 async fn write(store: Embedded, tenant: String, seed: u64, writes: u64) -> Ledger {
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let mut ledger = Ledger { tenant: tenant.clone(), ..Ledger::default() };
     for count in 0..writes {
-        let (write, after) = next_write(&store, &ledger, &mut dice, &format!("{seed}-{count}")).await;
+        let (write, after) = next_write(&store, &ledger, &mut rng, &format!("{seed}-{count}")).await;
         match store.commit(write).await {
             Ok(outcome) => {
-                ledger.sure = after;
-                ledger.newest = outcome.revision;
+                ledger.acknowledged = after;
+                ledger.latest = outcome.revision;
             }
             Err(StoreError::Unknown { .. }) => {
-                ledger.doubtful = Some(after);
+                ledger.unconfirmed = Some(after);
                 break;
             }
             Err(StoreError::ReadOnly { .. } | StoreError::Unavailable { .. }) => break,
-            Err(error) => panic!("a lone writer of {tenant} met {error}"),
+            Err(error) => panic!("unexpected error for the only writer of {tenant}: {error}"),
         }
     }
     ledger
 }
 
-async fn next_write(store: &Embedded, ledger: &Ledger, dice: &mut Dice, data: &str) -> (Write, Contents) {
-    let mut after = ledger.sure.clone();
+async fn next_write(store: &Embedded, ledger: &Ledger, rng: &mut Rng, data: &str) -> (Write, Contents) {
+    let mut after = ledger.acknowledged.clone();
     let tenant = Tenant::logical(&ledger.tenant);
-    match dice.roll(12) {
+    match rng.below(12) {
         0 => (Write::DropTenant { tenant }, Contents::new()),
-        choice if !store.tenants().await.expect("reads go on").contains(&tenant) => {
+        choice if !store.tenants().await.expect("read succeeds").contains(&tenant) => {
             let filled = choice < 6;
             after.extend([("one".into(), "one".into()), ("two".into(), "two".into())].into_iter().filter(|_| filled));
-            (Write::Instantiate { tenant, template: if filled { template() } else { nothing() } }, after)
+            (Write::Instantiate { tenant, template: if filled { template() } else { empty_template() } }, after)
         }
         choice => {
-            let key = key(&ledger.tenant, "a", ["one", "x", "y", "z"][dice.roll(4) as usize]);
-            let current = store.get(&key).await.expect("reads go on");
+            let key = key(&ledger.tenant, "a", ["one", "x", "y", "z"][rng.below(4) as usize]);
+            let current = store.get(&key).await.expect("read succeeds");
             let name = key.name.to_string();
             match current {
                 Some(current) if choice < 4 => {
@@ -96,8 +95,8 @@ async fn next_write(store: &Embedded, ledger: &Ledger, dice: &mut Dice, data: &s
                 }
                 current => {
                     let expect = current.map_or(Expect::Absent, |entry| Expect::Revision(entry.revision));
-                    // One in four is so large that it is packed.
-                    let size = dice.roll(300) as usize + if dice.roll(4) == 0 { PACK_FROM } else { 0 };
+                    // One in four objects is large enough to be compressed.
+                    let size = rng.below(300) as usize + if rng.below(4) == 0 { MIN_COMPRESS_BYTES } else { 0 };
                     let data = format!("{data}-{}", "x".repeat(size));
                     after.insert(name, data.clone());
                     (Write::Put { key, expect, body: body(&data) }, after)
@@ -107,9 +106,9 @@ async fn next_write(store: &Embedded, ledger: &Ledger, dice: &mut Dice, data: &s
     }
 }
 
-/// Four writers at once on `disk`.
-async fn work(disk: &Disk, seed: u64) -> Vec<Ledger> {
-    let Ok(store) = Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await else {
+/// Runs four concurrent writers on `disk`.
+async fn run_workload(disk: &Disk, seed: u64) -> Vec<Ledger> {
+    let Ok(store) = Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await else {
         return Vec::new();
     };
     let mut tasks = JoinSet::new();
@@ -124,47 +123,47 @@ async fn contents(store: &Embedded, tenant: &str, at: Option<Revision>) -> Resul
     Ok(store.list(query).await?.entries.iter().map(|entry| name_data(entry)).collect())
 }
 
-/// What is wrong with what is found on `disk`.
+/// Reopens `disk` and returns all durability violations.
 async fn violations(disk: &Disk, ledgers: &[Ledger]) -> Vec<String> {
-    let opened = Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await;
+    let opened = Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await;
     let store = match opened {
         Ok(store) => store,
-        Err(error) => return vec![format!("does not open: {error}")],
+        Err(error) => return vec![format!("failed to open: {error}")],
     };
-    let mut wrong = Vec::new();
-    let newest = store.revision().await.expect("answers");
+    let mut errors = Vec::new();
+    let latest = store.revision().await.expect("read succeeds");
     for ledger in ledgers {
-        if newest < ledger.newest {
-            wrong.push(format!("revision {newest} is before {}, which was acknowledged", ledger.newest));
+        if latest < ledger.latest {
+            errors.push(format!("revision {latest} is before {}, which was acknowledged", ledger.latest));
         }
         let found = contents(&store, &ledger.tenant, None).await.expect("lists");
-        if found != ledger.sure && Some(&found) != ledger.doubtful.as_ref() {
-            wrong.push(format!("{}: found {found:?}, expected {:?}", ledger.tenant, ledger.sure));
+        if found != ledger.acknowledged && Some(&found) != ledger.unconfirmed.as_ref() {
+            errors.push(format!("{}: found {found:?}, expected {:?}", ledger.tenant, ledger.acknowledged));
         }
-        wrong.extend(check_history(&store, &ledger.tenant, &found, newest).await);
+        errors.extend(check_history(&store, &ledger.tenant, &found, latest).await);
     }
     let probe = key("probe", "a", "x");
-    let make = Write::Instantiate { tenant: probe.tenant.clone(), template: nothing() };
+    let instantiate = Write::Instantiate { tenant: probe.tenant.clone(), template: empty_template() };
     let write = Write::Put { key: probe.clone(), expect: Expect::Absent, body: body("x") };
-    for write in [make, write] {
+    for write in [instantiate, write] {
         if let Err(error) = store.commit(write).await {
-            wrong.push(format!("takes no writes: {error}"));
+            errors.push(format!("rejects writes: {error}"));
         }
     }
     store.close().await;
-    match Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await {
+    match Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await {
         Ok(store) if store.get(&probe).await.is_ok_and(|found| found.is_some()) => (),
-        other => wrong.push(format!("a later write is not there: {other:?}")),
+        other => errors.push(format!("lost a write made after recovery: {other:?}")),
     }
-    wrong
+    errors
 }
 
-/// The history that came back leads to what is there now.
-async fn check_history(store: &Embedded, tenant: &str, found: &Contents, newest: Revision) -> Option<String> {
+/// Checks that replaying the recovered history produces the current contents.
+async fn check_history(store: &Embedded, tenant: &str, found: &Contents, latest: Revision) -> Option<String> {
     let from = Revision(store.report().history_after);
     let mut state = contents(store, tenant, Some(from)).await.ok()?;
     let mut watch = store.watch(WatchScope::Scope(scope(tenant)), from).await.ok()?;
-    while watch.progress() < newest {
+    while watch.progress() < latest {
         let event: Arc<Event> = watch.next().await.ok()?;
         let (name, data) = name_data(&event.entry);
         let before = match event.kind {
@@ -175,161 +174,165 @@ async fn check_history(store: &Embedded, tenant: &str, found: &Contents, newest:
             return Some(format!("{tenant}: the event {event:?} follows {before:?}"));
         }
     }
-    (state != *found).then(|| format!("{tenant}: the history leads to {state:?}, found is {found:?}"))
+    (state != *found).then(|| format!("{tenant}: replaying the history gives {state:?}, but the store has {found:?}"))
 }
 
-/// Cuts the power at every operation of a run; returns what was found to be wrong, and how many cuts
-/// there were.
+/// Cuts the power at every operation of a workload. Returns the violations and the number of cuts.
 async fn cut_everywhere(seed: u64, sync_lies: bool) -> (Vec<String>, u64) {
-    let whole = Disk::new(DiskFaults { sync_lies, ..DiskFaults::default() });
-    let ledgers = work(&whole, seed).await;
-    assert!(ledgers.iter().all(|ledger| ledger.doubtful.is_none() && ledger.newest.0 > 0));
-    let operations = whole.operations();
-    let mut wrong = Vec::new();
+    let intact = Disk::new(DiskFaults { sync_lies, ..DiskFaults::default() });
+    let ledgers = run_workload(&intact, seed).await;
+    assert!(ledgers.iter().all(|ledger| ledger.unconfirmed.is_none() && ledger.latest.0 > 0));
+    let operations = intact.operations();
+    let mut errors = Vec::new();
     for cut in 1..=operations {
         let disk = Disk::new(DiskFaults { cut_at: Some(cut), sync_lies, ..DiskFaults::default() });
-        let ledgers = work(&disk, seed).await;
+        let ledgers = run_workload(&disk, seed).await;
         for variant in 0..3 {
             let found = disk.after_power_cut(cut * 31 + variant);
             if variant == 0 {
-                // The power goes again while the first cut is mended.
+                // Cut the power again during recovery.
                 found.set_faults(DiskFaults { cut_at: Some(1 + cut % 4), ..DiskFaults::default() });
-                // Most of these cannot finish, which is the point.
-                drop(Embedded::open_on(Arc::new(found.clone()), restless(HistoryLimits::default())).await);
+                // This open usually fails, as intended.
+                drop(Embedded::open_on(Arc::new(found.clone()), stress_options(HistoryLimits::default())).await);
                 let found = found.after_power_cut(cut);
-                wrong.extend(violations(&found, &ledgers).await.iter().map(|wrong| format!("{cut}, twice: {wrong}")));
+                errors.extend(violations(&found, &ledgers).await.iter().map(|error| format!("{cut}, twice: {error}")));
             }
             let found = disk.after_power_cut(cut * 31 + variant);
-            wrong.extend(violations(&found, &ledgers).await.iter().map(|wrong| format!("{cut}.{variant}: {wrong}")));
+            errors.extend(violations(&found, &ledgers).await.iter().map(|error| format!("{cut}.{variant}: {error}")));
         }
-        // Only the process ends there; the power goes while or after it is opened again.
+        // Crash only the process, then cut the power during or after recovery.
         let found = disk.after_exit();
         found.set_faults(DiskFaults { cut_at: Some(1 + cut % 9), sync_lies, ..DiskFaults::default() });
         violations(&found, &[]).await;
         let found = violations(&found.after_power_cut(cut), &ledgers).await;
-        let found = found.iter().filter(|wrong| !wrong.contains("takes no writes"));
-        wrong.extend(found.map(|wrong| format!("{cut}, after an exit: {wrong}")));
+        let found = found.iter().filter(|error| !error.contains("rejects writes"));
+        errors.extend(found.map(|error| format!("{cut}, after an exit: {error}")));
     }
-    (wrong, operations)
+    (errors, operations)
 }
 
 #[tokio::test]
-async fn a_power_cut_at_any_operation_loses_nothing_that_was_acknowledged() {
+async fn power_failure_never_loses_acknowledged_writes() {
     for seed in [1, 100] {
-        let (wrong, cuts) = cut_everywhere(seed, false).await;
+        let (errors, cuts) = cut_everywhere(seed, false).await;
         assert!(
-            wrong.is_empty(),
+            errors.is_empty(),
             "seed {seed}: {} violations, the first: {:#?}",
-            wrong.len(),
-            &wrong[..wrong.len().min(5)]
+            errors.len(),
+            &errors[..errors.len().min(5)]
         );
-        assert!(cuts > 50, "{cuts} cuts are too few to say anything");
+        assert!(cuts > 50, "the workload is too short: {cuts} cuts");
     }
 }
 
 #[tokio::test]
-async fn the_check_finds_a_missing_sync() {
-    let (wrong, _) = cut_everywhere(1, true).await;
-    assert!(wrong.iter().any(|wrong| wrong.contains("which was acknowledged")), "nothing was found: {wrong:?}");
-    assert!(wrong.iter().any(|wrong| wrong.contains("expected")), "no lost object was found");
+async fn check_detects_missing_sync() {
+    let (errors, _) = cut_everywhere(1, true).await;
+    assert!(
+        errors.iter().any(|error| error.contains("which was acknowledged")),
+        "no lost revision was detected: {errors:?}"
+    );
+    assert!(errors.iter().any(|error| error.contains("expected")), "no lost object was found");
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_writes_and_keeps_the_rest() {
-    let whole = Disk::default();
-    work(&whole, 7).await;
+async fn full_disk_rejects_writes_without_data_loss() {
+    let intact = Disk::default();
+    run_workload(&intact, 7).await;
     for room in (100..6000).step_by(397) {
         let disk = Disk::new(DiskFaults { room: Some(room), ..DiskFaults::default() });
-        let ledgers = work(&disk, 7).await;
-        assert!(ledgers.iter().all(|ledger| ledger.doubtful.is_none()), "what was not written is known not to be");
-        let wrong = violations(&disk.after_exit(), &ledgers).await;
-        assert!(wrong.is_empty(), "room for {room}: {wrong:#?}");
+        let ledgers = run_workload(&disk, 7).await;
+        assert!(ledgers.iter().all(|ledger| ledger.unconfirmed.is_none()), "no write may have an unknown outcome");
+        let errors = violations(&disk.after_exit(), &ledgers).await;
+        assert!(errors.is_empty(), "{room} bytes free: {errors:#?}");
     }
 }
 
 #[tokio::test]
-async fn after_a_failed_sync_writes_are_refused_and_reads_go_on() {
-    let whole = Disk::default();
-    work(&whole, 7).await;
-    for sync in 3..whole.syncs() {
+async fn failed_sync_loses_no_acknowledged_writes() {
+    let intact = Disk::default();
+    run_workload(&intact, 7).await;
+    for sync in 3..intact.syncs() {
         let disk = Disk::new(DiskFaults { fail_sync_at: Some(sync), ..DiskFaults::default() });
-        let ledgers = work(&disk, 7).await;
-        let mended = disk.after_exit();
-        let wrong = violations(&mended, &ledgers).await;
-        assert!(wrong.is_empty(), "sync {sync} failed: {wrong:#?}");
-        let wrong = violations(&mended.after_power_cut(sync), &ledgers).await;
-        let wrong: Vec<_> = wrong.into_iter().filter(|wrong| !wrong.contains("takes no writes")).collect();
-        assert!(wrong.is_empty(), "sync {sync} failed, then the power: {wrong:#?}");
+        let ledgers = run_workload(&disk, 7).await;
+        let restarted = disk.after_exit();
+        let errors = violations(&restarted, &ledgers).await;
+        assert!(errors.is_empty(), "sync {sync} failed: {errors:#?}");
+        let errors = violations(&restarted.after_power_cut(sync), &ledgers).await;
+        let errors: Vec<_> = errors.into_iter().filter(|error| !error.contains("rejects writes")).collect();
+        assert!(errors.is_empty(), "power failure after failed sync {sync}: {errors:#?}");
     }
 }
 
 #[tokio::test]
-async fn a_write_that_breaks_off_is_known_not_to_have_happened() {
-    let whole = Disk::default();
-    work(&whole, 7).await;
-    for write in 3..whole.writes() {
+async fn partial_write_fails_definitively() {
+    let intact = Disk::default();
+    run_workload(&intact, 7).await;
+    for write in 3..intact.writes() {
         let disk = Disk::new(DiskFaults { break_write_at: Some(write), ..DiskFaults::default() });
-        let ledgers = work(&disk, 7).await;
-        assert!(ledgers.iter().all(|ledger| ledger.doubtful.is_none()), "write {write}");
+        let ledgers = run_workload(&disk, 7).await;
+        assert!(ledgers.iter().all(|ledger| ledger.unconfirmed.is_none()), "write {write}");
         for found in [disk.after_exit(), disk.after_power_cut(write)] {
-            let wrong = violations(&found, &ledgers).await;
-            assert!(wrong.is_empty(), "write {write} broke off: {wrong:#?}");
+            let errors = violations(&found, &ledgers).await;
+            assert!(errors.is_empty(), "partial write {write}: {errors:#?}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_file_system_that_goes_read_only_refuses_writes_and_keeps_the_rest() {
+async fn read_only_file_system_rejects_writes_without_data_loss() {
     let disk = Disk::default();
-    let store = Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await.expect("opens");
+    let store =
+        Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await.expect("opens");
     let put = |name: &str| Write::Put { key: key("t", "a", name), expect: Expect::Absent, body: body(name) };
-    begin(&store, "t").await;
+    create_tenant(&store, "t").await;
     store.commit(put("one")).await.expect("creates");
     store.writable().await.expect("is writable");
     disk.set_faults(DiskFaults { read_only: true, ..DiskFaults::default() });
     for name in ["two", "three"] {
-        let refused = store.commit(put(name)).await;
-        assert!(matches!(refused, Err(StoreError::ReadOnly { .. })), "nothing was written: {refused:?}");
+        let rejected = store.commit(put(name)).await;
+        assert!(matches!(rejected, Err(StoreError::ReadOnly { .. })), "nothing was written: {rejected:?}");
     }
     assert!(matches!(store.writable().await, Err(StoreError::ReadOnly { .. })));
-    assert!(store.get(&key("t", "a", "one")).await.expect("reads go on").is_some());
+    assert!(store.get(&key("t", "a", "one")).await.expect("read succeeds").is_some());
     store.close().await;
-    let again = Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await;
-    assert!(matches!(again, Err(OpenError::Io { .. })), "{again:?}");
+    let reopened = Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await;
+    assert!(matches!(reopened, Err(OpenError::Io { .. })), "{reopened:?}");
     disk.set_faults(DiskFaults::default());
-    let store = Embedded::open_on(Arc::new(disk), restless(HistoryLimits::default())).await.expect("opens");
+    let store = Embedded::open_on(Arc::new(disk), stress_options(HistoryLimits::default())).await.expect("opens");
     assert_eq!(store.report().objects, 1);
     store.commit(put("two")).await.expect("writes again");
 }
 
 #[tokio::test]
-async fn a_store_whose_disk_failed_says_so_until_it_is_opened_again() {
+async fn stays_read_only_after_disk_failure_until_reopened() {
     let disk = Disk::default();
-    let store = Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await.expect("opens");
+    let store =
+        Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await.expect("opens");
     let put = |name: &str| Write::Put { key: key("t", "a", name), expect: Expect::Absent, body: body(name) };
-    begin(&store, "t").await;
+    create_tenant(&store, "t").await;
     store.commit(put("one")).await.expect("creates");
     disk.set_faults(DiskFaults { fail_sync_at: Some(disk.syncs() + 1), ..DiskFaults::default() });
-    let refused = store.commit(put("two")).await;
-    assert!(matches!(refused, Err(StoreError::ReadOnly { .. })), "it is known not to be written: {refused:?}");
-    let refused = store.commit(put("three")).await.expect_err("refuses").to_string();
-    assert_eq!(refused, "the store is read-only: the disk failed", "it names no file");
+    let rejected = store.commit(put("two")).await;
+    assert!(matches!(rejected, Err(StoreError::ReadOnly { .. })), "expected ReadOnly, got {rejected:?}");
+    let rejected = store.commit(put("three")).await.expect_err("is rejected").to_string();
+    assert_eq!(rejected, "the store is read-only: the disk failed", "no path is exposed");
     assert!(store.read_only().is_some());
-    assert!(store.get(&key("t", "a", "one")).await.expect("reads go on").is_some());
-    assert!(store.get(&key("t", "a", "two")).await.expect("reads go on").is_none());
+    assert!(store.get(&key("t", "a", "one")).await.expect("read succeeds").is_some());
+    assert!(store.get(&key("t", "a", "two")).await.expect("read succeeds").is_none());
     store.close().await;
-    let store = Embedded::open_on(Arc::new(disk), restless(HistoryLimits::default())).await.expect("opens");
+    let store = Embedded::open_on(Arc::new(disk), stress_options(HistoryLimits::default())).await.expect("opens");
     assert_eq!(store.report().objects, 1);
     store.commit(put("two")).await.expect("writes again");
 }
 
 #[tokio::test]
-async fn where_no_file_can_be_made_the_log_grows_on_and_takes_writes() {
+async fn accepts_writes_when_log_rotation_fails() {
     let disk = Disk::default();
     let options = crate::Options { snapshot_after_bytes: 1, ..crate::Options::default() };
     let store = Embedded::open_on(Arc::new(disk.clone()), options).await.expect("opens");
     disk.set_faults(DiskFaults { fail_creates: true, ..DiskFaults::default() });
-    begin(&store, "t").await;
+    create_tenant(&store, "t").await;
     for name in ["one", "two"] {
         let write = Write::Put { key: key("t", "a", name), expect: Expect::Absent, body: body(name) };
         store.commit(write).await.expect("creates");
@@ -340,19 +343,19 @@ async fn where_no_file_can_be_made_the_log_grows_on_and_takes_writes() {
     assert_eq!((store.report().objects, store.report().segments.len()), (2, 1));
 }
 
-/// The frame of the drop of a tenant without a name ends with a zero, which is there before.
+/// Dropping a tenant with an empty name produces a frame that ends in a zero, like the preallocated space.
 #[tokio::test]
-async fn a_write_that_breaks_off_and_cannot_be_cut_is_unknown_only_if_its_end_is_no_proof() {
+async fn untruncated_partial_write_is_unknown_only_if_it_ends_in_zero() {
     for (tenant, known) in [("t", true), ("", false)] {
         let disk = Disk::default();
-        // Without rest, what is written next is the frame.
+        // Delay sealing so that the next disk write is the frame.
         let options = crate::Options { rest_after: Duration::from_secs(3600), ..crate::Options::default() };
         let store = Embedded::open_on(Arc::new(disk.clone()), options).await.expect("opens");
-        begin(&store, tenant).await;
+        create_tenant(&store, tenant).await;
         let faults = DiskFaults { break_write_at: Some(disk.writes() + 1), ..DiskFaults::default() };
         disk.set_faults(DiskFaults { fail_syncs: true, ..faults });
-        let answer = store.commit(Write::DropTenant { tenant: Tenant::logical(tenant) }).await;
-        match answer {
+        let result = store.commit(Write::DropTenant { tenant: Tenant::logical(tenant) }).await;
+        match result {
             Err(StoreError::ReadOnly { .. }) if known => {}
             Err(StoreError::Unknown { .. }) if !known => {}
             other => panic!("tenant {tenant:?}: {other:?}"),
@@ -362,30 +365,29 @@ async fn a_write_that_breaks_off_and_cannot_be_cut_is_unknown_only_if_its_end_is
 
 const LOG: &str = "log-00000000000000000001";
 
-/// A disk with a log of six frames, the first of which begins a tenant, and a seal; and where each of them
-/// begins.
+/// Returns a disk whose log has six frames and a seal, and their offsets. The first frame creates a tenant.
 async fn six_frames() -> (Disk, Vec<usize>) {
     let disk = Disk::default();
     let store = Embedded::open_on(Arc::new(disk.clone()), crate::Options::default()).await.expect("opens");
-    begin(&store, "t").await;
+    create_tenant(&store, "t").await;
     for name in ["1", "2", "3", "4", "5"] {
         let write = Write::Put { key: key("t", "a", name), expect: Expect::Absent, body: body(name) };
         store.commit(write).await.expect("creates");
     }
     store.close().await;
-    let bytes = disk.bytes(LOG).expect("is there");
-    let mut begins = vec![0];
-    while let Some(header) = bytes.get(begins[begins.len() - 1]..).filter(|rest| !rest.is_empty()) {
+    let bytes = disk.bytes(LOG).expect("exists");
+    let mut offsets = vec![0];
+    while let Some(header) = bytes.get(offsets[offsets.len() - 1]..).filter(|rest| !rest.is_empty()) {
         let length = u32::from_le_bytes(header[8..12].try_into().expect("four bytes"));
-        begins.push(begins[begins.len() - 1] + 24 + length as usize);
+        offsets.push(offsets[offsets.len() - 1] + 24 + length as usize);
     }
-    assert_eq!(begins.pop(), Some(bytes.len()));
-    assert_eq!(begins.remove(0), 0);
-    assert_eq!(begins.len(), 7);
-    (disk, begins)
+    assert_eq!(offsets.pop(), Some(bytes.len()));
+    assert_eq!(offsets.remove(0), 0);
+    assert_eq!(offsets.len(), 7);
+    (disk, offsets)
 }
 
-/// Opens `disk` with another log.
+/// Opens a copy of `disk` with its log replaced.
 async fn open_with(disk: &Disk, log: Vec<u8>) -> (Disk, Result<Embedded, OpenError>) {
     let disk = disk.after_exit();
     disk.set_bytes(LOG, log);
@@ -394,105 +396,113 @@ async fn open_with(disk: &Disk, log: Vec<u8>) -> (Disk, Result<Embedded, OpenErr
 }
 
 #[tokio::test]
-async fn damage_in_a_log_that_was_closed_stops_the_start_wherever_it_is() {
-    let (disk, begins) = six_frames().await;
-    let whole = disk.bytes(LOG).expect("is there");
-    for at in 0..whole.len() {
-        let mut bytes = whole.clone();
+async fn corruption_in_sealed_log_fails_open() {
+    let (disk, offsets) = six_frames().await;
+    let intact = disk.bytes(LOG).expect("exists");
+    for at in 0..intact.len() {
+        let mut bytes = intact.clone();
         bytes[at] ^= 0x55;
-        let (broken, result) = open_with(&disk, bytes.clone()).await;
-        let frame = begins.iter().rposition(|begin| *begin <= at);
+        let (corrupt, result) = open_with(&disk, bytes.clone()).await;
+        let frame = offsets.iter().rposition(|start| *start <= at);
         match (result, frame) {
-            // The seal alone may be broken: nothing hangs on it.
+            // A corrupt seal is tolerated because it contains no data.
             (Ok(store), Some(6)) => {
                 assert_eq!(store.report().objects, 5);
                 assert!(store.report().segments[0].torn > 0);
             }
             (Err(OpenError::Damaged { file, offset, .. }), frame) if frame != Some(6) => {
-                let begin = frame.map_or(0, |frame| begins[frame] as u64);
-                assert_eq!((file.as_str(), offset), ("disk/log-00000000000000000001", begin));
-                assert_eq!(broken.bytes(LOG).expect("is there"), bytes, "nothing was touched");
+                let start = frame.map_or(0, |frame| offsets[frame] as u64);
+                assert_eq!((file.as_str(), offset), ("disk/log-00000000000000000001", start));
+                assert_eq!(corrupt.bytes(LOG).expect("exists"), bytes, "files must be unchanged");
             }
             (other, _) => panic!("byte {at}: {other:?}"),
         }
     }
-    for len in 0..whole.len() {
-        let store = open_with(&disk, whole[..len].to_vec()).await.1.expect("opens");
-        let frames = begins.iter().filter(|begin| **begin <= len).count().saturating_sub(2);
+    for len in 0..intact.len() {
+        let store = open_with(&disk, intact[..len].to_vec()).await.1.expect("opens");
+        let frames = offsets.iter().filter(|start| **start <= len).count().saturating_sub(2);
         assert_eq!(store.report().objects, frames as u64, "{len} bytes");
     }
 }
 
-/// A log that was not closed: of its last frame nobody can say whether it was acknowledged.
+/// Without a seal, corruption in the last frame is indistinguishable from a torn write.
 #[tokio::test]
-async fn damage_in_the_last_frame_of_a_log_without_a_seal_is_cut_and_told() {
-    let (disk, begins) = six_frames().await;
-    let whole = disk.bytes(LOG).expect("is there");
-    for room in [0, 1, 1000] {
-        for at in begins[5]..begins[6] {
-            let mut bytes = whole[..begins[6]].to_vec();
+async fn truncates_and_reports_corrupt_tail_of_unsealed_log() {
+    let (disk, offsets) = six_frames().await;
+    let intact = disk.bytes(LOG).expect("exists");
+    for padding in [0, 1, 1000] {
+        for at in offsets[5]..offsets[6] {
+            let mut bytes = intact[..offsets[6]].to_vec();
             bytes[at] ^= 0x55;
-            bytes.resize(bytes.len() + room, 0);
-            let (broken, result) = open_with(&disk, bytes).await;
+            bytes.resize(bytes.len() + padding, 0);
+            let (corrupt, result) = open_with(&disk, bytes).await;
             let store = result.expect("opens");
             assert_eq!(store.report().objects, 4);
             let segment = &store.report().segments[0];
-            assert_eq!((segment.bytes, segment.torn > 0), (begins[5] as u64, true), "byte {at}");
+            assert_eq!((segment.bytes, segment.torn > 0), (offsets[5] as u64, true), "byte {at}");
             store.close().await;
-            let left = broken.bytes(LOG).expect("is there");
-            assert_eq!(left[..begins[5]], whole[..begins[5]], "the end is cut");
-            assert_eq!(left.len(), begins[5] + 24, "and sealed");
+            let remaining = corrupt.bytes(LOG).expect("exists");
+            assert_eq!(remaining[..offsets[5]], intact[..offsets[5]], "the valid prefix is kept");
+            assert_eq!(remaining.len(), offsets[5] + 24, "the log is sealed");
         }
-        let mut bytes = whole[..begins[6]].to_vec();
-        bytes.resize(bytes.len() + room, 0);
+        let mut bytes = intact[..offsets[6]].to_vec();
+        bytes.resize(bytes.len() + padding, 0);
         let store = open_with(&disk, bytes).await.1.expect("opens");
-        assert_eq!((store.report().objects, store.report().segments[0].torn), (5, 0), "zeros are room, not damage");
+        assert_eq!(
+            (store.report().objects, store.report().segments[0].torn),
+            (5, 0),
+            "trailing zeros are not corruption"
+        );
     }
 }
 
 #[tokio::test]
-async fn damage_in_a_snapshot_or_a_missing_segment_stops_the_start() {
+async fn corrupt_snapshot_or_missing_segment_fails_open() {
     let disk = Disk::default();
-    work(&disk, 3).await;
-    let store = Embedded::open_on(Arc::new(disk.clone()), restless(HistoryLimits::default())).await.expect("opens");
+    run_workload(&disk, 3).await;
+    let store =
+        Embedded::open_on(Arc::new(disk.clone()), stress_options(HistoryLimits::default())).await.expect("opens");
     let report = store.report().clone();
     store.close().await;
-    let (snapshot, len) = report.snapshot.expect("there was enough for one");
+    let (snapshot, len) = report.snapshot.expect("the workload triggers a snapshot");
     for at in (0..len as usize).step_by(7) {
-        let broken = disk.after_exit();
-        let mut bytes = broken.bytes(&snapshot).expect("is there");
+        let corrupt = disk.after_exit();
+        let mut bytes = corrupt.bytes(&snapshot).expect("exists");
         bytes[at] ^= 0x55;
-        broken.set_bytes(&snapshot, bytes);
-        let result = Embedded::open_on(Arc::new(broken), restless(HistoryLimits::default())).await;
+        corrupt.set_bytes(&snapshot, bytes);
+        let result = Embedded::open_on(Arc::new(corrupt), stress_options(HistoryLimits::default())).await;
         assert!(matches!(result, Err(OpenError::Damaged { .. })), "byte {at}: {result:?}");
-        let broken = disk.after_exit();
-        let bytes = broken.bytes(&snapshot).expect("is there");
-        broken.set_bytes(&snapshot, bytes[..at].to_vec());
-        let result = Embedded::open_on(Arc::new(broken), restless(HistoryLimits::default())).await;
+        let corrupt = disk.after_exit();
+        let bytes = corrupt.bytes(&snapshot).expect("exists");
+        corrupt.set_bytes(&snapshot, bytes[..at].to_vec());
+        let result = Embedded::open_on(Arc::new(corrupt), stress_options(HistoryLimits::default())).await;
         assert!(matches!(result, Err(OpenError::Damaged { .. })), "{at} bytes: {result:?}");
     }
-    let broken = disk.after_exit();
+    let corrupt = disk.after_exit();
     for segment in &report.segments {
-        crate::Files::remove(&broken, &segment.name).await.expect("removes");
+        crate::Files::remove(&corrupt, &segment.name).await.expect("removes");
     }
-    let result = Embedded::open_on(Arc::new(broken), restless(HistoryLimits::default())).await;
+    let result = Embedded::open_on(Arc::new(corrupt), stress_options(HistoryLimits::default())).await;
     assert!(matches!(result, Err(OpenError::Damaged { .. })), "{result:?}");
 }
 
 #[tokio::test]
-async fn a_writer_that_panics_is_told_and_nothing_that_was_acknowledged_is_lost() {
+async fn writer_panic_is_reported_without_data_loss() {
     let disk = Disk::new(DiskFaults::default());
-    let options = restless(HistoryLimits::default());
+    let options = stress_options(HistoryLimits::default());
     let store = Embedded::open_on(Arc::new(disk.clone()), options).await.expect("opens");
-    begin(&store, "t").await;
+    create_tenant(&store, "t").await;
     let put = |name: &str| Write::Put { key: key("t", "n", name), expect: Expect::Absent, body: body("x") };
     store.commit(put("before")).await.expect("is written");
-    assert!(tokio::time::timeout(Duration::from_millis(10), store.ended()).await.is_err(), "it goes on");
+    assert!(
+        tokio::time::timeout(Duration::from_millis(10), store.ended()).await.is_err(),
+        "the writer is still running"
+    );
     disk.set_faults(DiskFaults { panics: true, ..DiskFaults::default() });
     let lost = store.commit(put("lost")).await;
     assert!(matches!(lost, Err(StoreError::Unknown { .. })), "{lost:?}");
     store.ended().await;
     assert!(store.writable().await.is_err());
-    let again = Embedded::open_on(Arc::new(disk.after_exit()), options).await.expect("opens");
-    assert!(again.get(&key("t", "n", "before")).await.expect("answers").is_some());
+    let reopened = Embedded::open_on(Arc::new(disk.after_exit()), options).await.expect("opens");
+    assert!(reopened.get(&key("t", "n", "before")).await.expect("read succeeds").is_some());
 }

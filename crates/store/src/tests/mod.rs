@@ -1,4 +1,4 @@
-//! Tests of the engines: the conformance suite on each, a model, power cuts, a real folder.
+//! Backend tests: conformance, model-based testing, crash consistency and format compatibility.
 
 mod directory;
 mod durability;
