@@ -7,6 +7,8 @@
 
 pub mod access;
 pub mod catalog;
+pub mod conditions;
+pub mod metadata;
 pub mod providers;
 pub mod requests;
 pub mod write;

@@ -12,18 +12,17 @@ use allotment_api::requests::{AccessInfo, AccessRequest, AccessType, OidcIssuer,
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::inside::{Changes, Subject};
-use super::judge::{Allowed, Refused, Unseen, annotation, judge, ttl_end};
-use super::means::{Means, OidcUser, provider_asked};
+use super::authorize::{Allowed, Refused, Unseen, annotation, judge, ttl_end};
+use super::method::{Means, OidcUser, provider_asked};
 use super::plan::{
     AccessObserved, AccessPlan, Inside, InsideState, Left, LeftBehind, PrefixSeen, SecretFacts, TargetCluster,
 };
+use super::remote_objects::{Changes, Subject};
 use super::status::{self, Told};
-use super::{delegated, inside};
+use super::{delegated, remote_objects};
+use crate::metadata::{annotate, configured_metadata, has_finalizer, is_forced, remove_finalizer, whole_seconds};
 use crate::providers::one_line;
-use crate::requests::{
-    Snapshot, annotate, configured_metadata, has_finalizer, is_forced, remove_finalizer, whole_seconds,
-};
+use crate::requests::Snapshot;
 use crate::write::{Kind, ObjectKey, Write};
 
 /// A token is renewed after this part, in percent, of the lifetime that it came with.
@@ -97,7 +96,7 @@ fn by_platform(
     }
     match observed.inside {
         Inside::NotRead | Inside::Gone => {
-            AccessPlan::Observe { cluster: allowed.target.clone(), namespaces: inside::namespaces(request) }
+            AccessPlan::Observe { cluster: allowed.target.clone(), namespaces: remote_objects::namespaces(request) }
         }
         Inside::Unreachable(_) | Inside::Unguarded(..) if is_granted(request) => AccessPlan::Done { again: None },
         Inside::Unreachable(why) => {
@@ -136,7 +135,7 @@ fn standing_user(observed: &AccessObserved<'_>, allowed: &Allowed, state: &Insid
     let (issuer, client_id) = secret.issuer.clone().filter(|_| secret.holds == Some(AccessType::Oidc))?;
     // Without permissions nobody is named, and nobody has to be.
     let nobody = || observed.request.spec.permissions.is_empty().then(String::new);
-    let name = inside::sole_user(state).or_else(nobody)?;
+    let name = remote_objects::sole_user(state).or_else(nobody)?;
     Some(OidcUser {
         name,
         issuer: OidcIssuer { issuer, client_id, extra_scopes: secret.extra_scopes.clone(), ..OidcIssuer::default() },
@@ -165,7 +164,7 @@ fn grant(
     if let Some(plan) = see_prefix(observed, allowed, state) {
         return plan;
     }
-    if let Some(namespace) = inside::missing_namespace(request, allowed, state) {
+    if let Some(namespace) = remote_objects::missing_namespace(request, allowed, state) {
         let message = format!("namespace {namespace:?} does not exist in Cluster {}", allowed.target.key);
         let refused = Refused::new(AccessReason::NamespaceNotFound, message);
         let again = observed.now.saturating_add(SignedDuration::from_secs(NAMESPACE_AGAIN_SECS)).ok();
@@ -175,7 +174,7 @@ fn grant(
     if let Some(write) = record(request, allowed, observed.now) {
         return AccessPlan::Record(write);
     }
-    let Changes { takes, gives } = inside::changes(request, uid, subject, state);
+    let Changes { takes, gives } = remote_objects::changes(request, uid, subject, state);
     if !takes.is_empty() || !gives.is_empty() {
         return AccessPlan::Change { cluster: allowed.target.clone(), takes, gives };
     }
@@ -189,7 +188,7 @@ fn grant(
         own.filter(|secret| is_current(secret, &allowed.target, Some(subject), observed.now, ttl_end(request)));
     // The address and the certificate authority of a Cluster may change at any time, and nobody tells.
     let good = current.filter(|secret| secret.endpoint == state.endpoint).filter(|secret| match subject {
-        Subject::Own => inside::identity(uid, state) == Some(secret.service_account_uid.as_str()),
+        Subject::Own => remote_objects::identity(uid, state) == Some(secret.service_account_uid.as_str()),
         Subject::User(_) => true,
     });
     let name = || own.map_or_else(|| secret_name(request, uid), |secret| secret.name.clone());
@@ -201,7 +200,7 @@ fn grant(
         }
         (None, Subject::Own) => AccessPlan::Mint {
             cluster: allowed.target.clone(),
-            service_account: inside::service_account(uid),
+            service_account: remote_objects::service_account(uid),
             lifetime_secs: lifetime(observed),
             secret: name(),
         },
@@ -395,16 +394,22 @@ fn revoke_own(observed: &AccessObserved<'_>, reason: Option<AccessReason>) -> Op
     let unreachable = match (&lives_in, observed.inside) {
         (Some(_), _) if is_forced(&request.metadata) => true,
         (Some(cluster), Inside::NotRead) => {
-            return Some(AccessPlan::Observe { cluster: cluster.clone(), namespaces: inside::namespaces(request) });
+            return Some(AccessPlan::Observe {
+                cluster: cluster.clone(),
+                namespaces: remote_objects::namespaces(request),
+            });
         }
         (Some(cluster), Inside::Read(state)) if !state.objects.is_empty() => {
-            let takes = inside::removal(state);
+            let takes = remote_objects::removal(state);
             return Some(AccessPlan::Change { cluster: cluster.clone(), takes, gives: Vec::new() });
         }
         (Some(_), Inside::Unreachable(_)) => true,
         // Nothing was given there yet that would have to be taken; it is read anew first.
         (Some(cluster), Inside::Unguarded(..)) => {
-            return Some(AccessPlan::Observe { cluster: cluster.clone(), namespaces: inside::namespaces(request) });
+            return Some(AccessPlan::Observe {
+                cluster: cluster.clone(),
+                namespaces: remote_objects::namespaces(request),
+            });
         }
         (Some(_), Inside::Read(_) | Inside::Gone) | (None, _) => false,
     };
@@ -421,8 +426,8 @@ fn revoke_own(observed: &AccessObserved<'_>, reason: Option<AccessReason>) -> Op
         let not_after = access.and_then(|access| access.not_after.clone());
         let uid = request.metadata.uid.as_deref().unwrap_or_default();
         let what = match access.map(|access| access.type_) {
-            Some(AccessType::Oidc) => Left::Bindings(inside::object_name(uid)),
-            Some(AccessType::Token) | None => Left::ServiceAccount(inside::service_account(uid)),
+            Some(AccessType::Oidc) => Left::Bindings(remote_objects::object_name(uid)),
+            Some(AccessType::Token) | None => Left::ServiceAccount(remote_objects::service_account(uid)),
         };
         let left = LeftBehind { cluster, what, not_after: not_after.map(|time| time.0) };
         return Some(AccessPlan::LeaveBehind { left, write: forgotten() });

@@ -21,11 +21,12 @@ use allotment_api::requests::{AccessRequest, AccessType};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use super::authorize::{Allowed, Refused, annotation, ttl_end};
 use super::decide::{live_in, noted, record, secret_name};
-use super::judge::{Allowed, Refused, annotation, ttl_end};
 use super::plan::{AccessObserved, AccessPlan, Left, LeftBehind, SecretFacts};
 use super::status::{self, Told};
-use crate::requests::{Snapshot, annotate, has_finalizer, is_forced};
+use crate::metadata::{annotate, has_finalizer, is_forced};
+use crate::requests::Snapshot;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// How long a provider that is ready may take to take something away.

@@ -9,9 +9,10 @@ use allotment_api::requests::{AccessBy, AccessRequest, Cluster, Leftover};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::inside;
 use super::plan::{Change, InsideState};
-use crate::requests::{Snapshot, has_finalizer, to_value};
+use super::remote_objects;
+use crate::metadata::has_finalizer;
+use crate::requests::{Snapshot, to_value};
 use crate::write::{Body, Kind, ObjectKey, Write, merge_diff, preconditions};
 
 /// The UIDs of AccessRequests that objects inside a Cluster are labelled with.
@@ -40,7 +41,7 @@ pub fn living<'a>(
 /// What takes away all that belongs to nobody who lives there, identities first.
 pub fn removal_of_leftovers(objects: Vec<Value>, living: &BTreeSet<String>) -> Vec<Change> {
     let objects = objects.into_iter().filter(|object| owner(object).is_some_and(|uid| !living.contains(uid)));
-    inside::removal(&InsideState { objects: objects.collect(), ..InsideState::default() })
+    remote_objects::removal(&InsideState { objects: objects.collect(), ..InsideState::default() })
 }
 
 /// The write that strikes the leftovers that are gone off the Cluster's status: all but those of whom

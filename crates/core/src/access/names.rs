@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use allotment_api::names;
 use allotment_api::requests::{AccessRequest, Cluster, Tenant};
 
-use super::inside::object_name;
+use super::remote_objects::object_name;
 use crate::requests::{Snapshot, is_well_formed, owns};
 use crate::write::ObjectKey;
 

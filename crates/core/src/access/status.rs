@@ -8,9 +8,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use super::judge::{Refused, annotation};
-use super::means::provider_asked;
-use crate::requests::{Said, find_condition, to_value, whole_seconds};
+use super::authorize::{Refused, annotation};
+use super::method::provider_asked;
+use crate::conditions::{self, Said};
+use crate::metadata::whole_seconds;
+use crate::requests::to_value;
 use crate::write::{Kind, Write, without_nulls, write_status};
 
 /// Reason of condition `Approved` where it is true.
@@ -55,7 +57,7 @@ pub(crate) fn is_approved(request: &AccessRequest) -> bool {
 
 /// The condition of that type.
 pub(crate) fn condition(request: &AccessRequest, kind: ConditionType) -> Option<&Condition> {
-    find_condition(&request.status.as_ref()?.conditions, kind)
+    conditions::find(&request.status.as_ref()?.conditions, kind)
 }
 
 fn is_providers(condition: &Condition) -> bool {
@@ -83,7 +85,7 @@ fn desired(request: &AccessRequest, old: &AccessRequestStatus, told: &Told<'_>, 
         }
         Told::Refused(refused) => {
             let asked = provider_asked(request).is_some();
-            if asked || find_condition(&old.conditions, ConditionType::Approved).is_some() {
+            if asked || conditions::find(&old.conditions, ConditionType::Approved).is_some() {
                 said.push(Said::new(ConditionType::Approved, false, reason.as_str(), refused.message.as_str()));
             }
             // It says where the credentials are that the provider still has to take away.

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::heartbeat::Heartbeat;
 use super::package::Refusal;
-use crate::requests::{
-    Said, add_finalizer, find_condition, is_forced, named, put, remove_finalizer, to_value, whole_seconds,
-};
+use crate::conditions::{self, Said, put};
+use crate::metadata::{add_finalizer, is_forced, remove_finalizer, whole_seconds};
+use crate::requests::{named, to_value};
 use crate::write::{Kind, ObjectKey, Write, write_status};
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, ProviderReason};
@@ -229,7 +229,7 @@ fn configs_said(package: &Package, old: &ClusterProviderStatus) -> Option<Said> 
         Package::Outside { .. } => return None,
         Package::Refused(_) => &[],
     };
-    let was_told = find_condition(&old.conditions, ConditionType::ConfigsUsable).is_some();
+    let was_told = conditions::find(&old.conditions, ConditionType::ConfigsUsable).is_some();
     if unusable.is_empty() {
         let reason = ProviderReason::AllGood.as_str();
         let message = "each ProviderConfig can be used".to_owned();

@@ -6,7 +6,8 @@ use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
 use k8s_openapi::jiff::Timestamp;
 
 use super::request::{bound_to, tenant_of};
-use super::snapshot::{Snapshot, annotation};
+use super::snapshot::Snapshot;
+use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
 /// How long the Cluster of a young Grant may be unseen before it counts as gone.

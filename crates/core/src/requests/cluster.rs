@@ -11,16 +11,16 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::aggregate::{DEFAULT_IDLE_GRACE, retention};
-use super::conditions::{Said, find, is_true, put, whole_seconds};
-use super::making::ceilings;
+use super::new_cluster::ceilings;
 use super::plan::{ClusterPlan, ConfirmAbsent};
-use super::request::{
-    add_finalizer, annotate, has_finalizer, is_forced, note_lost, release_write, remove_finalizer, remove_finalizers,
-    room, tenant_of, to_value,
-};
-use super::snapshot::{Snapshot, annotation, is_provisioned, tenant_key};
+use super::request::{note_lost, release_write, room, tenant_of, to_value};
+use super::snapshot::{Snapshot, is_provisioned, tenant_key};
 use super::spares;
 use crate::access::{standing_by_provider, strike_leftovers};
+use crate::conditions::{Said, find, is_true, put};
+use crate::metadata::{
+    add_finalizer, annotate, annotation, has_finalizer, is_forced, remove_finalizer, remove_finalizers, whole_seconds,
+};
 use crate::write::{
     Body, Kind, ObjectKey, Write, merge_diff, preconditions, without_nulls, write_status as write_status_of,
 };

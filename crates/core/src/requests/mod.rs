@@ -12,30 +12,29 @@
 //! any number of schedulers never exceed room and never bind a request twice.
 
 mod aggregate;
+mod batch;
 mod binding;
 mod cluster;
-mod conditions;
 mod expressions;
 mod findings;
 mod forecast;
-mod making;
 mod namespaces;
+mod new_cluster;
 mod plan;
 mod prefixes;
 mod queue;
 mod request;
 mod select;
-mod several;
 mod snapshot;
 mod spares;
 mod status;
-mod trial;
 mod versions;
+mod what_if;
 
 pub use aggregate::{Aggregated, Contradiction, Demand, aggregate};
+pub use batch::{Step, choose_together};
 pub(crate) use cluster::note_seen;
 pub use cluster::{decide_cluster, end_quarantine, quarantined};
-pub use conditions::{Said, find as find_condition};
 pub use expressions::{Constancy, Equivalences, Expression, written};
 pub use findings::{Findings, MAX_FINDINGS};
 pub use forecast::{Forecast, forecast};
@@ -43,21 +42,24 @@ pub use namespaces::selects;
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
 pub use prefixes::{is_canonical, is_well_formed, owns};
 pub use queue::{QueueOrder, Rank};
-pub use request::{decide_request, is_forced, tenant_of};
+pub use request::{decide_request, tenant_of};
 pub use select::{Placement, Refusal, counts_against};
-pub use several::{Step, choose_together};
 pub use snapshot::{
     DEFAULT_PROVISIONING_DEADLINE_SECS, Due, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, is_provisioned,
     live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
-pub use trial::{Fate, NotCarriedOut, Trial, Unending};
 pub use versions::{Chosen, Offer, Version};
+pub use what_if::{Fate, NotCarriedOut, Trial, Unending};
 
 pub(crate) use cluster::named;
-pub(crate) use conditions::{put, whole_seconds};
-pub(crate) use making::ceilings;
-pub(crate) use request::{add_finalizer, annotate, configured_metadata, has_finalizer, remove_finalizer, to_value};
+pub(crate) use new_cluster::ceilings;
+pub(crate) use request::to_value;
+
+#[doc(hidden)]
+pub use crate::conditions::{Said, find as find_condition};
+#[doc(hidden)]
+pub use crate::metadata::is_forced;
 
 use allotment_machinery::seams::Entropy;
 

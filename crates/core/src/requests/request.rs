@@ -20,12 +20,13 @@ use serde_json::{Map, Value, json};
 use super::aggregate::Aggregated;
 use super::binding::Binding;
 use super::forecast::{Destination, destination};
-use super::making::{free_name, new_cluster};
+use super::new_cluster::{free_name, new_cluster};
 use super::plan::Plan;
 use super::prefixes;
-use super::snapshot::{Snapshot, annotation};
+use super::snapshot::Snapshot;
 use super::status::{Outcome, status_plan};
-use crate::write::{Body, Kind, ObjectKey, Write, apply_status, configuration, preconditions, write_json};
+use crate::metadata::{annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
+use crate::write::{Body, Kind, ObjectKey, Write, apply_status, write_json};
 
 /// The next write for a ClusterRequest. `proposals` gives random texts, a letter and nine of a
 /// vowel-free alphabet ([`super::proposals`]), for prefixes and names of Clusters.
@@ -374,67 +375,6 @@ pub fn tenant_of<'a>(cluster: &'a Cluster, request_uid: &str) -> Option<&'a Tena
     cluster.spec.tenants.iter().find(|tenant| tenant.request_uid == request_uid && !tenant.released)
 }
 
-/// Whether deletion is to go on whatever is in the way.
-pub fn is_forced(metadata: &ObjectMeta) -> bool {
-    metadata.deletion_timestamp.is_some() && annotation(metadata, names::FORCE_DELETE) == Some("true")
-}
-
-pub(crate) fn has_finalizer(metadata: &ObjectMeta, finalizer: &str) -> bool {
-    metadata.finalizers.iter().flatten().any(|have| have == finalizer)
-}
-
-/// The write that adds a finalizer; `None` where it is there.
-pub(crate) fn add_finalizer(kind: Kind, metadata: &ObjectMeta, finalizer: &str) -> Option<Write> {
-    (!has_finalizer(metadata, finalizer)).then(|| apply_metadata(kind, metadata, &[], Some(finalizer)))
-}
-
-/// The write that owns these annotations and that finalizer of an object, and nothing else of it from then on:
-/// a controller has to name all that it wants to own.
-pub(crate) fn apply_metadata(
-    kind: Kind,
-    metadata: &ObjectMeta,
-    annotations: &[(&str, String)],
-    finalizer: Option<&str>,
-) -> Write {
-    configured_metadata(kind, metadata, &[], annotations, finalizer)
-}
-
-/// The same with labels.
-pub(crate) fn configured_metadata(
-    kind: Kind,
-    metadata: &ObjectMeta,
-    labels: &[(&str, String)],
-    annotations: &[(&str, String)],
-    finalizer: Option<&str>,
-) -> Write {
-    let mut members = Map::new();
-    for (member, entries) in [("labels", labels), ("annotations", annotations)] {
-        if !entries.is_empty() {
-            let entries = entries.iter().map(|(name, text)| ((*name).to_owned(), json!(text)));
-            members.insert(member.to_owned(), entries.collect());
-        }
-    }
-    if let Some(finalizer) = finalizer {
-        members.insert("finalizers".to_owned(), json!([finalizer]));
-    }
-    Write::Apply { kind, key: ObjectKey::of(metadata), object: Body::of(&configuration(kind, metadata, members)) }
-}
-
-/// The write that removes a finalizer; `None` where it is not there.
-pub(crate) fn remove_finalizer(kind: Kind, metadata: &ObjectMeta, finalizer: &str) -> Option<Write> {
-    remove_finalizers(kind, metadata, &[finalizer])
-}
-
-/// The write that removes these finalizers at once; `None` where none of them is there.
-pub(crate) fn remove_finalizers(kind: Kind, metadata: &ObjectMeta, finalizers: &[&str]) -> Option<Write> {
-    finalizers.iter().any(|finalizer| has_finalizer(metadata, finalizer)).then(|| {
-        let all = metadata.finalizers.iter().flatten().map(String::as_str);
-        let mut patched = preconditions(metadata);
-        patched.insert("finalizers".to_owned(), Value::from_iter(all.filter(|have| !finalizers.contains(have))));
-        Write::Patch { kind, key: ObjectKey::of(metadata), patch: Body::of(&json!({ "metadata": patched })) }
-    })
-}
-
 /// The write that creates an object of ours.
 pub(crate) fn create<T: serde::Serialize>(kind: Kind, key: ObjectKey, object: &T) -> Write {
     Write::Create { kind, key, object: Body::of(object) }
@@ -443,11 +383,4 @@ pub(crate) fn create<T: serde::Serialize>(kind: Kind, key: ObjectKey, object: &T
 /// An object of ours as JSON. None of their types can fail to serialise: all keys are strings.
 pub(crate) fn to_value<T: serde::Serialize>(object: &T) -> Value {
     serde_json::to_value(object).unwrap_or_default()
-}
-
-/// Annotations to set and, for `None`, to remove, as a patch of the object.
-pub(crate) fn annotate(kind: Kind, metadata: &ObjectMeta, changes: &BTreeMap<&str, Option<String>>) -> Write {
-    let mut patched = preconditions(metadata);
-    patched.insert("annotations".to_owned(), json!(changes));
-    Write::Patch { kind, key: ObjectKey::of(metadata), patch: Body::of(&json!({ "metadata": patched })) }
 }

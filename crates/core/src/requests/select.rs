@@ -9,11 +9,12 @@ use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
 use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, Demand, aggregate};
-use super::conditions::is_true;
 use super::findings::{Candidates, Findings, Unmet};
 use super::namespaces::{selects, shown};
-use super::snapshot::{Alike, Origin, ProfileEntry, Shape, Snapshot, annotation, is_provisioned, running_version};
+use super::snapshot::{Alike, Origin, ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{Chosen, Version};
+use crate::conditions::is_true;
+use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
 /// Where a request goes, or why nowhere.

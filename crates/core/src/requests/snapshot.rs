@@ -5,10 +5,10 @@
 //! groups, however many Clusters there are. All of them are grouped once more by [`Alike`], for those whose
 //! request is refused. What a decision makes of it is left to `select`.
 
-mod alike;
 mod change;
+mod cluster_classes;
 mod clusters;
-mod keyed;
+mod key_map;
 mod object;
 mod open;
 mod waiting;
@@ -23,17 +23,17 @@ use allotment_api::requests::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::conditions::is_true;
 use super::expressions::Equivalences;
 use super::findings::Members;
 use super::namespaces::selects;
 use super::queue::{QueueOrder, Rank};
 use super::versions::{Offer, Version};
+use crate::conditions::is_true;
 use crate::write::ObjectKey;
 
-pub(crate) use alike::{Alike, Origin};
+pub(crate) use cluster_classes::{Alike, Origin};
 pub use clusters::same_for_provider;
-pub(crate) use keyed::Keyed;
+pub(crate) use key_map::Keyed;
 pub use object::{Object, ObjectKind};
 pub(crate) use open::Shape;
 use open::Slot;
@@ -418,11 +418,6 @@ pub(crate) fn running_version(cluster: &Cluster) -> &str {
 /// Whether a Cluster was healthy at least once.
 pub fn is_provisioned(cluster: &Cluster) -> bool {
     is_true(cluster, ConditionType::Provisioned) || is_true(cluster, ConditionType::ClusterHealthy)
-}
-
-/// The text of an annotation.
-pub(crate) fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
-    metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }
 
 /// Those of a set that are in a namespace.

@@ -17,12 +17,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::{Aggregated, aggregate};
-use super::conditions::{Said, is_true, whole_seconds};
-use super::making::{free_name, new_cluster};
+use super::new_cluster::{free_name, new_cluster};
 use super::plan::PurposePlan;
-use super::request::{annotate, create, to_value};
+use super::request::{create, to_value};
 use super::select::unmet_traits;
-use super::snapshot::{Snapshot, annotation};
+use super::snapshot::Snapshot;
+use crate::conditions::{Said, is_true};
+use crate::metadata::{annotate, annotation, whole_seconds};
 use crate::write::{Kind, ObjectKey, write_status};
 
 /// How often counts are written that alone have changed, in seconds: they change with each Cluster.

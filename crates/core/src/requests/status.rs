@@ -6,13 +6,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::Aggregated;
-use super::conditions::{Said, find, is_true, whole_seconds};
 use super::findings::Findings;
 use super::plan::Plan;
 use super::prefixes;
 use super::request::to_value;
 use super::select::Refusal;
 use super::snapshot::{Snapshot, is_provisioned};
+use crate::conditions::{Said, find, is_true};
+use crate::metadata::whole_seconds;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
 
 /// How often the findings of a request that waits are looked at, at most, where nothing tells of a change.

@@ -1,12 +1,12 @@
 //! Who gets which access, what lies in the Cluster for it, and when it ends.
 
 mod delegated;
+mod fixture;
 mod oidc;
-mod unseen;
-mod world;
+mod prefix_ownership;
 
 use allotment_api::reasons::AccessReason;
-use allotment_core::access::guard::table;
+use allotment_core::access::prefix_policy::table;
 use allotment_core::access::{AccessObserved, AccessPlan, Inside, NamesAllowed, decide_access, names_allowed};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
@@ -14,7 +14,7 @@ use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use self::world::{LIFETIME, World, access, cluster_of, pods, rule_of, world};
+use self::fixture::{LIFETIME, World, access, cluster_of, pods, rule_of, world};
 use crate::store::{landscape, purpose, request};
 
 #[test]

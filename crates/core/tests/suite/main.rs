@@ -4,10 +4,10 @@
 mod access;
 mod catalog;
 mod clusters;
-mod due;
+mod enqueue;
 mod properties;
 mod scheduling;
 mod spares;
-mod standing;
+mod status;
 mod store;
-mod trial;
+mod what_if;

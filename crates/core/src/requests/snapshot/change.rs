@@ -10,7 +10,8 @@ use allotment_api::requests::{
 };
 
 use super::waiting::is_special;
-use super::{ProfileEntry, Snapshot, annotation, in_namespace, set_member, tenant_key};
+use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
+use crate::metadata::annotation;
 use crate::requests::expressions::Equivalences;
 use crate::requests::versions::Offer;
 use crate::write::ObjectKey;

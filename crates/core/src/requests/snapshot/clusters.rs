@@ -8,7 +8,7 @@ use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{MOST_GONE, Snapshot, set_member, tenant_key};
-use crate::requests::conditions::{find, is_true};
+use crate::conditions::{find, is_true};
 use crate::requests::request::tenant_of;
 use crate::requests::spares::counted_for;
 use crate::write::ObjectKey;

@@ -11,7 +11,7 @@ use allotment_api::requests::{ClusterRequest, KubernetesVersion};
 use allotment_api::traits::TraitEntry;
 use serde::Serialize;
 
-use super::annotation;
+use crate::metadata::annotation;
 use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 

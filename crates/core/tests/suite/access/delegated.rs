@@ -8,7 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::world::{World, access, cluster_of, pods, rule_of, world};
+use super::fixture::{World, access, cluster_of, pods, rule_of, world};
 use crate::store::purpose;
 
 const FINALIZER: &str = "access.cluster.openmcp.cloud/local";

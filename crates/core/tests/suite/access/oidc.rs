@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::world::{World, access, cluster_of, pods, world};
+use super::fixture::{World, access, cluster_of, pods, world};
 
 /// A landscape whose clusters trust an issuer.
 fn trusting(issuer: Value, types: Value) -> World {

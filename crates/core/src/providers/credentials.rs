@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use crate::requests::whole_seconds;
+use crate::metadata::whole_seconds;
 
 /// How long an answer is asked for: 15 minutes, less what clocks may differ by.
 const ASKED_FOR: SignedDuration = SignedDuration::from_secs(15 * 60 - 30);

@@ -10,7 +10,7 @@ use allotment_machinery::rbac::{PolicyRule, uncovered};
 use k8s_openapi::api::rbac::v1::PolicyRule as ApiRule;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::means::{Means, means};
+use super::method::{Means, means};
 use super::plan::TargetCluster;
 use crate::requests::{Snapshot, note_seen, owns, selects, tenant_of};
 use crate::write::{ObjectKey, Write};
@@ -241,7 +241,7 @@ fn check_usable(key: &ObjectKey, cluster: &Cluster) -> Result<(), Refused> {
         return refused(format!("Cluster {key} is about to be deleted, since nobody used it"));
     }
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    let healthy = crate::requests::find_condition(conditions, ConditionType::ClusterHealthy);
+    let healthy = crate::conditions::find(conditions, ConditionType::ClusterHealthy);
     match healthy.is_some_and(|condition| condition.status == "True") {
         true => Ok(()),
         false => refused(format!("Cluster {key} is not ready yet")),

@@ -20,10 +20,10 @@ use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::conditions::whole_seconds;
 use super::request::{decide_request, to_value};
 use super::snapshot::{Object, ObjectKind, Snapshot};
 use super::spares::decide_purpose;
+use crate::metadata::whole_seconds;
 use crate::write::{Kind, ObjectKey, Write, merge_apply};
 
 /// Writes for one request before others are let in; one that makes its own Cluster takes seven.

@@ -13,7 +13,7 @@
 //!   the server that was asked judges by the newest table. Of several servers behind one address another one may judge by an
 //!   older table, which is safe: an account that it does not know may write nothing. One that has no policy at all judges
 //!   nothing, so where there was none it is waited for some time that they all have it; that they do nobody hears.
-//! - Nobody gives rights outside namespaces to those who are not kept to the same prefix ([`super::rights`]).
+//! - Nobody gives rights outside namespaces to those who are not kept to the same prefix ([`super::rbac_isolation`]).
 //! - Everything is judged by the name that the object has: of a generated one the server shows the final name, of the
 //!   objects of a collection that is deleted each one's own.
 //!
@@ -30,9 +30,9 @@ use std::fmt::Write as _;
 use allotment_api::names;
 use serde_json::{Value, json};
 
-use super::rights;
-use super::table::ANY;
-pub use super::table::{MOST_OF_TENANT, Neighbours, NoRoom, Table, table};
+use super::prefix_table::ANY;
+pub use super::prefix_table::{MOST_OF_TENANT, Neighbours, NoRoom, Table, table};
+use super::rbac_isolation;
 
 /// What policy and binding are called, and the namespace that is never made ([`probe`]).
 pub const GUARD: &str = "allotment-prefixes";
@@ -209,7 +209,7 @@ fn validations(stamp: &str) -> Value {
          "messageExpression": format!(
             "'{begin} \"' + variables.prefix + '\", the prefix of ClusterRequest ' + variables.request")}),
     ];
-    validations.extend(rights::expressions(&exempt).into_iter().map(|(expression, message, told)| {
+    validations.extend(rbac_isolation::expressions(&exempt).into_iter().map(|(expression, message, told)| {
         let mut validation = json!({"expression": expression, "reason": "Forbidden", "message": message});
         if let Some(told) = told {
             validation["messageExpression"] = json!(told);

@@ -12,9 +12,9 @@ use allotment_api::requests::{AccessRequest, Cluster};
 use k8s_openapi::jiff::Timestamp;
 
 use super::decide::is_granted;
-use super::guard::{MOST_BYTES, entry, maps};
-use super::inside::object_name;
 use super::names::{NamesAllowed, binds, of_access_request};
+use super::prefix_policy::{MOST_BYTES, entry, maps};
+use super::remote_objects::object_name;
 use crate::requests::Snapshot;
 use crate::write::ObjectKey;
 

@@ -10,9 +10,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use crate::requests::{
-    Said, add_finalizer, find_condition, has_finalizer, put, remove_finalizer, to_value, whole_seconds,
-};
+use crate::conditions::{self, Said, put};
+use crate::metadata::{add_finalizer, has_finalizer, remove_finalizer, whole_seconds};
+use crate::requests::to_value;
 use crate::write::{Kind, Write, without_nulls, write_status};
 
 /// When to ask again for a cluster that is being made or removed by something that does not tell.
@@ -169,7 +169,7 @@ fn report(observed: &PlaneObserved<'_>, health: &Health, going: bool) -> PlanePl
     let new = ClusterStatus { last_reconcile_time: Some(Time(whole_seconds(observed.now))), ..new };
     let own = json!({
         "phase": new.phase, "kubernetes": new.kubernetes, "lastReconcileTime": new.last_reconcile_time,
-        "conditions": [(find_condition(&new.conditions, ConditionType::ClusterHealthy))],
+        "conditions": [(conditions::find(&new.conditions, ConditionType::ClusterHealthy))],
     });
     match write_status(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(own)) {
         Some(write) => PlanePlan::WriteStatus(write),
@@ -178,7 +178,7 @@ fn report(observed: &PlaneObserved<'_>, health: &Health, going: bool) -> PlanePl
 }
 
 fn unwell_again(status: &ClusterStatus, now: Timestamp) -> Duration {
-    let since = find_condition(&status.conditions, ConditionType::ClusterHealthy)
+    let since = conditions::find(&status.conditions, ConditionType::ClusterHealthy)
         .and_then(|said| Duration::try_from(now.duration_since(said.last_transition_time.0)).ok());
     let (least, most) = UNWELL_AGAIN;
     since.unwrap_or(least).clamp(least, most)

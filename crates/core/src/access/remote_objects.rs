@@ -13,8 +13,8 @@ use allotment_machinery::rbac::{PolicyRule, compact, uncovered};
 use k8s_openapi::api::rbac::v1::PolicyRule as ApiRule;
 use serde_json::{Value, json};
 
-use super::judge::{Allowed, as_written, rule};
-use super::means::OidcUser;
+use super::authorize::{Allowed, as_written, rule};
+use super::method::OidcUser;
 use super::plan::{Change, InsideState};
 use crate::requests::{owns, to_value};
 use crate::write::ObjectKey;

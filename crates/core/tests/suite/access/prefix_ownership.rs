@@ -4,7 +4,7 @@ use allotment_core::write::ObjectKey;
 use serde_json::json;
 
 use super::delegated::{edit_profile, outside, turn};
-use super::world::{World, access, cluster_of, pods};
+use super::fixture::{World, access, cluster_of, pods};
 
 #[test]
 fn what_a_tenant_made_under_a_providers_access_is_its_own_when_the_platform_makes_the_access() {

@@ -6,7 +6,7 @@ use allotment_api::names;
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessBy, AccessRequest, AccessType, Cluster, OidcIssuer, Profile};
 
-use super::judge::Refused;
+use super::authorize::Refused;
 use crate::requests::Snapshot;
 
 /// Longest value of a label, which has to hold the name of the ClusterProvider.

@@ -5,6 +5,8 @@ use allotment_api::requests::Cluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
+use crate::metadata::whole_seconds;
+
 /// The condition of a type.
 pub fn find(conditions: &[Condition], kind: ConditionType) -> Option<&Condition> {
     conditions.iter().find(|condition| condition.type_ == kind.as_str())
@@ -61,9 +63,4 @@ impl Said {
             last_transition_time: since.unwrap_or_else(|| Time(whole_seconds(now))),
         }
     }
-}
-
-/// The time as the API stores it.
-pub(crate) fn whole_seconds(time: Timestamp) -> Timestamp {
-    Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
