@@ -1,9 +1,12 @@
-//! How fast decisions about requests are with a big landscape in the snapshot:
-//! `cargo run --release -p allotment-core --example decisions [CLUSTERS [REQUESTS [KIND]]]`. One Cluster changes between
-//! any two decisions, in words but for the last kind, and each decision is for another request. Nothing is written.
-//! KIND is the number of the one kind of request that is to be measured, for a profile of it.
-#![expect(clippy::print_stdout, reason = "figures are what it is for")]
-#![expect(clippy::disallowed_methods, reason = "it measures real time")]
+//! Benchmarks request decisions against a large snapshot.
+//!
+//! Usage: `cargo run --release -p allotment-core --example decisions [CLUSTERS [REQUESTS [SCENARIO]]]`
+//!
+//! Each decision is for a different request and follows an update of one Cluster. The update changes a condition
+//! message and, in the last scenario, the tenants. Plans are not applied. Pass a SCENARIO number to profile only that
+//! scenario.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![expect(clippy::disallowed_methods, reason = "the benchmark measures wall-clock time")]
 
 use std::sync::Arc;
 
@@ -16,13 +19,13 @@ use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// The program's allocator: decisions make and drop small texts.
+/// The allocator that `allot` uses. It matters because decisions allocate many small strings.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Shared purposes; the Clusters are spread over them.
+/// Number of shared Purposes that the Clusters are spread over.
 const PURPOSES: usize = 50;
-/// Decisions of one measurement.
+/// Number of decisions per scenario.
 const DECISIONS: usize = 100_000;
 
 type Failure = Box<dyn std::error::Error>;
@@ -31,7 +34,7 @@ fn read<T: DeserializeOwned>(object: Value) -> Result<Arc<T>, Failure> {
     Ok(Arc::new(serde_json::from_value(object)?))
 }
 
-fn cluster(index: usize, tenants: &[usize], turn: usize) -> Result<Object, Failure> {
+fn cluster(index: usize, tenants: &[usize], iteration: usize) -> Result<Object, Failure> {
     let tenants: Vec<Value> = tenants
         .iter()
         .map(|request| {
@@ -39,10 +42,10 @@ fn cluster(index: usize, tenants: &[usize], turn: usize) -> Result<Object, Failu
                 "name": format!("r{request}"), "prefix": format!("p{request}-")})
         })
         .collect();
-    let message = format!("the control plane answers, {turn}");
+    let message = format!("the control plane is healthy, {iteration}");
     Ok(Object::Cluster(read::<Cluster>(json!({
         "metadata": {"name": format!("c{index}"), "namespace": "allot-clusters", "uid": format!("cluster-{index}"),
-            "resourceVersion": turn.to_string(), "finalizers": ["cluster.openmcp.cloud/cluster"]},
+            "resourceVersion": iteration.to_string(), "finalizers": ["cluster.openmcp.cloud/cluster"]},
         "spec": {"clusterProviderRef": {"name": "local", "profile": "local"}, "kubernetes": {"version": "1.36.3"},
             "purposes": [format!("purpose-{}", index % PURPOSES)], "dedicated": false, "deletionPolicy": "WhenIdle",
             "idleGrace": "5m", "tenants": tenants},
@@ -64,7 +67,7 @@ fn key(index: usize) -> ObjectKey {
     ObjectKey::new(format!("team-{}", index % 997), format!("r{index}"))
 }
 
-/// A landscape with that many Clusters, and that many requests bound to them.
+/// Builds a snapshot with the given numbers of Clusters and bound requests.
 fn landscape(clusters: usize, requests: usize) -> Result<Snapshot, Failure> {
     let mut snapshot = Snapshot::new();
     snapshot.apply(Object::Provider(read::<ClusterProvider>(json!({"metadata": {"name": "local"},
@@ -81,32 +84,32 @@ fn landscape(clusters: usize, requests: usize) -> Result<Snapshot, Failure> {
         snapshot.apply(cluster(index, &tenants, 0)?);
     }
     for index in 0..requests {
-        let at = index % clusters;
-        let purposes = json!([format!("purpose-{}", at % PURPOSES)]);
+        let cluster_index = index % clusters;
+        let purposes = json!([format!("purpose-{}", cluster_index % PURPOSES)]);
         snapshot.apply(request(index, clusters, json!({"purposes": purposes}))?);
         snapshot.apply(Object::Grant(read::<ClusterRequestGrant>(json!({
             "metadata": {"name": format!("r{index}"), "namespace": format!("team-{}", index % 997), "uid": format!("grant-{index}")},
             "spec": {"requestUID": format!("request-{index}"), "prefix": format!("p{index}-"),
-                "clusterRef": {"name": format!("c{at}"), "namespace": "allot-clusters", "uid": format!("cluster-{at}")},
+                "clusterRef": {"name": format!("c{cluster_index}"), "namespace": "allot-clusters", "uid": format!("cluster-{cluster_index}")},
                 "resolved": {"purposes": purposes, "dedicated": false}}
         }))?));
     }
-    snapshot.take_due();
+    snapshot.take_dirty();
     Ok(snapshot)
 }
 
-/// Carries decisions about a request out in the snapshot, as far as they are about statuses.
-fn settle(snapshot: &mut Snapshot, key: &ObjectKey, now: Timestamp) -> Result<(), Failure> {
+/// Applies a request's status writes to the snapshot until none remain.
+fn converge(snapshot: &mut Snapshot, key: &ObjectKey, now: Timestamp) -> Result<(), Failure> {
     loop {
         let mut names = std::iter::empty();
         match decide_request(snapshot, key, now, &mut names) {
             Plan::WriteStatus(Write::ApplyStatus { object, .. }) => {
-                let mut request = snapshot.request(key).cloned().ok_or("the request is gone")?;
+                let mut request = snapshot.request(key).cloned().ok_or("request not found")?;
                 request.status = Some(serde_json::from_value(object.to_value()["status"].take())?);
                 snapshot.apply(Object::Request(Arc::new(request)));
             }
             Plan::WriteGrantStatus(Write::ApplyStatus { object, .. }) => {
-                let mut grant = snapshot.grant(key).cloned().ok_or("the Grant is gone")?;
+                let mut grant = snapshot.grant(key).cloned().ok_or("Grant not found")?;
                 grant.status = Some(serde_json::from_value(object.to_value()["status"].take())?);
                 snapshot.apply(Object::Grant(Arc::new(grant)));
             }
@@ -115,69 +118,69 @@ fn settle(snapshot: &mut Snapshot, key: &ObjectKey, now: Timestamp) -> Result<()
     }
 }
 
-/// How many there are of what, and which kind of requests is measured; all where none is given.
+/// The benchmark size and an optional scenario filter.
 #[derive(Clone, Copy)]
-struct Exercise {
+struct Options {
     clusters: usize,
     requests: usize,
     only: Option<usize>,
 }
 
-/// What changes of a Cluster before each decision.
+/// The Cluster update that precedes each decision.
 #[derive(Clone, Copy)]
 enum Changes {
-    /// What its provider says of its health, in words.
-    Words,
-    /// The same, and a tenant of no request that is there comes or goes.
+    /// Only the health message changes.
+    Message,
+    /// The health message changes, and an orphaned tenant is added or removed.
     Tenants,
 }
 
-/// Decides requests of one kind, each once, with one Cluster changed before each.
+/// Runs one scenario and prints its throughput.
 fn measure(
     (number, name): (usize, &str),
     snapshot: &mut Snapshot,
-    Exercise { clusters, requests, only }: Exercise,
+    Options { clusters, requests, only }: Options,
     kind_of_change: Changes,
-    of: impl Fn(usize) -> usize,
+    request_index: impl Fn(usize) -> usize,
 ) -> Result<(), Failure> {
     if only.is_some_and(|only| only != number) {
         return Ok(());
     }
     let now: Timestamp = "2027-01-02T00:00:00Z".parse()?;
-    // Parsing what a watch brings is not what is measured here.
+    // Decode the updates in advance to keep parsing out of the measurement.
     let mut changes = Vec::with_capacity(DECISIONS);
-    for turn in 0..DECISIONS {
-        let index = turn * 7919 % clusters;
+    for iteration in 0..DECISIONS {
+        let index = iteration * 7919 % clusters;
         let mut tenants: Vec<usize> = (index..requests).step_by(clusters).collect();
-        // Each Cluster changes once in as many turns as there are Clusters.
-        if matches!(kind_of_change, Changes::Tenants) && turn / clusters % 2 == 0 {
+        // Each Cluster changes once every `clusters` iterations.
+        if matches!(kind_of_change, Changes::Tenants) && iteration / clusters % 2 == 0 {
             tenants.push(10 * (requests + DECISIONS) + index);
         }
-        changes.push(cluster(index, &tenants, turn + 1)?);
+        changes.push(cluster(index, &tenants, iteration + 1)?);
     }
     let mut names = (0u64..).map(|number| format!("b{number:09}"));
     let mut plans = std::collections::BTreeMap::<&str, usize>::new();
-    let mut due = 0;
-    let begun = Instant::now();
-    for (turn, change) in changes.into_iter().enumerate() {
+    let mut enqueued = 0;
+    let start = Instant::now();
+    for (iteration, change) in changes.into_iter().enumerate() {
         snapshot.apply(change);
-        due += snapshot.take_due().requests.len();
-        let plan = decide_request(snapshot, &key(of(turn)), now, &mut names);
+        enqueued += snapshot.take_dirty().requests.len();
+        let plan = decide_request(snapshot, &key(request_index(iteration)), now, &mut names);
         *plans.entry(kind(&plan)).or_default() += 1;
     }
-    let rate = DECISIONS as f64 / begun.elapsed().as_secs_f64();
-    println!("{name}: {rate:.0} a second; {plans:?}; {} requests due for each change", due / DECISIONS);
+    let rate = DECISIONS as f64 / start.elapsed().as_secs_f64();
+    println!("{name}: {rate:.0} per second; {plans:?}; {} requests enqueued per change", enqueued / DECISIONS);
     Ok(())
 }
 
 fn kind(plan: &Plan) -> &'static str {
     match plan {
         Plan::Done { .. } => "nothing",
-        Plan::TakeRoom { .. } => "room taken",
+        Plan::TakeRoom { .. } => "reserve capacity",
         Plan::WriteStatus(_) => "status",
-        Plan::WriteGrantStatus(_) => "status of the Grant",
-        Plan::RecordBinding(_) => "note of the Cluster",
-        _ => "something else",
+        Plan::WriteGrantStatus(_) => "Grant status",
+        Plan::RecordBinding(_) => "record binding",
+        _ => "other",
     }
 }
 
@@ -185,28 +188,30 @@ fn main() -> Result<(), Failure> {
     let mut arguments = std::env::args().skip(1).map(|text| text.parse::<usize>());
     let clusters = arguments.next().transpose()?.unwrap_or(10_000);
     let requests = arguments.next().transpose()?.unwrap_or(100_000);
-    let begun = Instant::now();
-    let exercise = Exercise { clusters, requests, only: arguments.next().transpose()? };
+    let start = Instant::now();
+    let options = Options { clusters, requests, only: arguments.next().transpose()? };
     let mut snapshot = landscape(clusters, requests)?;
-    println!("{clusters} Clusters and {requests} requests read and indexed in {:.1} s", begun.elapsed().as_secs_f64());
-    measure((1, "granted ones, told so"), &mut snapshot, exercise, Changes::Words, |turn| turn % requests)?;
+    println!("{clusters} Clusters and {requests} requests read and indexed in {:.1} s", start.elapsed().as_secs_f64());
+    measure((1, "granted, status written"), &mut snapshot, options, Changes::Message, |iteration| {
+        iteration % requests
+    })?;
     let now: Timestamp = "2027-01-02T00:00:00Z".parse()?;
     for index in 0..requests.min(DECISIONS) {
-        settle(&mut snapshot, &key(index), now)?;
+        converge(&mut snapshot, &key(index), now)?;
     }
-    snapshot.take_due();
-    measure((2, "granted ones, looked at again"), &mut snapshot, exercise, Changes::Words, |turn| turn % requests)?;
+    snapshot.take_dirty();
+    measure((2, "granted, no change"), &mut snapshot, options, Changes::Message, |iteration| iteration % requests)?;
     let new = requests;
     for index in 0..DECISIONS {
         snapshot.apply(request(new + index, clusters, json!({"purposes": [format!("purpose-{}", index % PURPOSES)]}))?);
     }
-    snapshot.take_due();
-    measure((3, "new ones that find room"), &mut snapshot, exercise, Changes::Words, |turn| new + turn)?;
+    snapshot.take_dirty();
+    measure((3, "new, capacity reserved"), &mut snapshot, options, Changes::Message, |iteration| new + iteration)?;
     for index in 0..DECISIONS {
         snapshot.delete(allotment_core::requests::ObjectKind::Request, &key(new + index));
     }
-    let refused = 1000;
-    for index in 0..refused {
+    let denied = 1000;
+    for index in 0..denied {
         let purposes = [format!("purpose-{}", index % PURPOSES)];
         snapshot.apply(request(
             new + index,
@@ -214,17 +219,15 @@ fn main() -> Result<(), Failure> {
             json!({"purposes": purposes, "kubernetes": {"version": "1.99"}}),
         )?);
     }
-    snapshot.take_due();
-    measure((4, "refused ones, told so with findings"), &mut snapshot, exercise, Changes::Words, |turn| {
-        new + turn % refused
+    snapshot.take_dirty();
+    measure((4, "denied, findings written"), &mut snapshot, options, Changes::Message, |iteration| {
+        new + iteration % denied
     })?;
-    for index in 0..refused {
-        settle(&mut snapshot, &key(new + index), now)?;
+    for index in 0..denied {
+        converge(&mut snapshot, &key(new + index), now)?;
     }
-    snapshot.take_due();
-    measure((5, "refused ones, looked at again"), &mut snapshot, exercise, Changes::Words, |turn| {
-        new + turn % refused
-    })?;
-    let name = "granted ones, looked at again as tenants come and go";
-    measure((6, name), &mut snapshot, exercise, Changes::Tenants, |turn| turn % requests)
+    snapshot.take_dirty();
+    measure((5, "denied, no change"), &mut snapshot, options, Changes::Message, |iteration| new + iteration % denied)?;
+    let name = "granted, with tenant churn";
+    measure((6, name), &mut snapshot, options, Changes::Tenants, |iteration| iteration % requests)
 }

@@ -1,4 +1,4 @@
-//! Conditions: reading one, and setting one so that only a change is a change.
+//! Helpers for reading and setting status conditions.
 
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::Cluster;
@@ -7,53 +7,54 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::metadata::whole_seconds;
 
-/// The condition of a type.
+/// Returns the condition of the given type.
 pub fn find(conditions: &[Condition], kind: ConditionType) -> Option<&Condition> {
     conditions.iter().find(|condition| condition.type_ == kind.as_str())
 }
 
-/// Puts a condition in the place of the one of its type; all others are somebody else's.
-pub(crate) fn put(conditions: &mut Vec<Condition>, condition: Condition) {
-    match conditions.iter_mut().find(|have| have.type_ == condition.type_) {
-        Some(have) => *have = condition,
+/// Adds the condition, or replaces the one of the same type. Other conditions keep their positions.
+pub(crate) fn set(conditions: &mut Vec<Condition>, condition: Condition) {
+    match conditions.iter_mut().find(|existing| existing.type_ == condition.type_) {
+        Some(existing) => *existing = condition,
         None => conditions.push(condition),
     }
 }
 
-/// Whether a Cluster has a condition, with status True.
+/// Returns whether the Cluster's condition of the given type is `True`.
 pub(crate) fn is_true(cluster: &Cluster, kind: ConditionType) -> bool {
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     kind.is_true(conditions)
 }
 
-/// What a condition is to say.
+/// A condition to report, without its transition time and observed generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
-    /// Its type.
+pub struct DesiredCondition {
+    /// The condition type.
     pub kind: ConditionType,
-    /// True, False or, for `None`, Unknown.
+    /// The condition status. `None` means `Unknown`.
     pub status: Option<bool>,
-    /// Its reason.
+    /// The machine-readable reason.
     pub reason: &'static str,
-    /// Its message.
+    /// The human-readable message.
     pub message: String,
 }
 
-impl Said {
-    /// A condition that is true or false.
+impl DesiredCondition {
+    /// Creates a condition whose status is `True` or `False`.
     pub fn new(kind: ConditionType, status: bool, reason: &'static str, message: impl Into<String>) -> Self {
-        Said { kind, status: Some(status), reason, message: message.into() }
+        DesiredCondition { kind, status: Some(status), reason, message: message.into() }
     }
 
-    /// The condition, with the time of its last change taken from `old` where its status is the same.
-    pub fn written(&self, old: &[Condition], generation: Option<i64>, now: Timestamp) -> Condition {
+    /// Builds the API condition. Keeps `lastTransitionTime` from `old` if the status has not changed.
+    pub fn to_condition(&self, old: &[Condition], generation: Option<i64>, now: Timestamp) -> Condition {
         let status = match self.status {
             Some(true) => "True",
             Some(false) => "False",
             None => "Unknown",
         };
-        let since =
-            find(old, self.kind).filter(|have| have.status == status).map(|have| have.last_transition_time.clone());
+        let since = find(old, self.kind)
+            .filter(|existing| existing.status == status)
+            .map(|existing| existing.last_transition_time.clone());
         Condition {
             type_: self.kind.as_str().to_owned(),
             status: status.to_owned(),

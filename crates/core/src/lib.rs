@@ -1,7 +1,7 @@
-//! Every decision of the platform, pure: what is observed goes in, what to write comes out.
+//! The platform's decision logic, as pure functions from observed state to planned writes.
 //!
-//! No client, no clock, no randomness: the time, names and random proposals are arguments. Applying
-//! what is decided is left to `allotment-controllers`.
+//! This crate has no client, clock or random source. Callers pass in the time and random names, and
+//! `allotment-controllers` applies the resulting plans.
 
 #![warn(missing_docs)]
 

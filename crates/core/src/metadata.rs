@@ -9,81 +9,83 @@ use serde_json::{Map, Value, json};
 
 use crate::write::{Body, Kind, ObjectKey, Write, configuration, preconditions};
 
-/// Whether deletion is to go on whatever is in the way.
+/// Returns whether the object is terminating and has the force-delete annotation.
 pub fn is_forced(metadata: &ObjectMeta) -> bool {
     metadata.deletion_timestamp.is_some() && annotation(metadata, names::FORCE_DELETE) == Some("true")
 }
 
 /// Returns whether the object has the finalizer.
 pub fn has_finalizer(metadata: &ObjectMeta, finalizer: &str) -> bool {
-    metadata.finalizers.iter().flatten().any(|have| have == finalizer)
+    metadata.finalizers.iter().flatten().any(|existing| existing == finalizer)
 }
 
-/// The write that adds a finalizer; `None` where it is there.
+/// Returns a write that adds the finalizer, or `None` if the object already has it.
 pub(crate) fn add_finalizer(kind: Kind, metadata: &ObjectMeta, finalizer: &str) -> Option<Write> {
     (!has_finalizer(metadata, finalizer)).then(|| apply_metadata(kind, metadata, &[], Some(finalizer)))
 }
 
-/// The write that owns these annotations and that finalizer of an object, and nothing else of it from then on:
-/// a controller has to name all that it wants to own.
+/// Returns a server-side apply of the given annotations and finalizer.
+///
+/// The field manager gives up every field that the apply omits, so pass all fields that it should own.
 pub(crate) fn apply_metadata(
     kind: Kind,
     metadata: &ObjectMeta,
     annotations: &[(&str, String)],
     finalizer: Option<&str>,
 ) -> Write {
-    configured_metadata(kind, metadata, &[], annotations, finalizer)
+    apply_metadata_with_labels(kind, metadata, &[], annotations, finalizer)
 }
 
-/// The same with labels.
-pub(crate) fn configured_metadata(
+/// Works like [`apply_metadata`], and also applies labels.
+pub(crate) fn apply_metadata_with_labels(
     kind: Kind,
     metadata: &ObjectMeta,
     labels: &[(&str, String)],
     annotations: &[(&str, String)],
     finalizer: Option<&str>,
 ) -> Write {
-    let mut members = Map::new();
-    for (member, entries) in [("labels", labels), ("annotations", annotations)] {
+    let mut fields = Map::new();
+    for (field, entries) in [("labels", labels), ("annotations", annotations)] {
         if !entries.is_empty() {
-            let entries = entries.iter().map(|(name, text)| ((*name).to_owned(), json!(text)));
-            members.insert(member.to_owned(), entries.collect());
+            let entries = entries.iter().map(|(name, value)| ((*name).to_owned(), json!(value)));
+            fields.insert(field.to_owned(), entries.collect());
         }
     }
     if let Some(finalizer) = finalizer {
-        members.insert("finalizers".to_owned(), json!([finalizer]));
+        fields.insert("finalizers".to_owned(), json!([finalizer]));
     }
-    Write::Apply { kind, key: ObjectKey::of(metadata), object: Body::of(&configuration(kind, metadata, members)) }
+    Write::Apply { kind, key: ObjectKey::of(metadata), object: Body::of(&configuration(kind, metadata, fields)) }
 }
 
-/// The write that removes a finalizer; `None` where it is not there.
+/// Returns a write that removes the finalizer, or `None` if the object does not have it.
 pub(crate) fn remove_finalizer(kind: Kind, metadata: &ObjectMeta, finalizer: &str) -> Option<Write> {
     remove_finalizers(kind, metadata, &[finalizer])
 }
 
-/// The write that removes these finalizers at once; `None` where none of them is there.
+/// Returns one write that removes all the finalizers, or `None` if the object has none of them.
 pub(crate) fn remove_finalizers(kind: Kind, metadata: &ObjectMeta, finalizers: &[&str]) -> Option<Write> {
     finalizers.iter().any(|finalizer| has_finalizer(metadata, finalizer)).then(|| {
         let all = metadata.finalizers.iter().flatten().map(String::as_str);
         let mut patched = preconditions(metadata);
-        patched.insert("finalizers".to_owned(), Value::from_iter(all.filter(|have| !finalizers.contains(have))));
+        patched
+            .insert("finalizers".to_owned(), Value::from_iter(all.filter(|existing| !finalizers.contains(existing))));
         Write::Patch { kind, key: ObjectKey::of(metadata), patch: Body::of(&json!({ "metadata": patched })) }
     })
 }
 
-/// Annotations to set and, for `None`, to remove, as a patch of the object.
+/// Returns a patch that sets annotations. A value of `None` removes the annotation.
 pub(crate) fn annotate(kind: Kind, metadata: &ObjectMeta, changes: &BTreeMap<&str, Option<String>>) -> Write {
     let mut patched = preconditions(metadata);
     patched.insert("annotations".to_owned(), json!(changes));
     Write::Patch { kind, key: ObjectKey::of(metadata), patch: Body::of(&json!({ "metadata": patched })) }
 }
 
-/// The time as the API stores it.
+/// Truncates a timestamp to seconds, the precision that the Kubernetes API stores.
 pub fn whole_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
-/// The text of an annotation.
+/// Returns the value of an annotation.
 pub(crate) fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }

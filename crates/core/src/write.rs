@@ -1,11 +1,10 @@
-//! Writes to the platform's API, as data.
+//! Writes to the platform API, represented as data.
 //!
-//! What a controller owns it applies: a configuration says all that the controller wants to own of the object
-//! (or of its status) from now on, whoever else owns a part of it. What goes is taken away by a patch, since an
-//! apply takes back only what the same manager applied before; and so is written what several write together.
+//! Controllers use server-side apply for the fields that they own. They use merge patches for fields with several
+//! writers, and to remove fields, because an apply only removes fields that the same manager applied earlier.
 //!
-//! Both carry the UID and the resourceVersion of what was observed, so that they fail where somebody else wrote
-//! in between; the decision is then made anew on what is there.
+//! Applies and patches carry the observed UID and resourceVersion as preconditions. After a conflict, the controller
+//! decides again from the current state.
 
 use std::fmt;
 
@@ -15,27 +14,27 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-/// Namespace and name of an object; the namespace is empty for objects of the whole cluster.
+/// The namespace and name of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey {
-    /// The namespace; empty for objects of the whole cluster.
+    /// The namespace. Empty for cluster-scoped objects.
     pub namespace: String,
     /// The name.
     pub name: String,
 }
 
 impl ObjectKey {
-    /// The key of an object in a namespace.
+    /// Creates the key of a namespaced object.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
         ObjectKey { namespace: namespace.into(), name: name.into() }
     }
 
-    /// The key of an object of the whole cluster.
+    /// Creates the key of a cluster-scoped object.
     pub fn cluster_wide(name: impl Into<String>) -> Self {
         ObjectKey { namespace: String::new(), name: name.into() }
     }
 
-    /// The key of the object with this metadata.
+    /// Returns the key of the object with this metadata.
     pub fn of(metadata: &ObjectMeta) -> Self {
         ObjectKey {
             namespace: metadata.namespace.clone().unwrap_or_default(),
@@ -43,14 +42,14 @@ impl ObjectKey {
         }
     }
 
-    /// Reads `namespace/name`.
+    /// Parses `namespace/name`.
     pub fn parse(text: &str) -> Option<Self> {
         let (namespace, name) = text.split_once('/')?;
         (!namespace.is_empty() && !name.is_empty() && !name.contains('/')).then(|| ObjectKey::new(namespace, name))
     }
 
-    /// Whether this is how the key is written, `namespace/name`.
-    pub(crate) fn is_written(&self, text: &str) -> bool {
+    /// Returns whether `text` is this key in `namespace/name` form.
+    pub(crate) fn matches_str(&self, text: &str) -> bool {
         text.split_once('/') == Some((&self.namespace, &self.name))
     }
 }
@@ -64,7 +63,7 @@ impl fmt::Display for ObjectKey {
     }
 }
 
-/// The kinds of ours that decisions write.
+/// The kinds that a [`Write`] can target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// ClusterProvider
@@ -82,7 +81,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind as objects name it.
+    /// Returns the value of the `kind` field.
     pub const fn as_str(self) -> &'static str {
         match self {
             Kind::ClusterProvider => "ClusterProvider",
@@ -94,7 +93,7 @@ impl Kind {
         }
     }
 
-    /// The resource as paths name it.
+    /// Returns the plural resource name used in URLs.
     pub const fn plural(self) -> &'static str {
         match self {
             Kind::ClusterProvider => "clusterproviders",
@@ -106,31 +105,31 @@ impl Kind {
         }
     }
 
-    /// The `apiVersion` in which it is written.
+    /// Returns the `apiVersion` used for writes.
     pub const fn api_version(self) -> &'static str {
         names::API_VERSION
     }
 }
 
-/// What a write sends, as JSON text: it goes to the server as it is, and making trees of values of it would cost more than
-/// most decisions do. Two are equal if their texts are.
+/// The serialized JSON body of a write. Bodies are compared as strings.
+///
+/// Building a [`Value`] tree instead would cost more than most decisions do.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Body(String);
 
 impl Body {
-    /// That object.
     pub(crate) fn of<T: Serialize + ?Sized>(object: &T) -> Self {
-        Body(serde_json::to_string(object).expect(SERIALISES))
+        Body(serde_json::to_string(object).expect(ALWAYS_SERIALIZABLE))
     }
 
-    /// The text.
+    /// Returns the serialized JSON.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// What the text says, for those that look into it.
+    /// Parses the body for inspection.
     pub fn to_value(&self) -> Value {
-        serde_json::from_str(&self.0).expect("it was written as JSON")
+        serde_json::from_str(&self.0).expect("a body is valid JSON")
     }
 }
 
@@ -140,69 +139,68 @@ impl fmt::Debug for Body {
     }
 }
 
-/// One write to the platform's API.
+/// A single write to the platform API.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Write {
-    /// Create the object; it exists already: decide anew.
+    /// Creates the object. If it already exists, the caller decides again.
     Create {
-        /// Its kind.
+        /// The object's kind.
         kind: Kind,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// The whole object, with `apiVersion` and `kind`.
+        /// The complete object, including `apiVersion` and `kind`.
         object: Body,
     },
-    /// Server-side apply (KEP-555) to the object, by force.
+    /// Updates the object with a forced server-side apply (KEP-555).
     Apply {
-        /// Its kind.
+        /// The object's kind.
         kind: Kind,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// All that its writer wants to own but the status, with `apiVersion`, `kind` and, in `metadata`, the
-        /// name and the preconditions.
+        /// The apply configuration: `apiVersion`, `kind`, name, preconditions and all owned fields outside the status.
         object: Body,
     },
-    /// Server-side apply to the object's status subresource, by force.
+    /// Updates the status subresource with a forced server-side apply.
     ApplyStatus {
-        /// Its kind.
+        /// The object's kind.
         kind: Kind,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// All that its writer wants to own of the status, with what [`Write::Apply`] has beside it.
+        /// The apply configuration: `apiVersion`, `kind`, name, preconditions and all owned status fields.
         object: Body,
     },
-    /// JSON merge patch (RFC 7386) of the object.
+    /// Updates the object with a JSON merge patch (RFC 7386).
     Patch {
-        /// Its kind.
+        /// The object's kind.
         kind: Kind,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
         /// The patch, with `metadata.uid` and `metadata.resourceVersion` as preconditions.
         patch: Body,
     },
-    /// JSON merge patch of the object's status subresource.
+    /// Updates the status subresource with a JSON merge patch.
     PatchStatus {
-        /// Its kind.
+        /// The object's kind.
         kind: Kind,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
         /// The patch, with `metadata.uid` and `metadata.resourceVersion` as preconditions.
         patch: Body,
     },
-    /// Delete the object.
+    /// Deletes the object.
     Delete {
-        /// Its kind.
+        /// The object's kind.
         kind: Kind,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// Precondition: its UID.
+        /// The UID precondition.
         uid: String,
-        /// Precondition: its resourceVersion, where the decision rests on its content.
+        /// The resourceVersion precondition. Set if the decision depends on the object's content.
         resource_version: Option<String>,
     },
 }
 
-/// The metadata of a patch that fails where the object is not the one observed any more.
+/// Returns the metadata fields that make a write conditional on the observed UID and resourceVersion.
 pub(crate) fn preconditions(metadata: &ObjectMeta) -> Map<String, Value> {
     let mut map = Map::new();
     map.insert("uid".to_owned(), json!(metadata.uid));
@@ -210,35 +208,38 @@ pub(crate) fn preconditions(metadata: &ObjectMeta) -> Map<String, Value> {
     map
 }
 
-/// A configuration to apply: its metadata, with these members and the preconditions.
-pub(crate) fn configuration(kind: Kind, metadata: &ObjectMeta, members: Map<String, Value>) -> Value {
+/// Builds an apply configuration from the given metadata fields and the preconditions.
+pub(crate) fn configuration(kind: Kind, metadata: &ObjectMeta, fields: Map<String, Value>) -> Value {
     let mut applied = preconditions(metadata);
     applied.insert("name".to_owned(), json!(metadata.name));
     if let Some(namespace) = &metadata.namespace {
         applied.insert("namespace".to_owned(), json!(namespace));
     }
-    applied.extend(members);
+    applied.extend(fields);
     json!({ "apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": applied })
 }
 
-/// The write that makes the status `new` of `old`, both as JSON, where it says something new. `own` is the
-/// part of `new` that the writer owns: all of it where nobody else writes there.
-pub(crate) fn write_status(kind: Kind, metadata: &ObjectMeta, old: &Value, new: &Value, own: Value) -> Option<Write> {
+/// Returns a write that changes the status from `old` to `new`, or `None` if they are equal.
+///
+/// `owned` is the part of `new` that the writer owns. A sole writer passes all of `new`.
+pub(crate) fn write_status(kind: Kind, metadata: &ObjectMeta, old: &Value, new: &Value, owned: Value) -> Option<Write> {
     let change = merge_diff(old, new)?;
-    if takes_away(old, new) {
+    if removes_fields(old, new) {
         let patch = Body::of(&json!({ "metadata": preconditions(metadata), "status": change }));
         return Some(Write::PatchStatus { kind, key: ObjectKey::of(metadata), patch });
     }
-    Some(apply_status(kind, metadata, |text| write_json(&own, text)))
+    Some(apply_status(kind, metadata, |text| write_json(&owned, text)))
 }
 
-/// The write of a status from which nothing goes. `status` appends what its writer owns of it, as JSON.
+/// Returns a status apply. Use it only when no field has to be removed.
+///
+/// `status` appends the owned status fields as a JSON object.
 pub(crate) fn apply_status(kind: Kind, metadata: &ObjectMeta, status: impl FnOnce(&mut Vec<u8>)) -> Write {
-    let mut text = Vec::with_capacity(USUAL_LENGTH);
-    let member = |begin: &str, member: &Option<String>, text: &mut Vec<u8>| {
-        text.extend_from_slice(begin.as_bytes());
-        match member {
-            Some(member) => write_string(member, text),
+    let mut text = Vec::with_capacity(STATUS_BUFFER_BYTES);
+    let write_field = |key: &str, value: &Option<String>, text: &mut Vec<u8>| {
+        text.extend_from_slice(key.as_bytes());
+        match value {
+            Some(value) => write_string(value, text),
             None => text.extend_from_slice(b"null"),
         }
     };
@@ -246,12 +247,12 @@ pub(crate) fn apply_status(kind: Kind, metadata: &ObjectMeta, status: impl FnOnc
     write_string(kind.api_version(), &mut text);
     text.extend_from_slice(b",\"kind\":");
     write_string(kind.as_str(), &mut text);
-    member(",\"metadata\":{\"name\":", &metadata.name, &mut text);
+    write_field(",\"metadata\":{\"name\":", &metadata.name, &mut text);
     if metadata.namespace.is_some() {
-        member(",\"namespace\":", &metadata.namespace, &mut text);
+        write_field(",\"namespace\":", &metadata.namespace, &mut text);
     }
-    member(",\"resourceVersion\":", &metadata.resource_version, &mut text);
-    member(",\"uid\":", &metadata.uid, &mut text);
+    write_field(",\"resourceVersion\":", &metadata.resource_version, &mut text);
+    write_field(",\"uid\":", &metadata.uid, &mut text);
     text.extend_from_slice(b"},\"status\":");
     status(&mut text);
     text.push(b'}');
@@ -262,45 +263,43 @@ pub(crate) fn apply_status(kind: Kind, metadata: &ObjectMeta, status: impl FnOnc
     }
 }
 
-/// Why writing one of our objects as JSON cannot fail.
-const SERIALISES: &str = "their keys are strings, and memory takes all";
+const ALWAYS_SERIALIZABLE: &str = "API objects have string keys, so serializing them to memory cannot fail";
 
-/// Bytes of a status and what goes with it, as most are.
-const USUAL_LENGTH: usize = 1024;
+/// Initial buffer size in bytes. Most status applies fit.
+const STATUS_BUFFER_BYTES: usize = 1024;
 
 /// Appends an object as JSON.
 pub(crate) fn write_json<T: Serialize + ?Sized>(object: &T, text: &mut Vec<u8>) {
-    serde_json::to_writer(text, object).expect(SERIALISES);
+    serde_json::to_writer(text, object).expect(ALWAYS_SERIALIZABLE);
 }
 
-/// An object without its members that are null.
+/// Removes the top-level null fields of an object.
 pub(crate) fn without_nulls(mut value: Value) -> Value {
-    if let Value::Object(members) = &mut value {
-        members.retain(|_, member| !member.is_null());
+    if let Value::Object(fields) = &mut value {
+        fields.retain(|_, value| !value.is_null());
     }
     value
 }
 
-/// Whether `new` lacks a member of `old`, or an element of a list that is told apart by `type`. What other lists
-/// hold is one value.
-fn takes_away(old: &Value, new: &Value) -> bool {
+/// Returns whether `new` lacks a field of `old`, or an element of a list keyed by `type`. Other lists are atomic.
+fn removes_fields(old: &Value, new: &Value) -> bool {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => old.iter().any(|(name, value)| match new.get(name) {
-            Some(new) => takes_away(value, new),
+            Some(new) => removes_fields(value, new),
             None => true,
         }),
         (Value::Array(old), Value::Array(new)) => {
             let type_of = |value: &Value| value.get("type").cloned();
             old.iter().filter(|value| value.get("type").is_some()).any(|value| {
                 let same = new.iter().find(|new| type_of(new) == type_of(value));
-                same.is_none_or(|new| takes_away(value, new))
+                same.is_none_or(|new| removes_fields(value, new))
             })
         }
         (old, new) => !old.is_null() && new.is_null(),
     }
 }
 
-/// The JSON merge patch (RFC 7386) that makes `new` of `old`; absent if they are equal. Arrays are replaced whole.
+/// Returns the JSON merge patch (RFC 7386) from `old` to `new`, or `None` if they are equal. Arrays are atomic.
 pub fn merge_diff(old: &Value, new: &Value) -> Option<Value> {
     match (old, new) {
         (old, new) if old == new => None,
@@ -312,8 +311,8 @@ pub fn merge_diff(old: &Value, new: &Value) -> Option<Value> {
             for (key, value) in new {
                 match old.get(key) {
                     None => _ = patch.insert(key.clone(), value.clone()),
-                    Some(have) => {
-                        if let Some(change) = merge_diff(have, value) {
+                    Some(existing) => {
+                        if let Some(change) = merge_diff(existing, value) {
                             patch.insert(key.clone(), change);
                         }
                     }
@@ -327,19 +326,19 @@ pub fn merge_diff(old: &Value, new: &Value) -> Option<Value> {
 
 /// Applies a JSON merge patch (RFC 7386).
 pub fn merge_apply(target: &mut Value, patch: &Value) {
-    let Value::Object(members) = patch else {
+    let Value::Object(fields) = patch else {
         *target = patch.clone();
         return;
     };
     if !target.is_object() {
         *target = Value::Object(Map::new());
     }
-    if let Value::Object(have) = target {
-        for (key, value) in members {
+    if let Value::Object(existing) = target {
+        for (key, value) in fields {
             if value.is_null() {
-                have.remove(key);
+                existing.remove(key);
             } else {
-                merge_apply(have.entry(key.clone()).or_insert(Value::Null), value);
+                merge_apply(existing.entry(key.clone()).or_insert(Value::Null), value);
             }
         }
     }
@@ -350,7 +349,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_difference_applied_gives_the_new_value() {
+    fn merge_diff_round_trips() {
         let old = json!({"a": 1, "b": {"c": 2, "d": 3}, "e": [1, 2]});
         let new = json!({"b": {"c": 2, "x": 4}, "e": [1], "f": {"g": 5}});
         let patch = merge_diff(&old, &new).expect("they differ");
@@ -361,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_loses_nothing_is_applied() {
+    fn uses_apply_unless_fields_are_removed() {
         let metadata = ObjectMeta {
             name: Some("n".into()),
             uid: Some("u".into()),
@@ -373,14 +372,14 @@ mod tests {
         let condition = |kind: &str, status: &str| json!({"type": kind, "status": status});
         assert_eq!(write(&json!({"a": 1}), &json!({"a": 1})), None);
         assert!(applied(json!({}), json!({"a": 1})) && applied(json!({"a": 1}), json!({"a": 2, "b": [1]})));
-        assert!(applied(json!({"a": [1, 2]}), json!({"a": [1]})), "a list is one value");
+        assert!(applied(json!({"a": [1, 2]}), json!({"a": [1]})), "lists are atomic");
         assert!(!applied(json!({"a": 1}), json!({})) && !applied(json!({"a": {"b": 1}}), json!({"a": {}})));
         let list = |conditions: &[Value]| json!({ "conditions": conditions });
-        let (one, other) = (condition("A", "True"), condition("B", "True"));
-        assert!(applied(list(std::slice::from_ref(&one)), list(&[condition("A", "False"), other.clone()])));
-        assert!(!applied(list(&[one.clone(), other]), list(&[one])), "a condition goes");
+        let (first, second) = (condition("A", "True"), condition("B", "True"));
+        assert!(applied(list(std::slice::from_ref(&first)), list(&[condition("A", "False"), second.clone()])));
+        assert!(!applied(list(&[first.clone(), second]), list(&[first])), "removing a condition needs a patch");
         let Some(Write::ApplyStatus { object, .. }) = write(&json!({}), &json!({"a": 1})) else {
-            panic!("it is applied");
+            panic!("expected a status apply");
         };
         let object = object.to_value();
         assert_eq!(object["status"], json!({"own": 1}));
@@ -389,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_in_the_patch() {
+    fn merge_diff_contains_only_changes() {
         let check = |before: Value, after: Value, expect: Option<Value>| {
             assert_eq!(merge_diff(&before, &after), expect, "{before} to {after}");
         };

@@ -1,4 +1,4 @@
-//! Whether an AccessRequest is to be granted, on what Cluster, and if not, why.
+//! Authorizes an AccessRequest and resolves its target Cluster.
 
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType};
@@ -10,38 +10,38 @@ use allotment_machinery::rbac::{PolicyRule, uncovered};
 use k8s_openapi::api::rbac::v1::PolicyRule as ApiRule;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::method::{Means, means};
+use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
-use crate::requests::{Snapshot, note_seen, owns, selects, tenant_of};
+use crate::requests::{Snapshot, mark_prefix_verified, owns, selects, tenant_of};
 use crate::write::{ObjectKey, Write};
 
-/// A request that may be granted.
+/// Length after which a message stops listing the rules of a permission ceiling.
+const MAX_CEILING_DESCRIPTION_BYTES: usize = 600;
+
+/// An authorized AccessRequest.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Allowed {
-    /// The Cluster.
     pub(crate) target: TargetCluster,
-    /// Whether the Cluster is the requester's own: then any namespace may be made in it.
+    /// Whether the Cluster is dedicated, in which case any namespace can be created in it.
     pub(crate) dedicated: bool,
-    /// The tenant's prefix: namespaces that begin with it may be made. Empty for none.
+    /// The tenant's prefix, or empty. Namespaces that start with it can be created.
     pub(crate) prefix: String,
-    /// Who makes the identity, and what it is.
-    pub(crate) means: Means,
-    /// What is to be done before anything is given by the prefix, if it was not done yet.
-    pub(crate) unseen: Option<Unseen>,
+    pub(crate) method: AccessMethod,
+    /// Set if the prefix must be verified before access is granted.
+    pub(crate) unverified: Option<UnverifiedPrefix>,
 }
 
-/// A prefix of which nobody knows yet whether names in the Cluster begin with it that are not the tenant's.
+/// A tenant's prefix that has not been checked against existing objects in the target cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Unseen {
-    /// The prefix.
+pub(crate) struct UnverifiedPrefix {
     pub(crate) prefix: String,
     /// UID of the ClusterRequest.
     pub(crate) tenant: String,
-    /// Notes that none does.
-    pub(crate) note: Write,
+    /// The write that marks the prefix as verified.
+    pub(crate) mark_verified: Write,
 }
 
-/// A request that may not, or not yet.
+/// The reason why an AccessRequest is denied or pending.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refused {
     pub(crate) reason: AccessReason,
@@ -54,31 +54,31 @@ impl Refused {
     }
 }
 
-/// What an AccessRequest refers to.
+/// The target of an AccessRequest.
 enum Reference {
     Cluster(ObjectKey),
     Request(ObjectKey),
 }
 
-/// Judges an AccessRequest by everything but the inside of the Cluster.
-pub(crate) fn judge(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Result<Allowed, Refused> {
+/// Runs all checks that do not need to read the target cluster.
+pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Result<Allowed, Refused> {
     if let Some(refused) = expired(request, now) {
         return Err(refused);
     }
     let reference = reference(request)?;
-    allowed_from_elsewhere(snapshot, request, &reference)?;
+    check_access_policies(snapshot, request, &reference)?;
     let (key, cluster, prefix) = match &reference {
         Reference::Cluster(key) => {
-            let missing = || Refused::new(AccessReason::ClusterNotFound, format!("there is no Cluster {key}"));
+            let missing = || Refused::new(AccessReason::ClusterNotFound, format!("Cluster {key} does not exist"));
             (key.clone(), snapshot.cluster(key).ok_or_else(missing)?, String::new())
         }
-        Reference::Request(key) => bound(snapshot, key)?,
+        Reference::Request(key) => bound_cluster(snapshot, key)?,
     };
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
     check_ceilings(snapshot, request, cluster, &prefix)?;
-    let lives_there = annotation(request, names::LIVE_IN) == Some(uid.as_str());
-    let means = means(snapshot, request, cluster, &prefix, lives_there)?;
-    if !lives_there {
+    let is_active = annotation(request, names::LIVE_IN) == Some(uid.as_str());
+    let method = select_method(snapshot, request, cluster, &prefix, is_active)?;
+    if !is_active {
         check_usable(&key, cluster)?;
     }
     let dedicated = cluster.spec.dedicated == Some(true);
@@ -86,18 +86,18 @@ pub(crate) fn judge(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp
         Reference::Request(request) => snapshot.request(request).and_then(|request| request.metadata.uid.as_deref()),
         Reference::Cluster(_) => None,
     };
-    let unseen = tenant.and_then(|tenant| {
-        let note = note_seen(cluster, tenant)?;
-        Some(Unseen { prefix: prefix.clone(), tenant: tenant.to_owned(), note })
+    let unverified = tenant.and_then(|tenant| {
+        let mark_verified = mark_prefix_verified(cluster, tenant)?;
+        Some(UnverifiedPrefix { prefix: prefix.clone(), tenant: tenant.to_owned(), mark_verified })
     });
-    Ok(Allowed { target: TargetCluster { key, uid }, dedicated, prefix, means, unseen })
+    Ok(Allowed { target: TargetCluster { key, uid }, dedicated, prefix, method, unverified })
 }
 
 pub(crate) fn annotation<'a>(request: &'a AccessRequest, key: &str) -> Option<&'a str> {
     request.metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }
 
-/// When the access ends for good, where it has a `ttl` and was granted.
+/// Returns when the access expires, if it has a `ttl` and was granted.
 pub(crate) fn ttl_end(request: &AccessRequest) -> Option<Timestamp> {
     let ttl: Duration = request.spec.ttl.as_deref()?.parse().ok()?;
     let granted: Timestamp = annotation(request, names::GRANTED_AT)?.parse().ok()?;
@@ -106,32 +106,36 @@ pub(crate) fn ttl_end(request: &AccessRequest) -> Option<Timestamp> {
 
 fn expired(request: &AccessRequest, now: Timestamp) -> Option<Refused> {
     let generation = request.metadata.generation.map(|generation| generation.to_string());
-    let noted = generation.is_some() && annotation(request, names::EXPIRED) == generation.as_deref();
-    let over = ttl_end(request).is_some_and(|end| end <= now);
+    let recorded = generation.is_some() && annotation(request, names::EXPIRED) == generation.as_deref();
+    let elapsed = ttl_end(request).is_some_and(|end| end <= now);
     let ttl = request.spec.ttl.as_deref().unwrap_or_default();
-    let message = format!("spec.ttl of {ttl} ran out; change the spec to be granted anew");
-    (noted || over).then(|| Refused::new(AccessReason::Expired, message))
+    let message = format!("the access expired after {ttl} (spec.ttl); update the spec to request it again");
+    (recorded || elapsed).then(|| Refused::new(AccessReason::Expired, message))
 }
 
 fn reference(request: &AccessRequest) -> Result<Reference, Refused> {
-    let own = request.metadata.namespace.clone().unwrap_or_default();
+    let own_namespace = request.metadata.namespace.clone().unwrap_or_default();
     let key = |reference: &ObjectRef| {
-        ObjectKey::new(reference.namespace.clone().unwrap_or_else(|| own.clone()), reference.name.clone())
+        ObjectKey::new(reference.namespace.clone().unwrap_or_else(|| own_namespace.clone()), reference.name.clone())
     };
     match (&request.spec.cluster_ref, &request.spec.request_ref) {
         (Some(cluster), None) => Ok(Reference::Cluster(key(cluster))),
         (None, Some(request)) => Ok(Reference::Request(key(request))),
-        _ => Err(Refused::new(AccessReason::NotAllowed, "exactly one of clusterRef and requestRef has to be set")),
+        _ => Err(Refused::new(
+            AccessReason::NotAllowed,
+            "exactly one of spec.clusterRef and spec.requestRef must be set",
+        )),
     }
 }
 
-/// From another namespace only what AccessPolicies beside the target cover, whether it exists or not.
-fn allowed_from_elsewhere(snapshot: &Snapshot, request: &AccessRequest, reference: &Reference) -> Result<(), Refused> {
-    let own = request.metadata.namespace.as_deref().unwrap_or_default();
+/// Checks that AccessPolicies in the target's namespace cover a cross-namespace request. The result does not reveal
+/// whether the target exists.
+fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference: &Reference) -> Result<(), Refused> {
+    let own_namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     let target = match reference {
         Reference::Cluster(key) | Reference::Request(key) => key,
     };
-    if target.namespace == own {
+    if target.namespace == own_namespace {
         return Ok(());
     }
     let policies: Vec<&AccessPolicy> = snapshot
@@ -139,31 +143,39 @@ fn allowed_from_elsewhere(snapshot: &Snapshot, request: &AccessRequest, referenc
         .range(ObjectKey::new(target.namespace.clone(), "")..)
         .take_while(|(key, _)| key.namespace == target.namespace)
         .map(|(_, policy)| policy.as_ref())
-        .filter(|policy| opens(snapshot, policy, own, &target.name))
+        .filter(|policy| policy_applies(snapshot, policy, own_namespace, &target.name))
         .collect();
     for permission in &request.spec.permissions {
-        let here = |opened: &&Permission| opened.namespace.is_none() || opened.namespace == permission.namespace;
-        let opened = policies.iter().flat_map(|policy| &policy.spec.permissions).filter(here);
-        let held: Vec<PolicyRule> = opened.flat_map(|opened| opened.rules.iter().map(rule)).collect();
-        if let Some(missing) = first_uncovered(&held, permission) {
-            let message = format!("no AccessPolicy in namespace {:?} lets {own:?} have {missing}", target.namespace);
+        let in_scope = |allowed: &&Permission| allowed.namespace.is_none() || allowed.namespace == permission.namespace;
+        let allowed = policies.iter().flat_map(|policy| &policy.spec.permissions).filter(in_scope);
+        let permitted: Vec<PolicyRule> = allowed.flat_map(|allowed| allowed.rules.iter().map(rule)).collect();
+        if let Some(missing) = first_uncovered(&permitted, permission) {
+            let message = format!(
+                "no AccessPolicy in namespace {:?} allows namespace {own_namespace:?} to request {missing}; ask the target's \
+             owner to add or extend one",
+                target.namespace
+            );
             return Err(Refused::new(AccessReason::NotAllowed, message));
         }
     }
     match policies.is_empty() {
         true => {
-            let message = format!("no AccessPolicy in namespace {:?} lets {own:?} in", target.namespace);
+            let message = format!(
+                "no AccessPolicy in namespace {:?} allows access from namespace {own_namespace:?}; ask the target's owner to \
+             add one",
+                target.namespace
+            );
             Err(Refused::new(AccessReason::NotAllowed, message))
         }
         false => Ok(()),
     }
 }
 
-fn opens(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, name: &str) -> bool {
-    let named = policy.spec.names.as_ref().is_none_or(|names| names.iter().any(|opened| opened == name));
+fn policy_applies(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, name: &str) -> bool {
+    let named = policy.spec.names.as_ref().is_none_or(|names| names.iter().any(|allowed| allowed == name));
     named
         && policy.spec.from.iter().any(|peer| match (&peer.namespace, &peer.namespace_selector) {
-            (Some(one), None) => one == namespace,
+            (Some(peer_namespace), None) => peer_namespace == namespace,
             (None, Some(selector)) => {
                 snapshot.namespaces.get(namespace).is_some_and(|labels| selects(selector, labels))
             }
@@ -171,29 +183,34 @@ fn opens(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, name: &str
         })
 }
 
-/// The Cluster of a ClusterRequest, and the tenant's prefix. The Grant alone proves nothing: the
-/// request's UID has to stand in the Cluster's `spec.tenants`.
-fn bound<'a>(snapshot: &'a Snapshot, key: &ObjectKey) -> Result<(ObjectKey, &'a Cluster, String), Refused> {
+/// Returns a ClusterRequest's Cluster and prefix. A Grant can be forged, so the request's UID must also be in the
+/// Cluster's `spec.tenants`.
+fn bound_cluster<'a>(snapshot: &'a Snapshot, key: &ObjectKey) -> Result<(ObjectKey, &'a Cluster, String), Refused> {
     let request = snapshot.request(key).filter(|request| request.metadata.deletion_timestamp.is_none());
     let Some(request) = request else {
-        return Err(Refused::new(AccessReason::RequestNotFound, format!("there is no ClusterRequest {key}")));
+        return Err(Refused::new(
+            AccessReason::RequestNotFound,
+            format!("ClusterRequest {key} does not exist or is being deleted"),
+        ));
     };
     let not_granted = || Refused::new(AccessReason::RequestNotGranted, format!("ClusterRequest {key} is not granted"));
     let uid = request.metadata.uid.as_deref().unwrap_or_default();
     let grant = snapshot.grant(key).filter(|grant| grant.spec.request_uid == uid).ok_or_else(not_granted)?;
     let reference = &grant.spec.cluster_ref;
     let cluster_key = ObjectKey::new(reference.namespace.clone(), reference.name.clone());
-    let there = snapshot.cluster(&cluster_key);
-    let Some(cluster) = there.filter(|cluster| cluster.metadata.uid.as_deref() == Some(reference.uid.as_str())) else {
-        let message = format!("Cluster {cluster_key} of ClusterRequest {key} is gone");
+    let cached = snapshot.cluster(&cluster_key);
+    let Some(cluster) = cached.filter(|cluster| cluster.metadata.uid.as_deref() == Some(reference.uid.as_str())) else {
+        let message = format!(
+            "Cluster {cluster_key} of ClusterRequest {key} was deleted; delete and re-create the ClusterRequest to \
+         get a new Cluster"
+        );
         return Err(Refused::new(AccessReason::ClusterLost, message));
     };
     let tenant = tenant_of(cluster, uid).ok_or_else(not_granted)?;
     Ok((cluster_key, cluster, tenant.prefix.clone()))
 }
 
-/// Every Purpose's ceiling covers every rule. Purposes that exist are asked themselves; the Cluster's
-/// copy stands in for those that do not any more.
+/// Checks every requested rule against every Purpose's ceiling. For a deleted Purpose, uses the Cluster's copy.
 fn check_ceilings(
     snapshot: &Snapshot,
     request: &AccessRequest,
@@ -208,17 +225,22 @@ fn check_ceilings(
                 Some(namespace) => owns(prefix, namespace),
                 None => false,
             };
-            let counts = |ceiling: &&CeilingRule| match ceiling.scope.unwrap_or_default() {
+            let applies = |ceiling: &&CeilingRule| match ceiling.scope.unwrap_or_default() {
                 CeilingScope::Any => true,
                 CeilingScope::PrefixedNamespaces => prefixed,
             };
-            let held: Vec<PolicyRule> = rules.iter().filter(counts).map(ceiling_rule).collect();
-            if let Some(missing) = first_uncovered(&held, permission) {
-                let place = match &permission.namespace {
+            let permitted: Vec<PolicyRule> = rules.iter().filter(applies).map(ceiling_rule).collect();
+            if let Some(missing) = first_uncovered(&permitted, permission) {
+                let scope = match &permission.namespace {
                     Some(namespace) => format!("in namespace {namespace:?}"),
-                    None => "in the whole cluster".to_owned(),
+                    None => "cluster-wide".to_owned(),
                 };
-                let message = format!("the ceiling of Purpose {purpose:?} does not include {missing} {place}");
+                let allowed = describe_ceiling(&rules, dedicated, prefix);
+                let message = format!(
+                    "the permission ceiling of Purpose {purpose:?} does not include {missing} {scope}; it allows \
+                 {allowed}; request fewer permissions, or ask an operator to raise the Purpose's \
+                 spec.permissionCeiling"
+                );
                 return Err(Refused::new(AccessReason::ExceedsCeiling, message));
             }
         }
@@ -226,11 +248,34 @@ fn check_ceilings(
     Ok(())
 }
 
+/// Lists the rules of a ceiling that the requester can use, and counts those that do not fit in a message.
+fn describe_ceiling(rules: &[CeilingRule], dedicated: bool, prefix: &str) -> String {
+    let describe = |rule: &CeilingRule| match rule.scope.unwrap_or_default() {
+        CeilingScope::PrefixedNamespaces if !dedicated => {
+            owns(prefix, prefix).then(|| format!("{} in namespaces that start with {prefix:?}", ceiling_rule(rule)))
+        }
+        CeilingScope::PrefixedNamespaces | CeilingScope::Any => Some(ceiling_rule(rule).to_string()),
+    };
+    let (mut listed, mut bytes, mut omitted) = (Vec::new(), 0, 0);
+    for description in rules.iter().filter_map(describe) {
+        bytes += description.len();
+        if bytes <= MAX_CEILING_DESCRIPTION_BYTES {
+            listed.push(description);
+        } else {
+            omitted += 1;
+        }
+    }
+    if omitted > 0 {
+        listed.push(format!("rules not shown here ({omitted})"));
+    }
+    if listed.is_empty() { "no permissions for this request".to_owned() } else { listed.join(" and ") }
+}
+
 pub(crate) fn ceilings_of(snapshot: &Snapshot, cluster: &Cluster) -> Vec<ClusterCeiling> {
     crate::requests::ceilings(snapshot, &cluster.spec.purposes, &cluster.spec.ceilings)
 }
 
-/// Whether a first access may begin; one that lives already is kept through bad health.
+/// Checks that the Cluster accepts new access. Existing access is kept while a Cluster is unhealthy.
 fn check_usable(key: &ObjectKey, cluster: &Cluster) -> Result<(), Refused> {
     let refused = |message: String| Err(Refused::new(AccessReason::ClusterNotReady, message));
     if cluster.metadata.deletion_timestamp.is_some() {
@@ -238,7 +283,7 @@ fn check_usable(key: &ObjectKey, cluster: &Cluster) -> Result<(), Refused> {
     }
     let draining = cluster.metadata.annotations.iter().flatten().any(|(name, _)| name == names::DRAINING);
     if draining {
-        return refused(format!("Cluster {key} is about to be deleted, since nobody used it"));
+        return refused(format!("Cluster {key} is idle and about to be deleted"));
     }
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let healthy = crate::conditions::find(conditions, ConditionType::ClusterHealthy);
@@ -248,12 +293,12 @@ fn check_usable(key: &ObjectKey, cluster: &Cluster) -> Result<(), Refused> {
     }
 }
 
-fn first_uncovered(held: &[PolicyRule], permission: &Permission) -> Option<PolicyRule> {
-    let wanted: Vec<PolicyRule> = permission.rules.iter().map(rule).collect();
-    uncovered(held, &wanted).into_iter().next()
+fn first_uncovered(permitted: &[PolicyRule], permission: &Permission) -> Option<PolicyRule> {
+    let requested: Vec<PolicyRule> = permission.rules.iter().map(rule).collect();
+    uncovered(permitted, &requested).into_iter().next()
 }
 
-/// A rule as the API has it, as the algebra takes it.
+/// Converts an API rule to the type used for RBAC comparisons.
 pub(crate) fn rule(rule: &ApiRule) -> PolicyRule {
     PolicyRule {
         verbs: rule.verbs.clone(),
@@ -264,8 +309,8 @@ pub(crate) fn rule(rule: &ApiRule) -> PolicyRule {
     }
 }
 
-/// The same the other way.
-pub(crate) fn as_written(rule: &PolicyRule) -> ApiRule {
+/// Converts a rule back to the API type.
+pub(crate) fn to_api_rule(rule: &PolicyRule) -> ApiRule {
     let list = |items: &[String]| (!items.is_empty()).then(|| items.to_vec());
     ApiRule {
         verbs: rule.verbs.clone(),
@@ -283,5 +328,27 @@ fn ceiling_rule(rule: &CeilingRule) -> PolicyRule {
         resources: rule.resources.clone(),
         resource_names: rule.resource_names.clone(),
         non_resource_urls: rule.non_resource_urls.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn describes_the_usable_part_of_a_ceiling() {
+        let rule = json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["get"], "scope": "PrefixedNamespaces"});
+        let rules: Vec<CeilingRule> = vec![serde_json::from_value(rule).expect("a ceiling rule"); 100];
+        let pods = r#"{APIGroups:[""], Resources:["pods"], Verbs:["get"]}"#;
+        assert_eq!(describe_ceiling(&rules[..1], true, ""), pods);
+        assert_eq!(
+            describe_ceiling(&rules[..1], false, "foo-"),
+            format!(r#"{pods} in namespaces that start with "foo-""#)
+        );
+        assert_eq!(describe_ceiling(&rules, false, ""), "no permissions for this request");
+        let omitted = rules.len() - MAX_CEILING_DESCRIPTION_BYTES / pods.len();
+        assert!(describe_ceiling(&rules, true, "").ends_with(&format!("{pods} and rules not shown here ({omitted})")));
     }
 }

@@ -1,8 +1,8 @@
-//! The next thing to do for an AccessRequest.
+//! Plans the next step for an AccessRequest.
 //!
-//! Before anything is made inside a Cluster, the AccessRequest notes where (`live-in`); the note goes
-//! after the last of it. So whatever crashes, what lies inside is found again, and a Cluster or a
-//! ClusterRequest knows whom to wait for.
+//! The `live-in` annotation records the target cluster before any object is created there, and is removed after the
+//! last one is deleted. This lets the controller find those objects after a crash, and lets a terminating Cluster or
+//! ClusterRequest wait for them.
 
 use std::collections::BTreeMap;
 
@@ -12,104 +12,110 @@ use allotment_api::requests::{AccessInfo, AccessRequest, AccessType, OidcIssuer,
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::authorize::{Allowed, Refused, Unseen, annotation, judge, ttl_end};
-use super::method::{Means, OidcUser, provider_asked};
+use super::authorize::{Allowed, Refused, UnverifiedPrefix, annotation, authorize, ttl_end};
+use super::method::{AccessMethod, OidcUser, delegated_provider};
 use super::plan::{
-    AccessObserved, AccessPlan, Inside, InsideState, Left, LeftBehind, PrefixSeen, SecretFacts, TargetCluster,
+    AccessObserved, AccessPlan, LeftBehind, LeftoverObjects, ObservedSecret, PrefixScan, RemoteObservation,
+    RemoteState, TargetCluster,
 };
 use super::remote_objects::{Changes, Subject};
-use super::status::{self, Told};
+use super::status::{self, Outcome};
 use super::{delegated, remote_objects};
-use crate::metadata::{annotate, configured_metadata, has_finalizer, is_forced, remove_finalizer, whole_seconds};
+use crate::metadata::{
+    annotate, apply_metadata_with_labels, has_finalizer, is_forced, remove_finalizer, whole_seconds,
+};
 use crate::providers::one_line;
 use crate::requests::Snapshot;
 use crate::write::{Kind, ObjectKey, Write};
 
-/// A token is renewed after this part, in percent, of the lifetime that it came with.
+/// Percentage of a token's lifetime after which it is renewed.
 const RENEW_AT_PERCENT: i64 = 80;
-/// How much of why there is no admin access is told, in bytes.
-const MOST_WHY: usize = 300;
-/// When to look again for a namespace that somebody has to make: no event tells of it.
-const NAMESPACE_AGAIN_SECS: i64 = 10;
-/// When to look again whether names with a tenant's prefix are gone: no event tells of it, and a look lists all that is
-/// not in a namespace.
-const PREFIX_AGAIN_SECS: i64 = 60;
-/// How often it is looked whether the inside is still as it should be: whoever changes it there does not
-/// tell.
-const LOOK_INSIDE_SECS: i64 = 10 * 60;
-/// Longest name of an AccessRequest whose Secret is named after it.
-const MOST_NAME_BYTES: usize = 240;
+/// Maximum length of an error cause in a status message.
+const MAX_CAUSE_BYTES: usize = 300;
+/// Poll interval for a missing namespace. The target cluster's namespaces are not watched.
+const NAMESPACE_POLL_INTERVAL_SECS: i64 = 10;
+/// Poll interval for objects that conflict with a tenant's prefix. Each scan lists all cluster-scoped objects.
+const PREFIX_POLL_INTERVAL_SECS: i64 = 60;
+/// Interval between drift checks. The objects in the target cluster are not watched.
+const DRIFT_CHECK_INTERVAL_SECS: i64 = 10 * 60;
+/// Maximum length of an AccessRequest name that is used in its Secret's name.
+const MAX_NAME_BYTES: usize = 240;
 
-/// The next thing to do for an AccessRequest.
+/// Returns the next step for an AccessRequest.
 pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> AccessPlan {
     let request = observed.request;
     let Some(uid) = request.metadata.uid.as_deref() else { return AccessPlan::Done { again: None } };
     if request.metadata.deletion_timestamp.is_some() {
-        return revoke(snapshot, observed, None).unwrap_or_else(|| let_go(request));
+        return revoke(snapshot, observed, None).unwrap_or_else(|| finish_deletion(request));
     }
-    let allowed = match judge(snapshot, request, observed.now) {
+    let allowed = match authorize(snapshot, request, observed.now) {
         Ok(allowed) => allowed,
         Err(refused) => return refuse(snapshot, observed, &refused),
     };
-    if let Some(plan) = move_away(snapshot, observed, &allowed) {
+    if let Some(plan) = revoke_if_moved(snapshot, observed, &allowed) {
         return plan;
     }
-    match &allowed.means {
-        Means::Token => by_platform(observed, &allowed, uid, Some(Subject::Own)),
-        Means::Oidc(user) => by_platform(observed, &allowed, uid, Some(Subject::User(user))),
-        Means::OidcAsItIs => by_platform(observed, &allowed, uid, None),
-        Means::Provider(provider) => delegated::fulfil(snapshot, observed, &allowed, provider),
+    match &allowed.method {
+        AccessMethod::Token => decide_platform_access(observed, &allowed, uid, Some(Subject::ServiceAccount)),
+        AccessMethod::Oidc(user) => decide_platform_access(observed, &allowed, uid, Some(Subject::User(user))),
+        AccessMethod::ExistingOidc => decide_platform_access(observed, &allowed, uid, None),
+        AccessMethod::Provider(provider) => delegated::fulfil(snapshot, observed, &allowed, provider),
     }
 }
 
-/// Takes away what lives in another Cluster, or was made by other means, before anything else is made.
-fn move_away(snapshot: &Snapshot, observed: &AccessObserved<'_>, allowed: &Allowed) -> Option<AccessPlan> {
+/// Revokes existing access first if the target Cluster or the party that manages the access has changed.
+fn revoke_if_moved(snapshot: &Snapshot, observed: &AccessObserved<'_>, allowed: &Allowed) -> Option<AccessPlan> {
     let request = observed.request;
-    let lives_in = annotation(request, names::LIVE_IN);
-    let asked = provider_asked(request);
-    let elsewhere = lives_in.is_some_and(|lives_in| lives_in != allowed.target.uid);
-    let otherwise = match &allowed.means {
-        Means::Provider(provider) => asked.map_or(lives_in.is_some(), |asked| asked != provider),
-        Means::Token | Means::Oidc(_) | Means::OidcAsItIs => asked.is_some(),
+    let active_in = annotation(request, names::LIVE_IN);
+    let delegate = delegated_provider(request);
+    let cluster_changed = active_in.is_some_and(|active_in| active_in != allowed.target.uid);
+    let manager_changed = match &allowed.method {
+        AccessMethod::Provider(provider) => delegate.map_or(active_in.is_some(), |delegate| delegate != provider),
+        AccessMethod::Token | AccessMethod::Oidc(_) | AccessMethod::ExistingOidc => delegate.is_some(),
     };
-    if !elsewhere && !otherwise {
+    if !cluster_changed && !manager_changed {
         return None;
     }
-    let message = format!("what was made before is taken away before access to Cluster {} begins", allowed.target.key);
+    let message = format!("revoking the previous access before granting access to Cluster {}", allowed.target.key);
     let moving = Refused::new(AccessReason::NotProvided, message);
     let plan = revoke(snapshot, observed, Some(&moving));
-    // A provider that still holds what it made, and was waited for long enough: nobody else's is made beside it.
-    plan.or_else(|| otherwise.then(|| tell(observed, &Told::Refused(&moving), None)))
+    // Even after the revocation timeout, create nothing while the previous provider still has its finalizer.
+    plan.or_else(|| manager_changed.then(|| report(observed, &Outcome::Refused(&moving), None)))
 }
 
-/// The platform makes what is asked for. Without a subject it is the issuer's user who has it already: nobody tells any
-/// more who the issuer is.
-fn by_platform(
+/// Plans platform-managed access. `subject` is `None` for existing OIDC access whose issuer is no longer published.
+fn decide_platform_access(
     observed: &AccessObserved<'_>,
     allowed: &Allowed,
     uid: &str,
     subject: Option<Subject<'_>>,
 ) -> AccessPlan {
     let request = observed.request;
-    if let Some(again) = nothing_new(observed, allowed, subject) {
+    if let Some(again) = requeue_if_current(observed, allowed, subject) {
         return AccessPlan::Done { again };
     }
     match observed.inside {
-        Inside::NotRead | Inside::Gone => {
+        RemoteObservation::NotRead | RemoteObservation::Gone => {
             AccessPlan::Observe { cluster: allowed.target.clone(), namespaces: remote_objects::namespaces(request) }
         }
-        Inside::Unreachable(_) | Inside::Unguarded(..) if is_granted(request) => AccessPlan::Done { again: None },
-        Inside::Unreachable(why) => {
-            let message = no_admin_access(request, allowed, why);
-            tell(observed, &Told::Refused(&Refused::new(AccessReason::NoAdminAccess, message)), None)
+        RemoteObservation::Unreachable(_) | RemoteObservation::Unguarded(..) if is_granted(request) => {
+            AccessPlan::Done { again: None }
         }
-        Inside::Unguarded(reason, why) => {
-            let message = format!("Cluster {} is shared, and {}", allowed.target.key, one_line(why, MOST_WHY));
-            tell(observed, &Told::Refused(&Refused::new(reason, message)), None)
+        RemoteObservation::Unreachable(cause) => {
+            let message = no_admin_access(request, allowed, cause);
+            report(observed, &Outcome::Refused(&Refused::new(AccessReason::NoAdminAccess, message)), None)
         }
-        Inside::Read(state) => match subject {
+        RemoteObservation::Unguarded(reason, cause) => {
+            let message = format!(
+                "cannot grant access to shared Cluster {}: {}",
+                allowed.target.key,
+                one_line(cause, MAX_CAUSE_BYTES)
+            );
+            report(observed, &Outcome::Refused(&Refused::new(reason, message)), None)
+        }
+        RemoteObservation::Read(state) => match subject {
             Some(subject) => grant(observed, allowed, uid, subject, state),
-            None => match standing_user(observed, allowed, state) {
+            None => match existing_user(observed, allowed, state) {
                 Some(user) => grant(observed, allowed, uid, Subject::User(&user), state),
                 None => unknown_user(observed, allowed),
             },
@@ -117,88 +123,94 @@ fn by_platform(
     }
 }
 
-/// What is said while nobody gets in. Where nothing new is known, such as while a server is still waited for, what was said
-/// before goes on to be said: it would change with each look.
-fn no_admin_access(request: &AccessRequest, allowed: &Allowed, why: Option<&str>) -> String {
+/// Builds the `NoAdminAccess` message. Without a new cause, keeps the stored message so that the status does not flap.
+///
+/// The stored message is recognized by its first words, so they must not change.
+fn no_admin_access(request: &AccessRequest, allowed: &Allowed, cause: Option<&str>) -> String {
     let message = format!("there is no admin access to Cluster {} at the moment", allowed.target.key);
-    let said = request.status.as_ref().filter(|status| status.reason == AccessReason::NoAdminAccess.as_str());
-    match (why, said) {
-        (Some(why), _) => format!("{message}: {}", one_line(why, MOST_WHY)),
-        (None, Some(said)) if said.message.starts_with(&message) => said.message.clone(),
+    let stored = request.status.as_ref().filter(|status| status.reason == AccessReason::NoAdminAccess.as_str());
+    match (cause, stored) {
+        (Some(cause), _) => format!("{message}: {}", one_line(cause, MAX_CAUSE_BYTES)),
+        (None, Some(stored)) if stored.message.starts_with(&message) => stored.message.clone(),
         (None, _) => message,
     }
 }
 
-/// The issuer's user who has the access already, by what lies in the Cluster and in the Secret.
-fn standing_user(observed: &AccessObserved<'_>, allowed: &Allowed, state: &InsideState) -> Option<OidcUser> {
+/// Recovers the OIDC user of existing access from the role bindings and the Secret.
+fn existing_user(observed: &AccessObserved<'_>, allowed: &Allowed, state: &RemoteState) -> Option<OidcUser> {
     let secret = observed.secret.filter(|secret| secret.owned && secret.cluster_uid == allowed.target.uid)?;
     let (issuer, client_id) = secret.issuer.clone().filter(|_| secret.holds == Some(AccessType::Oidc))?;
-    // Without permissions nobody is named, and nobody has to be.
-    let nobody = || observed.request.spec.permissions.is_empty().then(String::new);
-    let name = remote_objects::sole_user(state).or_else(nobody)?;
+    // Without permissions there are no bindings, and no user name is needed.
+    let no_user = || observed.request.spec.permissions.is_empty().then(String::new);
+    let name = remote_objects::sole_user(state).or_else(no_user)?;
     Some(OidcUser {
         name,
         issuer: OidcIssuer { issuer, client_id, extra_scopes: secret.extra_scopes.clone(), ..OidcIssuer::default() },
     })
 }
 
-/// Nobody tells who the user is that is to have it: what there is, of the other type or of before, goes.
+/// Revokes any existing access when the OIDC user cannot be determined.
 fn unknown_user(observed: &AccessObserved<'_>, allowed: &Allowed) -> AccessPlan {
     let message = format!(
-        "the profile of Cluster {} is not published at the moment, so its issuer is not known",
+        "the OIDC issuer of Cluster {} is unknown because its profile is not published; check its ClusterProvider",
         allowed.target.key
     );
     let refused = Refused::new(AccessReason::NoAdminAccess, message);
-    revoke_own(observed, Some(refused.reason)).unwrap_or_else(|| tell(observed, &Told::Refused(&refused), None))
+    revoke_platform_access(observed, Some(refused.reason))
+        .unwrap_or_else(|| report(observed, &Outcome::Refused(&refused), None))
 }
 
-/// The Cluster is reachable: bring it to what is asked for, then the Secret, then the status.
+/// Reconciles the objects in a reachable target cluster, then the Secret, then the status.
 fn grant(
     observed: &AccessObserved<'_>,
     allowed: &Allowed,
     uid: &str,
     subject: Subject<'_>,
-    state: &InsideState,
+    state: &RemoteState,
 ) -> AccessPlan {
     let request = observed.request;
-    if let Some(plan) = see_prefix(observed, allowed, state) {
+    if let Some(plan) = verify_prefix(observed, allowed, state) {
         return plan;
     }
     if let Some(namespace) = remote_objects::missing_namespace(request, allowed, state) {
-        let message = format!("namespace {namespace:?} does not exist in Cluster {}", allowed.target.key);
+        let message = format!(
+            "namespace {namespace:?} does not exist in Cluster {}; ask an operator to create it, or remove it from \
+         spec.permissions",
+            allowed.target.key
+        );
         let refused = Refused::new(AccessReason::NamespaceNotFound, message);
-        let again = observed.now.saturating_add(SignedDuration::from_secs(NAMESPACE_AGAIN_SECS)).ok();
-        return revoke_own(observed, Some(refused.reason))
-            .unwrap_or_else(|| tell(observed, &Told::Refused(&refused), again));
+        let again = observed.now.saturating_add(SignedDuration::from_secs(NAMESPACE_POLL_INTERVAL_SECS)).ok();
+        return revoke_platform_access(observed, Some(refused.reason))
+            .unwrap_or_else(|| report(observed, &Outcome::Refused(&refused), again));
     }
     if let Some(write) = record(request, allowed, observed.now) {
         return AccessPlan::Record(write);
     }
-    let Changes { takes, gives } = remote_objects::changes(request, uid, subject, state);
-    if !takes.is_empty() || !gives.is_empty() {
-        return AccessPlan::Change { cluster: allowed.target.clone(), takes, gives };
+    let Changes { revocations, grants } = remote_objects::changes(request, uid, subject, state);
+    if !revocations.is_empty() || !grants.is_empty() {
+        return AccessPlan::Change { cluster: allowed.target.clone(), takes: revocations, gives: grants };
     }
-    let own = observed.secret.filter(|secret| secret.owned);
-    if let Some(secret) = own.filter(|secret| secret.holds.is_some_and(|type_| type_ != wanted(Some(subject)))) {
-        // Renewed, it would keep what the other type consists of.
+    let owned = observed.secret.filter(|secret| secret.owned);
+    if let Some(secret) = owned.filter(|secret| secret.holds.is_some_and(|type_| type_ != access_type(Some(subject)))) {
+        // An update would leave the keys of the previous access type in the Secret.
         let namespace = request.metadata.namespace.clone().unwrap_or_default();
         return AccessPlan::DeleteSecret { key: ObjectKey::new(namespace, &secret.name), uid: secret.uid.clone() };
     }
     let current =
-        own.filter(|secret| is_current(secret, &allowed.target, Some(subject), observed.now, ttl_end(request)));
-    // The address and the certificate authority of a Cluster may change at any time, and nobody tells.
-    let good = current.filter(|secret| secret.endpoint == state.endpoint).filter(|secret| match subject {
-        Subject::Own => remote_objects::identity(uid, state) == Some(secret.service_account_uid.as_str()),
+        owned.filter(|secret| is_current(secret, &allowed.target, Some(subject), observed.now, ttl_end(request)));
+    // A Cluster's address and CA can change at any time without an event.
+    let valid = current.filter(|secret| secret.endpoint == state.endpoint).filter(|secret| match subject {
+        Subject::ServiceAccount => remote_objects::identity(uid, state) == Some(secret.service_account_uid.as_str()),
         Subject::User(_) => true,
     });
-    let name = || own.map_or_else(|| secret_name(request, uid), |secret| secret.name.clone());
-    match (good, subject) {
+    let name = || owned.map_or_else(|| secret_name(request, uid), |secret| secret.name.clone());
+    match (valid, subject) {
         (Some(secret), _) => {
-            let again = next_look(secret, ttl_end(request))
-                .map_or(look_inside(observed.now), |at| at.min(look_inside(observed.now)));
-            tell(observed, &Told::Granted(access_info(request, secret, &allowed.target)), Some(again))
+            let again = secret_deadline(secret, ttl_end(request))
+                .map_or(next_drift_check(observed.now), |at| at.min(next_drift_check(observed.now)));
+            report(observed, &Outcome::Granted(access_info(request, secret, &allowed.target)), Some(again))
         }
-        (None, Subject::Own) => AccessPlan::Mint {
+        (None, Subject::ServiceAccount) => AccessPlan::Mint {
             cluster: allowed.target.clone(),
             service_account: remote_objects::service_account(uid),
             lifetime_secs: lifetime(observed),
@@ -210,48 +222,49 @@ fn grant(
     }
 }
 
-/// Before the first access by a prefix: that nothing in the Cluster bears it that is not the tenant's, which would come under
-/// the tenant's rights, and whose own accounts would be kept to the prefix.
-fn see_prefix(observed: &AccessObserved<'_>, allowed: &Allowed, state: &InsideState) -> Option<AccessPlan> {
-    let Unseen { prefix, tenant, note } = allowed.unseen.as_ref()?;
+/// Verifies, before a tenant's first access, that no foreign object uses its prefix. Otherwise the tenant would gain
+/// control of that object, and foreign ServiceAccounts would be restricted to the prefix.
+fn verify_prefix(observed: &AccessObserved<'_>, allowed: &Allowed, state: &RemoteState) -> Option<AccessPlan> {
+    let UnverifiedPrefix { prefix, tenant, mark_verified } = allowed.unverified.as_ref()?;
     if is_granted(observed.request) && annotation(observed.request, names::LIVE_IN) == Some(&allowed.target.uid) {
-        // What bears it by now is the tenant's, whoever lost the note of it; such as a platform that was restored.
-        return Some(AccessPlan::Record(note.clone()));
+        // Access was already granted, so matching objects belong to the tenant. The verification record was lost, for
+        // example in a restore from backup.
+        return Some(AccessPlan::Record(mark_verified.clone()));
     }
     let kind = match &state.prefix {
-        PrefixSeen::NotLooked => {
+        PrefixScan::NotLooked => {
             let (cluster, prefix, tenant) = (allowed.target.clone(), prefix.clone(), tenant.clone());
             return Some(AccessPlan::LookForNames { cluster, prefix, tenant });
         }
-        PrefixSeen::Free => return Some(AccessPlan::Record(note.clone())),
-        PrefixSeen::Borne(kind) => kind,
+        PrefixScan::Free => return Some(AccessPlan::Record(mark_verified.clone())),
+        PrefixScan::Borne(kind) => kind,
     };
-    // No name: whoever asks for a prefix would be told what others have there.
+    // Omit the object's name, so that requesters cannot use prefixes to discover other users' objects.
     let message = format!(
-        "in Cluster {} there is an object of kind {kind} that is not the tenant's and begins with its prefix {prefix:?}: \
-         delete the ClusterRequest and ask with another prefix, or have who operates the Cluster remove that object or, if it \
-         is the tenant's, label it {}={tenant}; an Event of the Cluster names it",
+        "prefix {prefix:?} is already used by an object of kind {kind} in Cluster {} (see the Cluster's Events \
+         for its name); re-create the ClusterRequest with another prefix, or ask an operator to delete the \
+         object or, if it is yours, to label it {}={tenant}",
         allowed.target.key,
         names::TENANT,
     );
     let refused = Refused::new(AccessReason::PrefixTaken, message);
-    let again = observed.now.saturating_add(SignedDuration::from_secs(PREFIX_AGAIN_SECS)).ok();
-    let gone = revoke_own(observed, Some(refused.reason));
-    Some(gone.unwrap_or_else(|| tell(observed, &Told::Refused(&refused), again)))
+    let again = observed.now.saturating_add(SignedDuration::from_secs(PREFIX_POLL_INTERVAL_SECS)).ok();
+    let revocation = revoke_platform_access(observed, Some(refused.reason));
+    Some(revocation.unwrap_or_else(|| report(observed, &Outcome::Refused(&refused), again)))
 }
 
-/// The type that those are given.
-fn wanted(subject: Option<Subject<'_>>) -> AccessType {
+fn access_type(subject: Option<Subject<'_>>) -> AccessType {
     match subject {
-        Some(Subject::Own) => AccessType::Token,
+        Some(Subject::ServiceAccount) => AccessType::Token,
         Some(Subject::User(_)) | None => AccessType::Oidc,
     }
 }
 
-/// Whether everything is as it was granted, and if so, when to look again. The status says Granted for
-/// a generation only once the Cluster acknowledged every change; that nobody changed the inside since is
-/// known from a look of this process.
-fn nothing_new(
+/// Returns the requeue time if granted access is up to date, or `None` if the target cluster must be read.
+///
+/// A generation is reported as `Granted` only after the target cluster accepted every change. A recent drift check by
+/// this process shows that the objects are still intact.
+fn requeue_if_current(
     observed: &AccessObserved<'_>,
     allowed: &Allowed,
     subject: Option<Subject<'_>>,
@@ -260,48 +273,48 @@ fn nothing_new(
     let status = request.status.as_ref()?;
     let secret = observed.secret?;
     let granted = is_granted(request) && observes_current(request);
-    let here = annotation(request, names::LIVE_IN) == Some(allowed.target.uid.as_str());
+    let same_cluster = annotation(request, names::LIVE_IN) == Some(allowed.target.uid.as_str());
     let end = ttl_end(request);
     let same_access = status.access.as_ref() == Some(&access_info(request, secret, &allowed.target));
-    let looked = observed.looked.filter(|looked| looked.generation == request.metadata.generation)?;
-    let look = look_inside(looked.at);
+    let last_check = observed.looked.filter(|check| check.generation == request.metadata.generation)?;
+    let next_check = next_drift_check(last_check.at);
     let current = is_current(secret, &allowed.target, subject, observed.now, end);
-    (granted && here && same_access && current && observed.now < look)
-        .then(|| Some(next_look(secret, end).map_or(look, |at| at.min(look))))
+    (granted && same_cluster && same_access && current && observed.now < next_check)
+        .then(|| Some(secret_deadline(secret, end).map_or(next_check, |at| at.min(next_check))))
 }
 
 fn observes_current(request: &AccessRequest) -> bool {
     request.status.as_ref().is_some_and(|status| status.observed_generation == request.metadata.generation)
 }
 
-fn look_inside(last: Timestamp) -> Timestamp {
-    last.saturating_add(SignedDuration::from_secs(LOOK_INSIDE_SECS)).unwrap_or(Timestamp::MAX)
+fn next_drift_check(last: Timestamp) -> Timestamp {
+    last.saturating_add(SignedDuration::from_secs(DRIFT_CHECK_INTERVAL_SECS)).unwrap_or(Timestamp::MAX)
 }
 
 pub(super) fn is_granted(request: &AccessRequest) -> bool {
     request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted))
 }
 
-/// When the token is renewed: at 80 % of the lifetime that it came with.
-fn renew_after(secret: &SecretFacts) -> Timestamp {
+/// Returns when the token should be renewed.
+fn renew_after(secret: &ObservedSecret) -> Timestamp {
     let lifetime = secret.expires_at.as_second().saturating_sub(secret.issued_at.as_second());
     let part = SignedDuration::from_secs(lifetime.saturating_mul(RENEW_AT_PERCENT) / 100);
     secret.issued_at.saturating_add(part).unwrap_or(secret.expires_at)
 }
 
 fn is_current(
-    secret: &SecretFacts,
+    secret: &ObservedSecret,
     target: &TargetCluster,
     subject: Option<Subject<'_>>,
     now: Timestamp,
     end: Option<Timestamp>,
 ) -> bool {
-    if !secret.owned || secret.cluster_uid != target.uid || secret.holds != Some(wanted(subject)) {
+    if !secret.owned || secret.cluster_uid != target.uid || secret.holds != Some(access_type(subject)) {
         return false;
     }
     match subject {
-        // A token that lasts until the access ends for good is not renewed.
-        Some(Subject::Own) => end.is_some_and(|end| end <= secret.expires_at) || now < renew_after(secret),
+        // A token that lasts until the end of `spec.ttl` needs no renewal.
+        Some(Subject::ServiceAccount) => end.is_some_and(|end| end <= secret.expires_at) || now < renew_after(secret),
         None => true,
         Some(Subject::User(user)) => {
             let (issuer, client) = (&user.issuer.issuer, &user.issuer.client_id);
@@ -311,8 +324,8 @@ fn is_current(
     }
 }
 
-/// When the Secret has to be looked at again.
-fn next_look(secret: &SecretFacts, end: Option<Timestamp>) -> Option<Timestamp> {
+/// Returns when the Secret must be renewed or revoked.
+fn secret_deadline(secret: &ObservedSecret, end: Option<Timestamp>) -> Option<Timestamp> {
     match end {
         _ if secret.holds == Some(AccessType::Oidc) => end,
         Some(end) if end <= secret.expires_at => Some(end),
@@ -321,97 +334,100 @@ fn next_look(secret: &SecretFacts, end: Option<Timestamp>) -> Option<Timestamp> 
 }
 
 fn lifetime(observed: &AccessObserved<'_>) -> i64 {
-    let left = ttl_end(observed.request).map(|end| end.as_second() - observed.now.as_second());
-    left.map_or(observed.token_lifetime_secs, |left| left.min(observed.token_lifetime_secs)).max(1)
+    let remaining = ttl_end(observed.request).map(|end| end.as_second() - observed.now.as_second());
+    remaining.map_or(observed.token_lifetime_secs, |remaining| remaining.min(observed.token_lifetime_secs)).max(1)
 }
 
-/// Name of the Secret that answers an AccessRequest, unless somebody else's has it.
+/// Returns the preferred name of the AccessRequest's Secret.
 pub(super) fn secret_name(request: &AccessRequest, uid: &str) -> String {
     match request.metadata.name.as_deref() {
-        Some(name) if name.len() <= MOST_NAME_BYTES => format!("{name}-kubeconfig"),
-        _ => other_secret_name(uid),
+        Some(name) if name.len() <= MAX_NAME_BYTES => format!("{name}-kubeconfig"),
+        _ => fallback_secret_name(uid),
     }
 }
 
-/// Its name where the first one is taken: nobody else knows the UID before the request is there.
-pub fn other_secret_name(uid: &str) -> String {
+/// Returns the Secret name to use if the preferred one is taken. It contains the UID, so it cannot be claimed in
+/// advance.
+pub fn fallback_secret_name(uid: &str) -> String {
     format!("access-{uid}")
 }
 
-/// Where the access lives, or may live.
-pub(super) fn live_in(request: &AccessRequest) -> Option<TargetCluster> {
+/// Returns the Cluster that may contain objects of this AccessRequest.
+pub(super) fn active_cluster(request: &AccessRequest) -> Option<TargetCluster> {
     annotation(request, names::LIVE_IN).map(|uid| TargetCluster {
         key: annotation(request, names::LIVE_IN_NAME).and_then(ObjectKey::parse).unwrap_or_default(),
         uid: uid.to_owned(),
     })
 }
 
-/// Notes where the access is about to live, who is to make it and, at first, since when; `None` where that is noted.
+/// Returns a write that records the target Cluster, the responsible provider and the first grant time. Returns `None`
+/// if they are already recorded.
 pub(super) fn record(request: &AccessRequest, allowed: &Allowed, now: Timestamp) -> Option<Write> {
     let target = &allowed.target;
     let name = target.key.to_string();
-    let asked = match &allowed.means {
-        Means::Provider(provider) => Some(provider.as_str()),
-        Means::Token | Means::Oidc(_) | Means::OidcAsItIs => None,
+    let delegate = match &allowed.method {
+        AccessMethod::Provider(provider) => Some(provider.as_str()),
+        AccessMethod::Token | AccessMethod::Oidc(_) | AccessMethod::ExistingOidc => None,
     };
-    let noted = annotation(request, names::LIVE_IN) == Some(target.uid.as_str())
+    let recorded = annotation(request, names::LIVE_IN) == Some(target.uid.as_str())
         && annotation(request, names::LIVE_IN_NAME) == Some(name.as_str())
         && annotation(request, names::GRANTED_AT).is_some()
-        && provider_asked(request) == asked;
-    if noted && has_finalizer(&request.metadata, names::ACCESS_FINALIZER) {
+        && delegated_provider(request) == delegate;
+    if recorded && has_finalizer(&request.metadata, names::ACCESS_FINALIZER) {
         return None;
     }
     if annotation(request, names::EXPIRED).is_some() {
-        // That an earlier access ran out means nothing any more.
-        let note = BTreeMap::from([(names::EXPIRED, None)]);
-        return Some(annotate(Kind::AccessRequest, &request.metadata, &note));
+        // Clear the expiry of an earlier generation.
+        let annotations = BTreeMap::from([(names::EXPIRED, None)]);
+        return Some(annotate(Kind::AccessRequest, &request.metadata, &annotations));
     }
     let since = annotation(request, names::GRANTED_AT).map_or_else(|| whole_seconds(now).to_string(), str::to_owned);
-    let notes = [(names::LIVE_IN, target.uid.clone()), (names::LIVE_IN_NAME, name), (names::GRANTED_AT, since)];
-    let labels: Vec<_> = asked.map(|provider| (names::ACCESS_BY, provider.to_owned())).into_iter().collect();
+    let annotations = [(names::LIVE_IN, target.uid.clone()), (names::LIVE_IN_NAME, name), (names::GRANTED_AT, since)];
+    let labels: Vec<_> = delegate.map(|provider| (names::ACCESS_BY, provider.to_owned())).into_iter().collect();
     let finalizer = Some(names::ACCESS_FINALIZER);
-    Some(configured_metadata(Kind::AccessRequest, &request.metadata, &labels, &notes, finalizer))
+    Some(apply_metadata_with_labels(Kind::AccessRequest, &request.metadata, &labels, &annotations, finalizer))
 }
 
-/// Not granted, or not any more: what there is goes first, then the status says so. A provider has to be told before.
+/// Revokes existing access, then reports the refusal. Delegated access is reported first, which notifies the provider.
 fn refuse(snapshot: &Snapshot, observed: &AccessObserved<'_>, refused: &Refused) -> AccessPlan {
-    revoke(snapshot, observed, Some(refused)).unwrap_or_else(|| tell(observed, &Told::Refused(refused), None))
+    revoke(snapshot, observed, Some(refused)).unwrap_or_else(|| report(observed, &Outcome::Refused(refused), None))
 }
 
-/// The next step of taking access away, by whoever made it. `None` once nothing is left.
+/// Returns the next revocation step, or `None` when revocation is complete.
 fn revoke(snapshot: &Snapshot, observed: &AccessObserved<'_>, refused: Option<&Refused>) -> Option<AccessPlan> {
-    match provider_asked(observed.request) {
+    match delegated_provider(observed.request) {
         Some(provider) => delegated::revoke(snapshot, observed, provider, refused),
-        None => revoke_own(observed, refused.map(|refused| refused.reason)),
+        None => revoke_platform_access(observed, refused.map(|refused| refused.reason)),
     }
 }
 
-/// The next step of taking away what the platform made: identity, Secret, the note of where it lived.
-fn revoke_own(observed: &AccessObserved<'_>, reason: Option<AccessReason>) -> Option<AccessPlan> {
+/// Returns the next step in revoking platform-managed access: the identity, the Secret, then the annotations.
+fn revoke_platform_access(observed: &AccessObserved<'_>, reason: Option<AccessReason>) -> Option<AccessPlan> {
     let request = observed.request;
-    let lives_in = live_in(request);
-    let forgotten = || annotate(Kind::AccessRequest, &request.metadata, &noted(&request.metadata, reason));
-    let unreachable = match (&lives_in, observed.inside) {
+    let active_in = active_cluster(request);
+    let clear_annotations =
+        || annotate(Kind::AccessRequest, &request.metadata, &revocation_annotations(&request.metadata, reason));
+    let unreachable = match (&active_in, observed.inside) {
         (Some(_), _) if is_forced(&request.metadata) => true,
-        (Some(cluster), Inside::NotRead) => {
+        (Some(cluster), RemoteObservation::NotRead) => {
             return Some(AccessPlan::Observe {
                 cluster: cluster.clone(),
                 namespaces: remote_objects::namespaces(request),
             });
         }
-        (Some(cluster), Inside::Read(state)) if !state.objects.is_empty() => {
+        (Some(cluster), RemoteObservation::Read(state)) if !state.objects.is_empty() => {
             let takes = remote_objects::removal(state);
             return Some(AccessPlan::Change { cluster: cluster.clone(), takes, gives: Vec::new() });
         }
-        (Some(_), Inside::Unreachable(_)) => true,
-        // Nothing was given there yet that would have to be taken; it is read anew first.
-        (Some(cluster), Inside::Unguarded(..)) => {
+        (Some(_), RemoteObservation::Unreachable(_)) => true,
+        // This state does not list the objects, so read the target cluster again.
+        (Some(cluster), RemoteObservation::Unguarded(..)) => {
             return Some(AccessPlan::Observe {
                 cluster: cluster.clone(),
                 namespaces: remote_objects::namespaces(request),
             });
         }
-        (Some(_), Inside::Read(_) | Inside::Gone) | (None, _) => false,
+        (Some(_), RemoteObservation::Read(_) | RemoteObservation::Gone) | (None, _) => false,
     };
     if let Some(secret) = observed.secret.filter(|secret| secret.owned) {
         let namespace = request.metadata.namespace.clone().unwrap_or_default();
@@ -420,39 +436,42 @@ fn revoke_own(observed: &AccessObserved<'_>, reason: Option<AccessReason>) -> Op
             uid: secret.uid.clone(),
         });
     }
-    let cluster = lives_in?;
+    let cluster = active_in?;
     if unreachable {
         let access = request.status.as_ref().and_then(|status| status.access.as_ref());
         let not_after = access.and_then(|access| access.not_after.clone());
         let uid = request.metadata.uid.as_deref().unwrap_or_default();
         let what = match access.map(|access| access.type_) {
-            Some(AccessType::Oidc) => Left::Bindings(remote_objects::object_name(uid)),
-            Some(AccessType::Token) | None => Left::ServiceAccount(remote_objects::service_account(uid)),
+            Some(AccessType::Oidc) => LeftoverObjects::Bindings(remote_objects::object_name(uid)),
+            Some(AccessType::Token) | None => LeftoverObjects::ServiceAccount(remote_objects::service_account(uid)),
         };
         let left = LeftBehind { cluster, what, not_after: not_after.map(|time| time.0) };
-        return Some(AccessPlan::LeaveBehind { left, write: forgotten() });
+        return Some(AccessPlan::LeaveBehind { left, write: clear_annotations() });
     }
-    Some(AccessPlan::Forget(forgotten()))
+    Some(AccessPlan::Forget(clear_annotations()))
 }
 
-/// The notes once nothing lives anywhere any more. That the access ran out is noted, for this generation.
-pub(super) fn noted(metadata: &ObjectMeta, reason: Option<AccessReason>) -> BTreeMap<&'static str, Option<String>> {
-    let ended = [names::LIVE_IN, names::LIVE_IN_NAME, names::GRANTED_AT, names::ACCESS_SECRET];
-    let mut notes: BTreeMap<&str, Option<String>> = ended.into_iter().map(|name| (name, None)).collect();
+/// Returns the annotation changes that complete a revocation. An expiry is recorded for the current generation.
+pub(super) fn revocation_annotations(
+    metadata: &ObjectMeta,
+    reason: Option<AccessReason>,
+) -> BTreeMap<&'static str, Option<String>> {
+    let removed = [names::LIVE_IN, names::LIVE_IN_NAME, names::GRANTED_AT, names::ACCESS_SECRET];
+    let mut annotations: BTreeMap<&str, Option<String>> = removed.into_iter().map(|name| (name, None)).collect();
     if reason == Some(AccessReason::Expired) {
-        notes.insert(names::EXPIRED, metadata.generation.map(|generation| generation.to_string()));
+        annotations.insert(names::EXPIRED, metadata.generation.map(|generation| generation.to_string()));
     }
-    notes
+    annotations
 }
 
-fn let_go(request: &AccessRequest) -> AccessPlan {
+fn finish_deletion(request: &AccessRequest) -> AccessPlan {
     match remove_finalizer(Kind::AccessRequest, &request.metadata, names::ACCESS_FINALIZER) {
         Some(write) => AccessPlan::RemoveFinalizer(write),
         None => AccessPlan::Done { again: None },
     }
 }
 
-fn access_info(request: &AccessRequest, secret: &SecretFacts, target: &TargetCluster) -> AccessInfo {
+fn access_info(request: &AccessRequest, secret: &ObservedSecret, target: &TargetCluster) -> AccessInfo {
     let end = ttl_end(request);
     let (type_, not_after, renew_after) = match secret.holds {
         Some(AccessType::Oidc) => (AccessType::Oidc, end, None),
@@ -471,9 +490,9 @@ fn access_info(request: &AccessRequest, secret: &SecretFacts, target: &TargetClu
     }
 }
 
-/// Says it in the status, or, where that says so already, when to decide again.
-fn tell(observed: &AccessObserved<'_>, told: &Told<'_>, again: Option<Timestamp>) -> AccessPlan {
-    match status::write(observed.request, told, observed.now) {
+/// Plans a status write, or a requeue at `again` if the status is up to date.
+fn report(observed: &AccessObserved<'_>, outcome: &Outcome<'_>, again: Option<Timestamp>) -> AccessPlan {
+    match status::write(observed.request, outcome, observed.now) {
         Some(write) => AccessPlan::WriteStatus(write),
         None => AccessPlan::Done { again },
     }

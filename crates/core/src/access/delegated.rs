@@ -1,17 +1,17 @@
-//! Access that the provider of the Cluster makes (`accessBy: Provider`): what the platform says, and what it makes of
-//! the provider's answer.
+//! Access that is delegated to the Cluster's provider (`accessBy: Provider`).
 //!
 //! # Flow
-//! The platform notes where the access lives, labels the AccessRequest with the ClusterProvider, and makes
-//! an empty Secret, lets the provider at that one alone, and says `Approved=True` for a generation. The provider puts its
-//! finalizer on the AccessRequest, makes identity and roles, fills the Secret, and says `Provided=True` for that
-//! generation and what there is in `status.access`. On `Approved=False`, and when the AccessRequest is deleted, it takes
-//! identity and roles away and then its finalizer; the Secret is the platform's to delete.
+//! 1. The platform records the target Cluster and labels the AccessRequest with the ClusterProvider. It creates an
+//!    empty Secret, grants the provider access to only that Secret, and sets `Approved=True` for the generation.
+//! 2. The provider adds its finalizer, creates the identity and roles, and fills the Secret. It sets `status.access`
+//!    and `Provided=True` for the same generation.
+//! 3. On `Approved=False` or deletion, the provider removes the identity and roles, then its finalizer. The platform
+//!    deletes the Secret.
 //!
 //! # Guarantees
-//! The provider's word is believed only for the generation that is approved now, of the type that was asked for, on the
-//! Cluster that was decided, and with a Secret that is the AccessRequest's own. Whatever it says, nothing is granted that
-//! is not approved. A provider that does not answer holds nobody up: after its time what may be left is listed.
+//! The provider's status counts only if it matches the approved generation, the requested type, the target Cluster and
+//! the AccessRequest's own Secret. Access is never granted without approval. An unresponsive provider does not block
+//! revocation: after a timeout, its objects are listed as leftovers.
 
 use std::collections::BTreeMap;
 
@@ -22,26 +22,25 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::authorize::{Allowed, Refused, annotation, ttl_end};
-use super::decide::{live_in, noted, record, secret_name};
-use super::plan::{AccessObserved, AccessPlan, Left, LeftBehind, SecretFacts};
-use super::status::{self, Told};
+use super::decide::{active_cluster, record, revocation_annotations, secret_name};
+use super::plan::{AccessObserved, AccessPlan, LeftBehind, LeftoverObjects, ObservedSecret};
+use super::status::{self, Outcome};
 use crate::metadata::{annotate, has_finalizer, is_forced};
 use crate::requests::Snapshot;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
-/// How long a provider that is ready may take to take something away.
-const PATIENCE_SECS: i64 = 60;
-/// How long one may that is not, which still may come back.
-const SHORT_PATIENCE_SECS: i64 = 10;
-/// What is said of an AccessRequest while its provider takes away what it made.
-const BEING_DELETED: &str = "the AccessRequest is being deleted; the provider takes away what it made for it";
-/// Longest message of a provider that is passed on.
-const MOST_MESSAGE_CHARS: usize = 1024;
-/// Why a provider may say that it gave nothing, in the words that the platform has for it. Others are `NotProvided`.
-const PROVIDERS_REASONS: [AccessReason; 3] =
+/// Time that a ready provider has to revoke access.
+const REVOCATION_TIMEOUT_SECS: i64 = 60;
+/// Time that an unready provider has to recover and revoke access.
+const UNREADY_REVOCATION_TIMEOUT_SECS: i64 = 10;
+const TERMINATING_MESSAGE: &str = "the AccessRequest is being deleted; waiting for the provider to revoke the access";
+/// Maximum length of a provider message that is copied into the status.
+const MAX_MESSAGE_CHARS: usize = 1024;
+/// Failure reasons that are passed through from a provider. All others become `NotProvided`.
+const PROVIDER_REASONS: [AccessReason; 3] =
     [AccessReason::NamespaceNotFound, AccessReason::AccessTypeNotSupported, AccessReason::NoAdminAccess];
 
-/// Allowed: the provider is to fulfil it.
+/// Returns the next step in delegating an authorized request to the provider.
 pub(crate) fn fulfil(
     snapshot: &Snapshot,
     observed: &AccessObserved<'_>,
@@ -52,39 +51,41 @@ pub(crate) fn fulfil(
     if let Some(write) = record(request, allowed, observed.now) {
         return AccessPlan::Record(write);
     }
-    let made = observed.secret.filter(|secret| secret.owned && secret.opaque);
-    let Some(secret) = made else {
+    let owned = observed.secret.filter(|secret| secret.owned && secret.opaque);
+    let Some(secret) = owned else {
         let uid = request.metadata.uid.as_deref().unwrap_or_default();
         return AccessPlan::MakeSecret { cluster: allowed.target.clone(), secret: secret_name(request, uid) };
     };
-    let rights = || secret_rights(request, provider, &secret.name);
+    let rbac = || secret_rbac(request, provider, &secret.name);
     if annotation(request, names::ACCESS_SECRET) != Some(secret.name.as_str()) {
-        let note = BTreeMap::from([(names::ACCESS_SECRET, Some(secret.name.clone()))]);
+        let annotations = BTreeMap::from([(names::ACCESS_SECRET, Some(secret.name.clone()))]);
         return AccessPlan::Approve {
-            rights: rights(),
-            write: annotate(Kind::AccessRequest, &request.metadata, &note),
+            rights: rbac(),
+            write: annotate(Kind::AccessRequest, &request.metadata, &annotations),
         };
     }
-    let outcome = answer(snapshot, observed, allowed, provider, secret);
-    if let Some(unseen) = allowed.unseen.as_ref().filter(|_| outcome.is_ok()) {
-        // Nobody looks for names where the provider lets tenants in. From now on what bears the prefix is the tenant's, also for
-        // whoever makes its access one day.
-        return AccessPlan::Record(unseen.note.clone());
+    let outcome = check_response(snapshot, observed, allowed, provider, secret);
+    if let Some(unverified) = allowed.unverified.as_ref().filter(|_| outcome.is_ok()) {
+        // The prefix is not scanned for delegated access. From now on, matching objects belong to the tenant, even if
+        // the platform manages its access later.
+        return AccessPlan::Record(unverified.mark_verified.clone());
     }
-    let ends = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref()).map(|end| end.0);
-    let ends = ends.filter(|end| outcome.is_ok() && observed.now < *end);
-    let approved = status::condition(request, ConditionType::Approved).is_some_and(|said| said.status == "True");
-    match status::write(request, &Told::Approved(outcome), observed.now) {
+    let expiry = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref()).map(|end| end.0);
+    let expiry = expiry.filter(|end| outcome.is_ok() && observed.now < *end);
+    let approved =
+        status::condition(request, ConditionType::Approved).is_some_and(|condition| condition.status == "True");
+    match status::write(request, &Outcome::Approved(outcome), observed.now) {
         Some(write) if approved => AccessPlan::WriteStatus(write),
-        Some(write) => AccessPlan::Approve { rights: rights(), write },
-        None => AccessPlan::Done { again: ttl_end(request).into_iter().chain(ends).min() },
+        Some(write) => AccessPlan::Approve { rights: rbac(), write },
+        None => AccessPlan::Done { again: ttl_end(request).into_iter().chain(expiry).min() },
     }
 }
 
-/// What lets a provider fill the Secret of that name beside an AccessRequest, and touch no other: a Role and its
-/// RoleBinding. Nothing in it is without that name, so no Secret is created by it: one of another type would be filled
-/// with the token of whatever ServiceAccount it names.
-pub fn secret_rights(request: &AccessRequest, provider: &str, secret: &str) -> Vec<Value> {
+/// Returns a Role and RoleBinding that let a provider update only the named Secret of an AccessRequest.
+///
+/// The provider must not create Secrets: Kubernetes would fill a token Secret with the token of any ServiceAccount that
+/// it names.
+pub fn secret_rbac(request: &AccessRequest, provider: &str, secret: &str) -> Vec<Value> {
     let metadata = &request.metadata;
     let uid = metadata.uid.as_deref().unwrap_or_default();
     let name = format!("access-{uid}");
@@ -106,86 +107,95 @@ pub fn secret_rights(request: &AccessRequest, provider: &str, secret: &str) -> V
     ]
 }
 
-/// What the provider gave, checked against what was approved.
-fn answer(
+/// Checks the provider's status against the approval.
+fn check_response(
     snapshot: &Snapshot,
     observed: &AccessObserved<'_>,
     allowed: &Allowed,
     provider: &str,
-    secret: &SecretFacts,
+    secret: &ObservedSecret,
 ) -> Result<(), Refused> {
     let request = observed.request;
     let refused = |message: String| Err(Refused::new(AccessReason::NotProvided, message));
     let provided = status::condition(request, ConditionType::Provided).filter(|_| status::is_approved(request));
-    let Some(provided) = provided else { return refused(waiting(snapshot, provider)) };
+    let Some(provided) = provided else { return refused(waiting_message(snapshot, provider)) };
     if provided.observed_generation != request.metadata.generation {
         let generation = provided.observed_generation.unwrap_or_default();
-        return refused(format!("{}; its last answer is to generation {generation}", waiting(snapshot, provider)));
+        return refused(format!(
+            "{}; its last response was for generation {generation}",
+            waiting_message(snapshot, provider)
+        ));
     }
     if provided.status != "True" {
-        let said: String = provided.message.chars().take(MOST_MESSAGE_CHARS).collect();
-        let reason = AccessReason::from_text(&provided.reason).filter(|reason| PROVIDERS_REASONS.contains(reason));
-        let message = format!("ClusterProvider {provider:?}: {}: {said}", provided.reason);
+        let detail: String = provided.message.chars().take(MAX_MESSAGE_CHARS).collect();
+        let reason = AccessReason::from_text(&provided.reason).filter(|reason| PROVIDER_REASONS.contains(reason));
+        let message = format!("ClusterProvider {provider:?}: {}: {detail}", provided.reason);
         return Err(Refused::new(reason.unwrap_or(AccessReason::NotProvided), message));
     }
-    match flaw(observed, allowed, secret) {
-        Some(flaw) => refused(format!("ClusterProvider {provider:?} says that it provided the access, but {flaw}")),
+    match validation_error(observed, allowed, secret) {
+        Some(validation_error) => {
+            refused(format!("ClusterProvider {provider:?} reported the access as provided, but {validation_error}"))
+        }
         None => Ok(()),
     }
 }
 
-/// What is wrong with what the provider says that it gave.
-fn flaw(observed: &AccessObserved<'_>, allowed: &Allowed, secret: &SecretFacts) -> Option<String> {
+/// Returns the first problem with the provider's `status.access` or Secret, if any.
+fn validation_error(observed: &AccessObserved<'_>, allowed: &Allowed, secret: &ObservedSecret) -> Option<String> {
     let request = observed.request;
     let Some(access) = request.status.as_ref().and_then(|status| status.access.as_ref()) else {
-        return Some("status.access is absent".to_owned());
+        return Some("status.access is missing".to_owned());
     };
-    let wanted = request.spec.type_.unwrap_or_default();
-    if access.type_ != wanted {
-        let (is, asked) = (access.type_.as_str(), wanted.as_str());
-        return Some(format!("status.access.type is {is}, and {asked} was asked for"));
+    let requested = request.spec.type_.unwrap_or_default();
+    if access.type_ != requested {
+        let (actual, expected) = (access.type_.as_str(), requested.as_str());
+        return Some(format!("status.access.type is {actual}, expected {expected}"));
     }
     if access.cluster_uid != allowed.target.uid {
-        return Some(format!("status.access.clusterUID is not that of Cluster {}", allowed.target.key));
+        return Some(format!("status.access.clusterUID does not match Cluster {}", allowed.target.key));
     }
     let end = access.not_after.as_ref().map(|end| end.0);
     match (end, ttl_end(request)) {
-        (None, _) if wanted == AccessType::Token => return Some("status.access.notAfter is absent".to_owned()),
-        (Some(end), _) if end <= observed.now => return Some(format!("status.access.notAfter, {end}, is over")),
+        (None, _) if requested == AccessType::Token => return Some("status.access.notAfter is missing".to_owned()),
+        (Some(end), _) if end <= observed.now => return Some(format!("status.access.notAfter ({end}) is in the past")),
         (Some(end), Some(ttl)) if ttl < end => {
-            return Some(format!("status.access.notAfter, {end}, is after the end of spec.ttl, {ttl}"));
+            return Some(format!("status.access.notAfter ({end}) is after the end of spec.ttl ({ttl})"));
         }
         _ => {}
     }
-    let (told, made) = (&access.secret_ref.name, &secret.name);
-    if told != made {
-        return Some(format!("status.access.secretRef names {told:?}, and Secret {made:?} was made for it"));
+    let (reported, secret_name) = (&access.secret_ref.name, &secret.name);
+    if reported != secret_name {
+        return Some(format!("status.access.secretRef.name is {reported:?}, expected {secret_name:?}"));
     }
-    if secret.holds != Some(wanted) {
-        return Some(format!("Secret {made:?} is not what access of type {} consists of", wanted.as_str()));
+    if secret.holds != Some(requested) {
+        return Some(format!(
+            "Secret {secret_name:?} does not have the expected keys for access type {}",
+            requested.as_str()
+        ));
     }
-    // Who uses it runs what it says, with files and rights that the provider does not have.
+    // A kubeconfig can run commands with the user's files and permissions, which the provider must not gain.
     secret
         .fault
         .as_ref()
-        .map(|fault| format!("key {} of Secret {made:?} cannot be trusted: {fault}", access_secret::KUBECONFIG))
+        .map(|fault| format!("key {} of Secret {secret_name:?} cannot be trusted: {fault}", access_secret::KUBECONFIG))
 }
 
-/// What the answer waits for.
-fn waiting(snapshot: &Snapshot, provider: &str) -> String {
+/// Describes the provider that the request is waiting for.
+fn waiting_message(snapshot: &Snapshot, provider: &str) -> String {
     let status = snapshot.providers.get(provider).map(|found| found.status.clone().unwrap_or_default());
     match status {
-        None => format!("there is no ClusterProvider {provider:?}, which would make the identity"),
+        None => format!("waiting for ClusterProvider {provider:?}, which does not exist"),
         Some(status) if !status.ready => {
             let (reason, message) = (&status.reason, &status.message);
-            format!("ClusterProvider {provider:?}, which makes the identity, is not ready: {reason}: {message}")
+            format!("waiting for ClusterProvider {provider:?}, which is not ready: {reason}: {message}")
         }
-        Some(_) => format!("waits for ClusterProvider {provider:?}, which makes the identity"),
+        Some(_) => format!("waiting for ClusterProvider {provider:?} to provide the access"),
     }
 }
 
-/// The next step of having the provider take access away. `None` once there is nothing left to wait for. `refused` is
-/// absent while the AccessRequest is being deleted, which the provider sees by itself.
+/// Returns the next step in revoking delegated access, or `None` when there is nothing left to wait for.
+///
+/// `refused` is `None` for a terminating AccessRequest, which the provider detects itself.
 pub(crate) fn revoke(
     snapshot: &Snapshot,
     observed: &AccessObserved<'_>,
@@ -193,28 +203,29 @@ pub(crate) fn revoke(
     refused: Option<&Refused>,
 ) -> Option<AccessPlan> {
     let (request, now) = (observed.request, observed.now);
-    let said = |refused| status::write(request, &Told::Refused(refused), now).map(AccessPlan::WriteStatus);
-    if let Some(plan) = refused.and_then(said) {
+    let report = |refused| status::write(request, &Outcome::Refused(refused), now).map(AccessPlan::WriteStatus);
+    if let Some(plan) = refused.and_then(report) {
         return Some(plan);
     }
     let deleting = request.metadata.deletion_timestamp.is_some();
-    let held = has_finalizer(&request.metadata, &names::provider_access_finalizer(provider));
-    let lives_in = live_in(request);
-    let gone = lives_in.as_ref().is_some_and(|home| {
-        let there = snapshot.cluster(&home.key);
-        there.is_none_or(|cluster| cluster.metadata.uid.as_deref() != Some(home.uid.as_str()))
+    let has_provider_finalizer = has_finalizer(&request.metadata, &names::provider_access_finalizer(provider));
+    let active_in = active_cluster(request);
+    let cluster_deleted = active_in.as_ref().is_some_and(|target| {
+        let cached = snapshot.cluster(&target.key);
+        cached.is_none_or(|cluster| cluster.metadata.uid.as_deref() != Some(target.uid.as_str()))
     });
-    let says_provided = status::condition(request, ConditionType::Provided).is_some_and(|said| said.status == "True");
-    // It holds its finalizer from before it makes anything until nothing is left.
-    let done = gone || (!held && (deleting || !says_provided));
-    if lives_in.is_some() && !done && !is_forced(&request.metadata) {
-        let going = Refused::new(AccessReason::NotProvided, BEING_DELETED);
-        if let Some(plan) = Some(&going).filter(|_| deleting).and_then(said) {
+    let is_provided =
+        status::condition(request, ConditionType::Provided).is_some_and(|condition| condition.status == "True");
+    // The provider keeps its finalizer for as long as any of its objects can exist.
+    let done = cluster_deleted || (!has_provider_finalizer && (deleting || !is_provided));
+    if active_in.is_some() && !done && !is_forced(&request.metadata) {
+        let terminating = Refused::new(AccessReason::NotProvided, TERMINATING_MESSAGE);
+        if let Some(plan) = Some(&terminating).filter(|_| deleting).and_then(report) {
             return Some(plan);
         }
-        let until = time_until(snapshot, observed, provider);
-        if now < until {
-            return Some(AccessPlan::Done { again: Some(until) });
+        let deadline = revocation_deadline(snapshot, observed, provider);
+        if now < deadline {
+            return Some(AccessPlan::Done { again: Some(deadline) });
         }
     }
     if let Some(secret) = observed.secret.filter(|secret| secret.owned) {
@@ -224,47 +235,52 @@ pub(crate) fn revoke(
             uid: secret.uid.clone(),
         });
     }
-    let write = || forget(observed, provider, refused.map(|refused| refused.reason));
-    match lives_in {
+    let write = || clear_metadata(observed, provider, refused.map(|refused| refused.reason));
+    match active_in {
         Some(cluster) if !done => {
             let not_after = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.clone());
-            let what = Left::OfProvider(provider.to_owned());
+            let what = LeftoverObjects::OfProvider(provider.to_owned());
             let left = LeftBehind { cluster, what, not_after: not_after.map(|time| time.0) };
             Some(AccessPlan::LeaveBehind { left, write: write() })
         }
         Some(_) => Some(AccessPlan::Forget(write())),
-        // Listed before as left behind; the label stays for as long as the provider has to find it.
-        None => (!held || deleting).then(|| AccessPlan::Forget(write())),
+        // The access is already listed as a leftover. Keep the label while the provider needs it to find the request.
+        None => (!has_provider_finalizer || deleting).then(|| AccessPlan::Forget(write())),
     }
 }
 
-/// Until when the provider has time to take away what it made.
-fn time_until(snapshot: &Snapshot, observed: &AccessObserved<'_>, provider: &str) -> Timestamp {
+/// Returns the provider's deadline for revoking the access.
+fn revocation_deadline(snapshot: &Snapshot, observed: &AccessObserved<'_>, provider: &str) -> Timestamp {
     let request = observed.request;
     let deleted = request.metadata.deletion_timestamp.as_ref().map(|time| time.0);
-    let refused = || status::condition(request, ConditionType::Approved).map(|said| said.last_transition_time.0);
+    let refused =
+        || status::condition(request, ConditionType::Approved).map(|condition| condition.last_transition_time.0);
     let since = deleted.or_else(refused).unwrap_or(observed.now);
     let status = snapshot.providers.get(provider).and_then(|provider| provider.status.as_ref());
-    let patience = if status.is_some_and(|status| status.ready) { PATIENCE_SECS } else { SHORT_PATIENCE_SECS };
-    since.saturating_add(SignedDuration::from_secs(patience)).unwrap_or(Timestamp::MAX)
+    let timeout = if status.is_some_and(|status| status.ready) {
+        REVOCATION_TIMEOUT_SECS
+    } else {
+        UNREADY_REVOCATION_TIMEOUT_SECS
+    };
+    since.saturating_add(SignedDuration::from_secs(timeout)).unwrap_or(Timestamp::MAX)
 }
 
-/// Removes the notes of where the access lived; the label too, unless the provider still holds the AccessRequest
-/// and comes back to it, and the provider's finalizer where the AccessRequest is to go.
-fn forget(observed: &AccessObserved<'_>, provider: &str, reason: Option<AccessReason>) -> Write {
+/// Removes the target annotations. Also removes the provider label, unless the provider still has to clean up, and the
+/// provider's finalizer if the AccessRequest is terminating.
+fn clear_metadata(observed: &AccessObserved<'_>, provider: &str, reason: Option<AccessReason>) -> Write {
     let metadata = &observed.request.metadata;
     let finalizer = names::provider_access_finalizer(provider);
-    let held = has_finalizer(metadata, &finalizer);
+    let has_provider_finalizer = has_finalizer(metadata, &finalizer);
     let deleting = metadata.deletion_timestamp.is_some();
     let mut patched = preconditions(metadata);
-    let notes: BTreeMap<&str, Value> =
-        noted(metadata, reason).into_iter().map(|(name, text)| (name, json!(text))).collect();
-    patched.insert("annotations".to_owned(), json!(notes));
-    if !held || deleting {
+    let annotations: BTreeMap<&str, Value> =
+        revocation_annotations(metadata, reason).into_iter().map(|(name, value)| (name, json!(value))).collect();
+    patched.insert("annotations".to_owned(), json!(annotations));
+    if !has_provider_finalizer || deleting {
         patched.insert("labels".to_owned(), json!({ names::ACCESS_BY: null }));
     }
-    if held && deleting {
-        let rest = metadata.finalizers.iter().flatten().filter(|have| **have != finalizer).map(String::as_str);
+    if has_provider_finalizer && deleting {
+        let rest = metadata.finalizers.iter().flatten().filter(|name| **name != finalizer).map(String::as_str);
         patched.insert("finalizers".to_owned(), Value::from_iter(rest));
     }
     Write::Patch {

@@ -1,6 +1,7 @@
-//! What lies in a Cluster for AccessRequests that do not live there any more: identities that could not
-//! be removed in time, listed in the Cluster's `status.leftovers` or, after that was wiped, known by
-//! their label alone. What a provider made is its own to remove.
+//! Cleans up objects that revoked AccessRequests left in a target cluster.
+//!
+//! Identities that could not be removed in time are listed in the Cluster's `status.leftovers`. If the status is lost,
+//! their labels still identify them. Providers remove the objects that they created.
 
 use std::collections::BTreeSet;
 
@@ -9,47 +10,49 @@ use allotment_api::requests::{AccessBy, AccessRequest, Cluster, Leftover};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::plan::{Change, InsideState};
+use super::plan::{Change, RemoteState};
 use super::remote_objects;
 use crate::metadata::has_finalizer;
 use crate::requests::{Snapshot, to_value};
 use crate::write::{Body, Kind, ObjectKey, Write, merge_diff, preconditions};
 
-/// The UIDs of AccessRequests that objects inside a Cluster are labelled with.
-pub fn labelled(objects: &[Value]) -> BTreeSet<String> {
+/// Returns the AccessRequest UIDs in the labels of these objects.
+pub fn owner_uids(objects: &[Value]) -> BTreeSet<String> {
     objects.iter().filter_map(owner).map(str::to_owned).collect()
 }
 
-/// Those of `labelled` that live in the Cluster of that UID, among these AccessRequests. Whoever says so
-/// does it before anything of it is made, and takes it back after the last of it is gone.
-pub fn living<'a>(
-    labelled: &BTreeSet<String>,
+/// Returns the UIDs in `owner_uids` whose AccessRequest is active in the given Cluster.
+///
+/// The `live-in` annotation is reliable: it is set before the first object is created and removed after the last one is
+/// deleted.
+pub fn active_uids<'a>(
+    owner_uids: &BTreeSet<String>,
     cluster_uid: &str,
     requests: impl Iterator<Item = &'a AccessRequest>,
 ) -> BTreeSet<String> {
-    let lives = |request: &&AccessRequest| {
+    let is_active = |request: &&AccessRequest| {
         let annotations = request.metadata.annotations.as_ref();
         annotations.and_then(|all| all.get(names::LIVE_IN)).is_some_and(|uid| uid == cluster_uid)
     };
     requests
-        .filter(lives)
+        .filter(is_active)
         .filter_map(|request| request.metadata.uid.clone())
-        .filter(|uid| labelled.contains(uid))
+        .filter(|uid| owner_uids.contains(uid))
         .collect()
 }
 
-/// What takes away all that belongs to nobody who lives there, identities first.
-pub fn removal_of_leftovers(objects: Vec<Value>, living: &BTreeSet<String>) -> Vec<Change> {
-    let objects = objects.into_iter().filter(|object| owner(object).is_some_and(|uid| !living.contains(uid)));
-    remote_objects::removal(&InsideState { objects: objects.collect(), ..InsideState::default() })
+/// Returns the deletions for objects whose AccessRequest is not active, identities first.
+pub fn removal_of_leftovers(objects: Vec<Value>, active_uids: &BTreeSet<String>) -> Vec<Change> {
+    let objects = objects.into_iter().filter(|object| owner(object).is_some_and(|uid| !active_uids.contains(uid)));
+    remote_objects::removal(&RemoteState { objects: objects.collect(), ..RemoteState::default() })
 }
 
-/// The write that strikes the leftovers that are gone off the Cluster's status: all but those of whom
-/// lives there still. `None` where none is.
-pub fn strike_leftovers(cluster: &Cluster, living: &BTreeSet<String>) -> Option<Write> {
+/// Returns a write that removes the entries of `status.leftovers` that are not in `active_uids`, or `None` if there are
+/// none.
+pub fn prune_leftovers(cluster: &Cluster, active_uids: &BTreeSet<String>) -> Option<Write> {
     let old = cluster.status.clone()?;
     let mut new = old.clone();
-    new.leftovers.retain(|leftover| living.contains(&leftover.uid));
+    new.leftovers.retain(|leftover| active_uids.contains(&leftover.uid));
     let change = merge_diff(&to_value(&old), &to_value(&new))?;
     Some(Write::PatchStatus {
         kind: Kind::Cluster,
@@ -58,10 +61,12 @@ pub fn strike_leftovers(cluster: &Cluster, living: &BTreeSet<String>) -> Option<
     })
 }
 
-/// Of what a Cluster lists as left over there by its provider: what still stands, by UID of the AccessRequest, and when
-/// the next of it ends by itself. `None` where the platform takes leftovers away. A provider tells that it did by
-/// letting the AccessRequest go, or strikes the entry itself where that is gone.
-pub(crate) fn standing_by_provider(
+/// Returns the UIDs of provider-managed leftovers that remain, and the earliest time at which one expires. Returns
+/// `None` if the platform manages access to the Cluster.
+///
+/// A provider confirms cleanup by removing its finalizer. If the AccessRequest no longer exists, the provider removes
+/// the entry itself.
+pub(crate) fn provider_leftovers(
     snapshot: &Snapshot,
     cluster: &Cluster,
     now: Timestamp,
@@ -71,21 +76,22 @@ pub(crate) fn standing_by_provider(
         return None;
     }
     let finalizer = provider_access_finalizer(&cluster.spec.cluster_provider_ref.name);
-    let is_let_go = |leftover: &Leftover| {
+    let is_released = |leftover: &Leftover| {
         let access = ObjectKey::parse(&leftover.access_request).and_then(|key| snapshot.access.get(&key));
         access.is_some_and(|access| {
-            // Of one that is being deleted the platform takes the finalizer off itself, in the provider's place.
+            // On a terminating request the platform removes the provider's finalizer, so its absence proves nothing.
             access.metadata.uid.as_deref() == Some(&leftover.uid)
                 && access.metadata.deletion_timestamp.is_none()
                 && !has_finalizer(&access.metadata, &finalizer)
         })
     };
-    let end = |leftover: &Leftover| leftover.not_after.as_ref().map(|end| end.0);
+    let expiry = |leftover: &Leftover| leftover.not_after.as_ref().map(|expiry| expiry.0);
     let listed = cluster.status.iter().flat_map(|status| &status.leftovers);
-    let standing: Vec<&Leftover> =
-        listed.filter(|leftover| end(leftover).is_none_or(|end| now < end) && !is_let_go(leftover)).collect();
-    let next = standing.iter().filter_map(|leftover| end(leftover)).min();
-    Some((standing.into_iter().map(|leftover| leftover.uid.clone()).collect(), next))
+    let remaining: Vec<&Leftover> = listed
+        .filter(|leftover| expiry(leftover).is_none_or(|expiry| now < expiry) && !is_released(leftover))
+        .collect();
+    let next = remaining.iter().filter_map(|leftover| expiry(leftover)).min();
+    Some((remaining.into_iter().map(|leftover| leftover.uid.clone()).collect(), next))
 }
 
 fn owner(object: &Value) -> Option<&str> {
@@ -103,8 +109,8 @@ mod tests {
             "labels": {names::ACCESS_REQUEST: uid}}})
     }
 
-    fn request(uid: &str, lives_in: Option<&str>) -> AccessRequest {
-        let annotations = lives_in.map_or(json!({}), |cluster| json!({names::LIVE_IN: cluster}));
+    fn request(uid: &str, active_in: Option<&str>) -> AccessRequest {
+        let annotations = active_in.map_or(json!({}), |cluster| json!({names::LIVE_IN: cluster}));
         serde_json::from_value(json!({"apiVersion": names::API_VERSION, "kind": "AccessRequest",
             "metadata": {"name": uid, "namespace": "n", "uid": uid, "annotations": annotations},
             "spec": {"permissions": []}}))
@@ -112,23 +118,23 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_nobody_who_lives_there_goes_identities_first() {
+    fn removes_inactive_objects_identities_first() {
         let objects = vec![
             object("Role", "gone"),
             object("ServiceAccount", "gone"),
             object("RoleBinding", "gone"),
             object("Role", "moved"),
-            object("Role", "lives"),
-            json!({"apiVersion": "v1", "kind": "Role", "metadata": {"name": "theirs", "uid": "u"}}),
+            object("Role", "active"),
+            json!({"apiVersion": "v1", "kind": "Role", "metadata": {"name": "unrelated", "uid": "u"}}),
         ];
-        let requests = [request("moved", Some("other")), request("lives", Some("here")), request("idle", None)];
-        let living = living(&labelled(&objects), "here", requests.iter());
-        assert_eq!(living, BTreeSet::from(["lives".to_owned()]));
-        let kinds: Vec<_> = removal_of_leftovers(objects, &living)
+        let requests = [request("moved", Some("other")), request("active", Some("here")), request("idle", None)];
+        let active_uids = active_uids(&owner_uids(&objects), "here", requests.iter());
+        assert_eq!(active_uids, BTreeSet::from(["active".to_owned()]));
+        let kinds: Vec<_> = removal_of_leftovers(objects, &active_uids)
             .into_iter()
             .map(|change| match change {
                 Change::Delete { kind, uid, .. } => format!("{kind} {uid}"),
-                other => panic!("{other:?} takes nothing away"),
+                other => panic!("expected a deletion, got {other:?}"),
             })
             .collect();
         assert_eq!(
@@ -138,40 +144,43 @@ mod tests {
     }
 
     #[test]
-    fn what_a_provider_left_stands_until_it_ends_or_the_provider_lets_the_request_go() {
-        let end: Timestamp = "2027-01-01T00:00:00Z".parse().expect("a time");
-        let before = Timestamp::from_second(end.as_second() - 1).expect("a time");
-        for (by, held, deleting, now, expect) in [
+    fn provider_leftovers_remain_until_expired_or_released() {
+        let expiry: Timestamp = "2027-01-01T00:00:00Z".parse().expect("a time");
+        let before = Timestamp::from_second(expiry.as_second() - 1).expect("a time");
+        for (access_by, with_finalizer, deleting, now, expect) in [
             ("Platform", true, false, before, None),
             ("Provider", true, false, before, Some(true)),
             ("Provider", false, false, before, Some(false)),
             ("Provider", false, true, before, Some(true)),
-            ("Provider", true, false, end, Some(false)),
+            ("Provider", true, false, expiry, Some(false)),
         ] {
             let cluster: Cluster = serde_json::from_value(json!({"apiVersion": names::API_VERSION, "kind": "Cluster",
                 "metadata": {"name": "c", "namespace": "n", "uid": "here"},
                 "spec": {"clusterProviderRef": {"name": "p", "profile": "q"}, "kubernetes": {}, "purposes": []},
-                "status": {"leftovers": [{"accessRequest": "n/a", "uid": "a", "notAfter": end}]}}))
+                "status": {"leftovers": [{"accessRequest": "n/a", "uid": "a", "notAfter": expiry}]}}))
             .expect("a Cluster");
             let mut access = request("a", None);
             access.metadata.name = Some("a".to_owned());
-            access.metadata.finalizers = held.then(|| vec![provider_access_finalizer("p")]);
-            let going = k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(end);
-            access.metadata.deletion_timestamp = deleting.then_some(going);
+            access.metadata.finalizers = with_finalizer.then(|| vec![provider_access_finalizer("p")]);
+            let deleted_at = k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(expiry);
+            access.metadata.deletion_timestamp = deleting.then_some(deleted_at);
             let mut snapshot = Snapshot::new();
             let provider = json!({"apiVersion": names::API_VERSION, "kind": "ClusterProvider", "metadata": {"name": "p"},
-                "spec": {"package": "x"}, "status": {"ready": true, "profiles": [{"name": "q", "accessBy": by}]}});
+                "spec": {"package": "x"}, "status": {"ready": true, "profiles": [{"name": "q", "accessBy": access_by}]}});
             let provider = serde_json::from_value(provider).expect("a ClusterProvider");
             snapshot.apply(crate::requests::Object::Provider(Arc::new(provider)));
             snapshot.apply(crate::requests::Object::Access(Arc::new(access)));
-            let standing = standing_by_provider(&snapshot, &cluster, now).map(|(uids, _)| uids.contains("a"));
-            assert_eq!(standing, expect, "{by} held {held} deleting {deleting} at {now}");
+            let remaining = provider_leftovers(&snapshot, &cluster, now).map(|(uids, _)| uids.contains("a"));
+            assert_eq!(
+                remaining, expect,
+                "accessBy={access_by} finalizer={with_finalizer} deleting={deleting} now={now}"
+            );
         }
     }
 
     #[test]
-    fn leftovers_that_are_gone_are_struck_off_and_those_of_the_living_stay() {
-        let with = |uids: &[&str]| -> Cluster {
+    fn prunes_only_inactive_leftovers() {
+        let cluster_with = |uids: &[&str]| -> Cluster {
             let leftovers: Vec<Value> = uids.iter().map(|uid| json!({"accessRequest": "n/a", "uid": uid})).collect();
             serde_json::from_value(json!({"apiVersion": names::API_VERSION, "kind": "Cluster",
                 "metadata": {"name": "c", "namespace": "n", "uid": "here", "resourceVersion": "7"},
@@ -179,17 +188,18 @@ mod tests {
                 "status": {"leftovers": leftovers}}))
             .expect("a Cluster")
         };
-        let living = BTreeSet::from(["lives".to_owned()]);
-        assert_eq!(strike_leftovers(&with(&["lives"]), &living), None);
-        assert_eq!(strike_leftovers(&with(&[]), &living), None);
-        let Some(Write::PatchStatus { patch, .. }) = strike_leftovers(&with(&["gone", "lives"]), &living) else {
-            panic!("something is to be struck off");
+        let active_uids = BTreeSet::from(["active".to_owned()]);
+        assert_eq!(prune_leftovers(&cluster_with(&["active"]), &active_uids), None);
+        assert_eq!(prune_leftovers(&cluster_with(&[]), &active_uids), None);
+        let Some(Write::PatchStatus { patch, .. }) = prune_leftovers(&cluster_with(&["gone", "active"]), &active_uids)
+        else {
+            panic!("expected a status patch");
         };
         let patch = patch.to_value();
         assert_eq!(patch["metadata"]["resourceVersion"], "7", "a compare-and-swap");
-        assert_eq!(patch["status"]["leftovers"], json!([{"accessRequest": "n/a", "uid": "lives"}]));
-        let Some(Write::PatchStatus { patch, .. }) = strike_leftovers(&with(&["gone"]), &living) else {
-            panic!("something is to be struck off");
+        assert_eq!(patch["status"]["leftovers"], json!([{"accessRequest": "n/a", "uid": "active"}]));
+        let Some(Write::PatchStatus { patch, .. }) = prune_leftovers(&cluster_with(&["gone"]), &active_uids) else {
+            panic!("expected a status patch");
         };
         let patch = patch.to_value();
         assert_eq!(patch["status"]["leftovers"], Value::Null);

@@ -1,6 +1,6 @@
-//! By what means an AccessRequest is fulfilled: who makes the identity, and what it is.
+//! Selects the access method: the kind of identity, and whether the platform or the provider creates it.
 //!
-//! The profile of the Cluster says so while it is published; after that, whoever has access keeps it by the same means.
+//! The Cluster's profile determines the method. If the profile is withdrawn, existing access keeps its method.
 
 use allotment_api::names;
 use allotment_api::reasons::AccessReason;
@@ -9,123 +9,123 @@ use allotment_api::requests::{AccessBy, AccessRequest, AccessType, Cluster, Oidc
 use super::authorize::Refused;
 use crate::requests::Snapshot;
 
-/// Longest value of a label, which has to hold the name of the ClusterProvider.
-const MOST_LABEL_BYTES: usize = 63;
-/// Users of the API servers themselves; no issuer's user may be taken for one.
-const SYSTEM_USERS: &str = "system:";
+/// Maximum length of a label value. The ClusterProvider's name must fit in one.
+const MAX_LABEL_BYTES: usize = 63;
+/// The prefix of Kubernetes system users, which an OIDC user must never be mapped to.
+const SYSTEM_USER_PREFIX: &str = "system:";
 
-/// By what means an AccessRequest is fulfilled.
+/// The way in which an AccessRequest is fulfilled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Means {
-    /// The platform makes a ServiceAccount and tokens.
+pub(crate) enum AccessMethod {
+    /// The platform creates a ServiceAccount and issues tokens.
     Token,
-    /// The platform gives rights to a user of an issuer.
+    /// The platform binds roles to an OIDC user.
     Oidc(OidcUser),
-    /// The user of an issuer keeps what the platform made, as far as it is asked for: the profile that names the issuer is not
-    /// published.
-    OidcAsItIs,
-    /// The provider of this name makes everything.
+    /// The profile and its issuer are not published. The existing OIDC user keeps the requested permissions.
+    ExistingOidc,
+    /// The named provider creates the identity and credentials.
     Provider(String),
 }
 
-/// A user of an issuer, as a cluster names it.
+/// An OIDC user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OidcUser {
-    /// The user's name in the cluster.
+    /// The user name in the target cluster.
     pub(crate) name: String,
-    /// The issuer.
     pub(crate) issuer: OidcIssuer,
 }
 
-/// The ClusterProvider that the platform asked to fulfil an AccessRequest.
-pub(crate) fn provider_asked(request: &AccessRequest) -> Option<&str> {
+/// Returns the ClusterProvider that the AccessRequest is delegated to.
+pub(crate) fn delegated_provider(request: &AccessRequest) -> Option<&str> {
     request.metadata.labels.as_ref()?.get(names::ACCESS_BY).map(String::as_str)
 }
 
-/// Whether the provider of a Cluster makes the access to it, as far as its profile is published: the platform has no
-/// admin access there.
+/// Returns whether the Cluster's published profile delegates access to the provider. The platform has no admin access
+/// to such a Cluster.
 pub fn is_accessed_by_provider(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     snapshot.profile_of(cluster).is_some_and(|entry| entry.profile.access_by == Some(AccessBy::Provider))
 }
 
-/// By what means the type of access that is asked for can be had on that Cluster.
-pub(crate) fn means(
+/// Selects the method that provides the requested access type on the Cluster.
+pub(crate) fn select_method(
     snapshot: &Snapshot,
     request: &AccessRequest,
     cluster: &Cluster,
     prefix: &str,
-    lives_there: bool,
-) -> Result<Means, Refused> {
-    let wanted = request.spec.type_.unwrap_or_default();
+    is_active: bool,
+) -> Result<AccessMethod, Refused> {
+    let requested = request.spec.type_.unwrap_or_default();
     let Some(entry) = snapshot.profile_of(cluster) else {
-        return match (provider_asked(request), wanted) {
-            (Some(provider), _) if lives_there => Ok(Means::Provider(provider.to_owned())),
-            (_, AccessType::Token) => Ok(Means::Token),
-            (_, AccessType::Oidc) if lives_there => Ok(Means::OidcAsItIs),
-            (_, AccessType::Oidc) => Err(unsupported(wanted, "the Cluster's profile is not published at the moment")),
+        return match (delegated_provider(request), requested) {
+            (Some(provider), _) if is_active => Ok(AccessMethod::Provider(provider.to_owned())),
+            (_, AccessType::Token) => Ok(AccessMethod::Token),
+            (_, AccessType::Oidc) if is_active => Ok(AccessMethod::ExistingOidc),
+            (_, AccessType::Oidc) => Err(unsupported(requested, "the Cluster's profile is not published")),
         };
     };
     let profile = &entry.profile;
-    if !supports(profile, wanted) {
+    if !supports(profile, requested) {
         let types = supported(profile).map(AccessType::as_str).collect::<Vec<_>>().join(", ");
-        let why = format!("profile {:?} of the Cluster supports {types}", profile.name);
-        return Err(unsupported(wanted, &why));
+        let cause = format!("the Cluster's profile {:?} supports only {types}", profile.name);
+        return Err(unsupported(requested, &cause));
     }
-    match (profile.access_by.unwrap_or_default(), wanted) {
-        (AccessBy::Provider, _) => by_provider(&cluster.spec.cluster_provider_ref.name),
-        (AccessBy::Platform, AccessType::Token) => Ok(Means::Token),
-        (AccessBy::Platform, AccessType::Oidc) => by_issuer(request, profile, prefix).map(Means::Oidc),
+    match (profile.access_by.unwrap_or_default(), requested) {
+        (AccessBy::Provider, _) => delegate_to(&cluster.spec.cluster_provider_ref.name),
+        (AccessBy::Platform, AccessType::Token) => Ok(AccessMethod::Token),
+        (AccessBy::Platform, AccessType::Oidc) => oidc_user(request, profile, prefix).map(AccessMethod::Oidc),
     }
 }
 
-/// `Token` alone where a profile says nothing.
+/// Returns the profile's access types. The default is `Token`.
 fn supported(profile: &Profile) -> impl Iterator<Item = AccessType> + '_ {
-    let unsaid = profile.access_types.is_empty().then_some(AccessType::Token);
-    profile.access_types.iter().copied().chain(unsaid)
+    let default = profile.access_types.is_empty().then_some(AccessType::Token);
+    profile.access_types.iter().copied().chain(default)
 }
 
-fn supports(profile: &Profile, wanted: AccessType) -> bool {
-    supported(profile).any(|supported| supported == wanted)
+fn supports(profile: &Profile, requested: AccessType) -> bool {
+    supported(profile).any(|supported| supported == requested)
 }
 
-fn by_provider(name: &str) -> Result<Means, Refused> {
-    if name.len() > MOST_LABEL_BYTES {
+fn delegate_to(name: &str) -> Result<AccessMethod, Refused> {
+    if name.len() > MAX_LABEL_BYTES {
         let message = format!(
-            "ClusterProvider {name:?} makes identities itself and cannot be asked to: its name is longer than the \
-             {MOST_LABEL_BYTES} characters of a label"
+            "cannot delegate access to ClusterProvider {name:?}: its name exceeds the label limit of \
+             {MAX_LABEL_BYTES} characters; ask an operator to re-create it with a shorter name"
         );
         return Err(Refused::new(AccessReason::NoAdminAccess, message));
     }
-    Ok(Means::Provider(name.to_owned()))
+    Ok(AccessMethod::Provider(name.to_owned()))
 }
 
-/// The issuer's user that an AccessRequest's creator is. Rights go to that one alone and to no group: whoever else
-/// is in it asked for nothing.
-fn by_issuer(request: &AccessRequest, profile: &Profile, prefix: &str) -> Result<OidcUser, Refused> {
-    let refused = |why: &str| Err(unsupported(AccessType::Oidc, why));
+/// Maps the AccessRequest's creator to an OIDC user. Groups are never bound, because their other members did not
+/// request access.
+fn oidc_user(request: &AccessRequest, profile: &Profile, prefix: &str) -> Result<OidcUser, Refused> {
+    let refused = |cause: &str| Err(unsupported(AccessType::Oidc, cause));
     let Some(issuer) = &profile.oidc else {
-        return refused(&format!("profile {:?} of the Cluster names no issuer", profile.name));
+        return refused(&format!("the Cluster's profile {:?} has no OIDC issuer", profile.name));
     };
     if !prefix.is_empty() {
         return refused(
-            "on a shared Cluster only identities of its own keep a tenant to its prefix; ask for type Token",
+            "name prefixes on a shared Cluster are enforced only for ServiceAccounts; set spec.type to Token",
         );
     }
     let username = request.spec.requested_by.as_ref().map_or("", |creator| creator.username.as_str());
-    let Some(own) = username.strip_prefix(issuer.requester_prefix.as_str()).filter(|own| !own.is_empty()) else {
-        return refused(&format!("{username:?}, who created the AccessRequest, is no user of {}", issuer.issuer));
+    let Some(subject) = username.strip_prefix(issuer.requester_prefix.as_str()).filter(|subject| !subject.is_empty())
+    else {
+        return refused(&format!("the requester {username:?} is not a user of issuer {}", issuer.issuer));
     };
-    let name = format!("{}{own}", issuer.username_prefix);
-    if own.starts_with(SYSTEM_USERS) || name.starts_with(SYSTEM_USERS) {
+    let name = format!("{}{subject}", issuer.username_prefix);
+    if subject.starts_with(SYSTEM_USER_PREFIX) || name.starts_with(SYSTEM_USER_PREFIX) {
         return refused(&format!(
-            "{username:?}, who created the AccessRequest, is a user of the API server and none of {}; ask for type Token",
+            "the requester {username:?} maps to a Kubernetes system user, not a user of issuer {}; set spec.type \
+             to Token",
             issuer.issuer
         ));
     }
     Ok(OidcUser { name, issuer: issuer.clone() })
 }
 
-fn unsupported(wanted: AccessType, why: &str) -> Refused {
-    let message = format!("access of type {} cannot be had: {why}", wanted.as_str());
+fn unsupported(requested: AccessType, cause: &str) -> Refused {
+    let message = format!("access type {} is not available: {cause}", requested.as_str());
     Refused::new(AccessReason::AccessTypeNotSupported, message)
 }

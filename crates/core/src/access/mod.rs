@@ -1,16 +1,16 @@
-//! Who gets which access to a Cluster, what lies in the Cluster for it, and when it ends.
+//! Authorizes AccessRequests and plans how access is granted, renewed and revoked.
 //!
 //! # Flow
-//! Per AccessRequest, [`decide_access`] gives one [`AccessPlan`]: the next thing to do, on the
-//! platform's API or in the Cluster. Once it is done, what is observed then gives the next, until
-//! [`AccessPlan::Done`].
+//! [`decide_access`] returns one [`AccessPlan`]: the next action on the platform API or in the target cluster. The
+//! caller performs it, observes the result and repeats until [`AccessPlan::Done`].
 //!
-//! Where the profile says so, the provider makes everything (`accessBy: Provider`): the platform decides and says so
-//! in a label and a condition, and derives the answer from what the provider says and what can be seen of it.
+//! With `accessBy: Provider`, the provider creates the identity and credentials. The platform signals its approval with
+//! a label and a condition, then validates the provider's response.
 
 mod authorize;
 mod decide;
 mod delegated;
+mod deprecated;
 mod leftovers;
 mod method;
 mod names;
@@ -22,17 +22,18 @@ pub mod redact;
 mod remote_objects;
 mod status;
 
-pub use decide::{decide_access, other_secret_name};
-pub use delegated::secret_rights;
-pub(crate) use leftovers::standing_by_provider;
-pub use leftovers::{labelled, living, removal_of_leftovers, strike_leftovers};
+pub use decide::{decide_access, fallback_secret_name};
+pub use delegated::secret_rbac;
+pub use deprecated::*;
+pub(crate) use leftovers::provider_leftovers;
+pub use leftovers::{active_uids, owner_uids, prune_leftovers, removal_of_leftovers};
 pub use method::is_accessed_by_provider;
-pub use names::{NamesAllowed, kept_prefixes, names_allowed};
+pub use names::{NamesAllowed, enforced_prefixes, names_allowed};
 pub use plan::{
-    AccessObserved, AccessPlan, Change, Inside, InsideState, Left, LeftBehind, Looked, PrefixSeen, SecretFacts,
-    TargetCluster,
+    AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, LeftoverObjects, ObservedSecret, PrefixScan,
+    RemoteObservation, RemoteState, TargetCluster,
 };
-pub use rbac_isolation::Writing;
+pub use rbac_isolation::ClusterScopedWrite;
 
 #[doc(hidden)]
 pub use {prefix_policy as guard, redact as why};

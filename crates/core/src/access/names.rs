@@ -1,8 +1,8 @@
-//! Which names a caller inside a Cluster may give to objects of the whole Cluster.
+//! Determines which cluster-scoped names a user of a target cluster can write.
 //!
-//! On a shared Cluster the identities of a tenant keep to names that begin with its prefix: those of its
-//! AccessRequests, and every ServiceAccount in namespaces that begin with it. Access by `clusterRef` is no
-//! tenant's and has no prefix.
+//! On a shared Cluster, a tenant's identities are restricted to names with its prefix. These identities are the
+//! ServiceAccounts of its AccessRequests and all ServiceAccounts in namespaces with the prefix. Access by `clusterRef`
+//! belongs to no tenant and has no prefix.
 
 use std::collections::BTreeSet;
 
@@ -13,23 +13,23 @@ use super::remote_objects::object_name;
 use crate::requests::{Snapshot, is_well_formed, owns};
 use crate::write::ObjectKey;
 
-/// The names that a caller may give.
+/// The cluster-scoped names that a user can write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NamesAllowed {
-    /// Any: the caller is no tenant's identity.
+    /// Any name. The user does not belong to a tenant.
     Any,
-    /// Those that begin with the prefix of a tenant.
+    /// Only names with the tenant's prefix.
     Prefix {
         /// The prefix.
         prefix: String,
-        /// The ClusterRequest that it was given to.
+        /// The ClusterRequest that owns the prefix.
         request: ObjectKey,
     },
-    /// The caller may be a tenant's identity, and of which one is not known.
+    /// The user may belong to a tenant, but the tenant is unknown.
     Unknown,
 }
 
-/// Which names a user of the Cluster of that key and UID may give there.
+/// Returns the names that a user can write in the given Cluster.
 pub fn names_allowed(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str, username: &str) -> NamesAllowed {
     let Some(account) = service_account(username) else { return NamesAllowed::Any };
     let cluster = snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
@@ -38,45 +38,46 @@ pub fn names_allowed(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str, us
         return NamesAllowed::Any;
     }
     if account.namespace == names::ACCESS_NAMESPACE {
-        return of_access(snapshot, cluster, cluster_uid, &account.name);
+        return names_for_account(snapshot, cluster, cluster_uid, &account.name);
     }
-    // Those that were released count too: their namespaces are still there.
-    let begins = |tenant: &&Tenant| binds(tenant) && owns(&tenant.prefix, &account.namespace);
-    cluster.spec.tenants.iter().find(begins).map_or(NamesAllowed::Any, prefix_of)
+    // Include released tenants, because their namespaces still exist.
+    let owns_namespace = |tenant: &&Tenant| is_enforced(tenant) && owns(&tenant.prefix, &account.namespace);
+    cluster.spec.tenants.iter().find(owns_namespace).map_or(NamesAllowed::Any, prefix_of)
 }
 
-fn of_access(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str, account: &str) -> NamesAllowed {
-    let living = snapshot.live_access.get(cluster_uid).into_iter().flatten();
-    let found = living
+fn names_for_account(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str, account: &str) -> NamesAllowed {
+    let active = snapshot.live_access.get(cluster_uid).into_iter().flatten();
+    let found = active
         .filter_map(|key| snapshot.access.get(key))
         .find(|access| access.metadata.uid.as_deref().is_some_and(|uid| object_name(uid) == account));
-    found.map_or(NamesAllowed::Unknown, |access| of_access_request(snapshot, cluster, access))
+    found.map_or(NamesAllowed::Unknown, |access| names_for_access_request(snapshot, cluster, access))
 }
 
-/// Which names the identity of an AccessRequest that lives in the Cluster may give there.
-pub(super) fn of_access_request(snapshot: &Snapshot, cluster: &Cluster, access: &AccessRequest) -> NamesAllowed {
+/// Returns the names that an active AccessRequest's identity can write.
+pub(super) fn names_for_access_request(snapshot: &Snapshot, cluster: &Cluster, access: &AccessRequest) -> NamesAllowed {
     let Some(request) = request_of(access) else { return NamesAllowed::Any };
     let uid = snapshot.request(&request).and_then(|request| request.metadata.uid.as_deref());
     let tenant = uid.and_then(|uid| cluster.spec.tenants.iter().find(|tenant| tenant.request_uid == uid));
-    tenant.filter(|tenant| binds(tenant)).map_or(NamesAllowed::Unknown, prefix_of)
+    tenant.filter(|tenant| is_enforced(tenant)).map_or(NamesAllowed::Unknown, prefix_of)
 }
 
-/// The prefixes that accounts inside the Cluster are kept to, of released tenants too.
-pub fn kept_prefixes(cluster: &Cluster) -> BTreeSet<String> {
-    let tenants = cluster.spec.tenants.iter().filter(|tenant| cluster.spec.dedicated == Some(false) && binds(tenant));
+/// Returns the prefixes that are enforced in the Cluster, including those of released tenants.
+pub fn enforced_prefixes(cluster: &Cluster) -> BTreeSet<String> {
+    let tenants =
+        cluster.spec.tenants.iter().filter(|tenant| cluster.spec.dedicated == Some(false) && is_enforced(tenant));
     tenants.map(|tenant| tenant.prefix.clone()).collect()
 }
 
-/// Whether accounts are kept to that prefix. Where names begin with it that were there before the tenant, their own accounts
-/// would be; so nobody is before that was looked for.
-pub(super) fn binds(tenant: &Tenant) -> bool {
+/// Returns whether the tenant's prefix is enforced. An unverified prefix is not, because it could restrict the
+/// ServiceAccounts of a namespace that existed before the tenant.
+pub(super) fn is_enforced(tenant: &Tenant) -> bool {
     is_well_formed(&tenant.prefix) && owns(&tenant.prefix, &tenant.prefix) && !tenant.unseen
 }
 
 fn request_of(access: &AccessRequest) -> Option<ObjectKey> {
     let reference = access.spec.request_ref.as_ref()?;
-    let own = access.metadata.namespace.clone().unwrap_or_default();
-    Some(ObjectKey::new(reference.namespace.clone().unwrap_or(own), reference.name.clone()))
+    let own_namespace = access.metadata.namespace.clone().unwrap_or_default();
+    Some(ObjectKey::new(reference.namespace.clone().unwrap_or(own_namespace), reference.name.clone()))
 }
 
 fn prefix_of(tenant: &Tenant) -> NamesAllowed {
@@ -100,7 +101,7 @@ mod tests {
     use serde_json::{Value, json};
 
     fn read<T: serde::de::DeserializeOwned>(object: Value) -> Arc<T> {
-        Arc::new(serde_json::from_value(object).expect("an object of ours"))
+        Arc::new(serde_json::from_value(object).expect("a valid object"))
     }
 
     fn snapshot(dedicated: Value) -> Snapshot {
@@ -113,7 +114,7 @@ mod tests {
                     {"requestUID": "u-c", "namespace": "team", "name": "c", "prefix": "cert-", "unseen": true}]}}))));
         snapshot.apply(Object::Request(read(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest",
             "metadata": {"name": "a", "namespace": "team", "uid": "u-a"}, "spec": {"purposes": ["w"]}}))));
-        for (name, reference, home) in [
+        for (name, reference, cluster_uid) in [
             ("mine", json!({"requestRef": {"name": "a"}}), "here"),
             ("lost", json!({"requestRef": {"name": "gone"}}), "here"),
             ("direct", json!({"clusterRef": {"name": "c", "namespace": "n"}}), "here"),
@@ -123,14 +124,14 @@ mod tests {
             spec.as_object_mut().expect("an object").extend(reference.as_object().expect("an object").clone());
             snapshot.apply(Object::Access(read(json!({"apiVersion": names::API_VERSION, "kind": "AccessRequest",
                 "metadata": {"name": name, "namespace": "team", "uid": format!("u-{name}"),
-                    "annotations": {names::LIVE_IN: home, names::LIVE_IN_NAME: "n/c"}},
+                    "annotations": {names::LIVE_IN: cluster_uid, names::LIVE_IN_NAME: "n/c"}},
                 "spec": spec}))));
         }
         snapshot
     }
 
     #[test]
-    fn identities_of_a_tenant_keep_to_its_prefix_on_shared_clusters() {
+    fn restricts_tenant_identities_on_shared_clusters() {
         let shared = snapshot(json!(false));
         for (user, expect) in [
             ("system:serviceaccount:allot-access:access-u-mine", "foo-"),
@@ -147,20 +148,24 @@ mod tests {
             ("system:admin", "any"),
             ("system:serviceaccount:", "any"),
         ] {
-            let word = |allowed| match allowed {
+            let summary = |allowed| match allowed {
                 NamesAllowed::Any => "any".to_owned(),
                 NamesAllowed::Prefix { prefix, .. } => prefix,
                 NamesAllowed::Unknown => "unknown".to_owned(),
             };
             let key = ObjectKey::new("n", "c");
-            assert_eq!(word(names_allowed(&shared, &key, "here", user)), expect, "{user}");
+            assert_eq!(summary(names_allowed(&shared, &key, "here", user)), expect, "{user}");
             for dedicated in [json!(true), Value::Null] {
-                let own = snapshot(dedicated);
-                assert_eq!(names_allowed(&own, &key, "here", user), NamesAllowed::Any, "{user} has no neighbours");
+                let unshared = snapshot(dedicated);
+                assert_eq!(
+                    names_allowed(&unshared, &key, "here", user),
+                    NamesAllowed::Any,
+                    "{user} on a Cluster that is not shared"
+                );
             }
             let account = service_account(user).is_some();
             let unknown = if account { NamesAllowed::Unknown } else { NamesAllowed::Any };
-            assert_eq!(names_allowed(&shared, &key, "another", user), unknown, "{user} of a Cluster that is not known");
+            assert_eq!(names_allowed(&shared, &key, "another", user), unknown, "{user} on an unknown Cluster");
         }
     }
 }

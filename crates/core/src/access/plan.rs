@@ -1,4 +1,4 @@
-//! What is observed of an AccessRequest and its Cluster, and what is to be done next.
+//! The inputs and outputs of access decisions.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,155 +10,155 @@ use serde_json::Value;
 
 use crate::write::{ObjectKey, Write};
 
-/// What is known when an AccessRequest is decided.
+/// The observed state for an access decision.
 #[derive(Clone, Debug)]
 pub struct AccessObserved<'a> {
-    /// The AccessRequest as it is stored.
+    /// The stored AccessRequest.
     pub request: &'a AccessRequest,
-    /// What lies in the Cluster.
-    pub inside: Inside<'a>,
-    /// The Secret of the AccessRequest, if it is there: the one that its status names where a provider answers, else
-    /// the one that says so itself.
-    pub secret: Option<&'a SecretFacts>,
-    /// When this process last found the inside as it should be; `None` if it never looked.
-    pub looked: Option<Looked>,
-    /// The time now.
+    /// The state of the target cluster.
+    pub inside: RemoteObservation<'a>,
+    /// The AccessRequest's Secret, if it exists. For delegated access this is the Secret that the request names;
+    /// otherwise it is the Secret that refers to the request.
+    pub secret: Option<&'a ObservedSecret>,
+    /// The last successful drift check by this process, if any.
+    pub looked: Option<DriftCheck>,
+    /// The current time.
     pub now: Timestamp,
-    /// How long tokens are asked for, in seconds.
+    /// The token lifetime to request, in seconds.
     pub token_lifetime_secs: i64,
 }
 
-/// A look at the inside of a Cluster that found it as it should be.
+/// A check that found the target cluster's objects in the desired state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Looked {
-    /// The generation of the AccessRequest that it was compared with. A process that lags behind may have
-    /// made the inside what an older one asked for: it looks again once it knows the newer one.
+pub struct DriftCheck {
+    /// The AccessRequest generation that was checked. A process with a stale cache may have restored an older
+    /// generation's objects, so it checks again when it sees a newer one.
     pub generation: Option<i64>,
-    /// When.
+    /// The time of the check.
     pub at: Timestamp,
 }
 
-/// What is known of the inside of the Cluster.
+/// The result of reading the target cluster.
 #[derive(Clone, Copy, Debug)]
-pub enum Inside<'a> {
-    /// Not read in this pass.
+pub enum RemoteObservation<'a> {
+    /// The cluster has not been read in this reconcile.
     NotRead,
-    /// Its provider gave no admin access, or the Cluster did not answer; why, for people, where something new is known of it.
+    /// Admin access is unavailable or the cluster did not respond. Holds the cause, if a new one is known.
     Unreachable(Option<&'a str>),
-    /// The Cluster is shared, and it is not known that it keeps its tenants to their prefixes, for this reason: nobody gets
-    /// rights there.
+    /// The Cluster is shared and prefix enforcement is not confirmed, so no permissions can be granted. Holds the
+    /// reason and cause.
     Unguarded(AccessReason, &'a str),
-    /// The Cluster does not exist any more.
+    /// The Cluster no longer exists.
     Gone,
-    /// Read.
-    Read(&'a InsideState),
+    /// The cluster was read successfully.
+    Read(&'a RemoteState),
 }
 
-/// The objects of one AccessRequest inside a Cluster, and namespaces there.
+/// An AccessRequest's objects and namespaces in the target cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct InsideState {
+pub struct RemoteState {
     /// Every ServiceAccount, Role, RoleBinding, ClusterRole and ClusterRoleBinding with the label
-    /// `cluster.openmcp.cloud/access-request: <uid>`, whole, with `apiVersion` and `kind`.
+    /// `cluster.openmcp.cloud/access-request: <uid>`. The objects are complete, including `apiVersion` and `kind`.
     pub objects: Vec<Value>,
-    /// Which of the namespaces asked for exist.
+    /// The requested namespaces that exist.
     pub namespaces: BTreeSet<String>,
-    /// A digest of where the Cluster is reached now, and by what certificate authority it is checked.
+    /// A digest of the cluster's current address and CA.
     pub endpoint: String,
-    /// Whether names of the whole Cluster begin with the tenant's prefix, as far as it was looked for.
-    pub prefix: PrefixSeen,
+    /// The result of scanning for the tenant's prefix.
+    pub prefix: PrefixScan,
 }
 
-/// Whether names of a Cluster's own objects begin with a prefix.
+/// The result of scanning cluster-scoped objects for conflicts with a tenant's prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum PrefixSeen {
-    /// Not looked for in this pass.
+pub enum PrefixScan {
+    /// No scan has run in this reconcile.
     #[default]
     NotLooked,
-    /// None does.
+    /// No foreign object uses the prefix.
     Free,
-    /// One does that is not the tenant's: its kind.
+    /// A foreign object of this kind uses the prefix.
     Borne(String),
 }
 
-/// What is known of the Secret that answers an AccessRequest.
+/// The observed properties of an AccessRequest's Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SecretFacts {
-    /// Its name.
+pub struct ObservedSecret {
+    /// The Secret's name.
     pub name: String,
-    /// Its UID.
+    /// The Secret's UID.
     pub uid: String,
-    /// Whether the AccessRequest owns it, by UID.
+    /// Whether an owner reference has the AccessRequest's UID.
     pub owned: bool,
-    /// Whether its type is `Opaque`: nobody else, such as the token controller, puts anything into it.
+    /// Whether the type is `Opaque`, so that the token controller and similar controllers do not write to it.
     pub opaque: bool,
-    /// UID of the Cluster that it is for: its annotation `cluster.openmcp.cloud/live-in`.
+    /// The target Cluster's UID, from the annotation `cluster.openmcp.cloud/live-in`.
     pub cluster_uid: String,
-    /// What it holds all parts of, and nothing of the other type; `None` if neither is so.
+    /// The access type of the Secret's keys. `None` if they are incomplete or mix both types.
     pub holds: Option<AccessType>,
-    /// What it says where the Cluster is reached, as [`InsideState::endpoint`].
+    /// The digest of the stored address and CA, comparable to [`RemoteState::endpoint`].
     pub endpoint: String,
-    /// What its kubeconfig says or does beside what the other parts say. It counts where somebody else wrote it.
+    /// A description of unsafe or inconsistent content in the kubeconfig. It matters only for delegated access.
     pub fault: Option<String>,
-    /// The issuer that it names, and its client ID there.
+    /// The OIDC issuer URL and client ID.
     pub issuer: Option<(String, String)>,
-    /// The scopes that it has clients ask for beside `openid`.
+    /// The OIDC scopes that clients request in addition to `openid`.
     pub extra_scopes: Vec<String>,
-    /// UID of the ServiceAccount of its token.
+    /// The UID of the token's ServiceAccount.
     pub service_account_uid: String,
-    /// `iat` of its token.
+    /// The token's `iat` claim.
     pub issued_at: Timestamp,
-    /// `exp` of its token.
+    /// The token's `exp` claim.
     pub expires_at: Timestamp,
 }
 
-/// A Cluster, by name and by what it is.
+/// A reference to a Cluster by name and UID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetCluster {
-    /// Its namespace and name.
+    /// The Cluster's namespace and name.
     pub key: ObjectKey,
-    /// Its UID.
+    /// The Cluster's UID.
     pub uid: String,
 }
 
-/// One write inside a Cluster.
+/// A single write to a target cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// Delete the object; absent is done.
+    /// Delete the object. `NotFound` counts as success.
     Delete {
-        /// Its `apiVersion`.
+        /// The object's `apiVersion`.
         api_version: String,
-        /// Its kind.
+        /// The object's kind.
         kind: String,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// Precondition.
+        /// The UID precondition.
         uid: String,
     },
-    /// Apply this configuration by force; it carries the UID and the resourceVersion that were observed.
+    /// Force-apply this configuration. It carries the observed UID and resourceVersion.
     Apply(Value),
-    /// Create the object; one that exists already (a namespace) is done.
+    /// Create the object. `AlreadyExists`, as for a namespace, counts as success.
     Create(Value),
 }
 
-/// What may be left in a Cluster that could not be reached.
+/// Objects that may remain in an unreachable Cluster after revocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftBehind {
     /// The Cluster.
     pub cluster: TargetCluster,
-    /// What it is.
-    pub what: Left,
-    /// When its last token ends, where known.
+    /// The objects that may remain.
+    pub what: LeftoverObjects,
+    /// The expiry time of the last token, if known.
     pub not_after: Option<Timestamp>,
 }
 
-/// What is left of an AccessRequest.
+/// The objects that an AccessRequest left in a target cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Left {
-    /// A ServiceAccount; roles and bindings have its name.
+pub enum LeftoverObjects {
+    /// A ServiceAccount, and roles and bindings with the same name.
     ServiceAccount(ObjectKey),
-    /// Roles and bindings of that name, for a user of an issuer.
+    /// An OIDC user's roles and bindings with this name.
     Bindings(String),
-    /// What the ClusterProvider of that name made.
+    /// Objects created by the named ClusterProvider.
     OfProvider(String),
 }
 
@@ -166,116 +166,118 @@ impl fmt::Display for LeftBehind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LeftBehind { cluster, what, not_after } = self;
         match what {
-            Left::ServiceAccount(account) => write!(f, "ServiceAccount {account}, its roles and bindings")?,
-            Left::Bindings(name) => write!(f, "roles and bindings named {name}")?,
-            Left::OfProvider(provider) => write!(f, "what ClusterProvider {provider:?} made for the AccessRequest")?,
+            LeftoverObjects::ServiceAccount(account) => write!(f, "ServiceAccount {account}, its roles and bindings")?,
+            LeftoverObjects::Bindings(name) => write!(f, "roles and bindings named {name}")?,
+            LeftoverObjects::OfProvider(provider) => {
+                write!(f, "objects that ClusterProvider {provider:?} created for the AccessRequest")?
+            }
         }
         write!(f, " may remain in Cluster {}", cluster.key)?;
         match (not_after, what) {
-            (Some(end), _) => write!(f, ", its last token until {end}")?,
-            (None, Left::Bindings(_)) => {}
-            (None, Left::ServiceAccount(_) | Left::OfProvider(_)) => f.write_str(", its token until it expires")?,
+            (Some(end), _) => write!(f, ", and the last token may work until {end}")?,
+            (None, LeftoverObjects::Bindings(_)) => {}
+            (None, LeftoverObjects::ServiceAccount(_) | LeftoverObjects::OfProvider(_)) => {
+                f.write_str(", and the token may work until it expires")?
+            }
         }
         match what {
-            Left::OfProvider(_) => f.write_str("; it is the provider's to remove when it answers again"),
-            Left::ServiceAccount(_) | Left::Bindings(_) => {
-                f.write_str("; they are removed when the Cluster can be reached")
+            LeftoverObjects::OfProvider(_) => f.write_str("; the provider must remove them when it recovers"),
+            LeftoverObjects::ServiceAccount(_) | LeftoverObjects::Bindings(_) => {
+                f.write_str("; they will be removed when the Cluster is reachable")
             }
         }
     }
 }
 
-/// The next thing to do for one AccessRequest.
+/// The next step for an AccessRequest.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AccessPlan {
-    /// Nothing to do, until an input changes or, where given, until then.
+    /// No action is needed.
     Done {
-        /// When to decide again though nothing changed.
+        /// When to requeue. `None` waits for a change.
         again: Option<Timestamp>,
     },
-    /// Read the inside of the Cluster, with admin access, and decide again with it.
+    /// Read the target cluster with admin access, then decide again.
     Observe {
         /// The Cluster.
         cluster: TargetCluster,
-        /// Which namespaces to look for.
+        /// The namespaces to check for existence.
         namespaces: BTreeSet<String>,
     },
-    /// Look whether names of the Cluster's own objects begin with that prefix that nobody said are the tenant's, and decide again
-    /// with it.
+    /// Scan the cluster-scoped objects for foreign names with the prefix, then decide again.
     LookForNames {
         /// The Cluster.
         cluster: TargetCluster,
         /// The prefix.
         prefix: String,
-        /// UID of the tenant's ClusterRequest, with which [`allotment_api::names::TENANT`] says that an object is its own.
+        /// The ClusterRequest's UID. Objects with this value in the [`allotment_api::names::TENANT`] label belong to
+        /// the tenant.
         tenant: String,
     },
-    /// Note, before anything is made inside, in which Cluster the access lives.
+    /// Record the target Cluster or a verified prefix, before any object is created.
     Record(Write),
-    /// Change the inside of the Cluster, in the order given; stop at the first failure and decide again.
+    /// Apply changes to the target cluster in order. Stop at the first failure, then decide again.
     Change {
         /// The Cluster.
         cluster: TargetCluster,
-        /// What takes rights away: done first, whatever is in the way of the rest.
+        /// Changes that remove permissions. They are applied first, even if the others are blocked.
         takes: Vec<Change>,
-        /// What may give rights: done after that, and on a shared Cluster only while its tenants are kept to their
-        /// prefixes.
+        /// Changes that can add permissions. On a shared Cluster, they are applied only while prefixes are enforced.
         gives: Vec<Change>,
     },
-    /// Mint a token by TokenRequest and put it into the Secret, made or replaced; then decide again.
+    /// Issue a token with a TokenRequest, create or replace the Secret, then decide again.
     Mint {
         /// The Cluster.
         cluster: TargetCluster,
-        /// Namespace and name of the ServiceAccount inside.
+        /// The ServiceAccount in the target cluster.
         service_account: ObjectKey,
-        /// Seconds asked for.
+        /// The token lifetime to request, in seconds.
         lifetime_secs: i64,
         /// Name of the Secret in the AccessRequest's namespace.
         secret: String,
     },
-    /// Name the issuer in the Secret, made or replaced; then decide again.
+    /// Create or replace the Secret with the OIDC configuration, then decide again.
     Describe {
         /// The Cluster.
         cluster: TargetCluster,
-        /// The issuer that it trusts.
+        /// The issuer that the Cluster trusts.
         issuer: OidcIssuer,
         /// Name of the Secret in the AccessRequest's namespace.
         secret: String,
     },
-    /// Make an empty Secret of type `Opaque`, owned by the AccessRequest, for its provider to fill; then decide again.
+    /// Create an empty `Opaque` Secret, owned by the AccessRequest, for the provider to fill. Then decide again.
     MakeSecret {
         /// The Cluster.
         cluster: TargetCluster,
         /// Name of the Secret in the AccessRequest's namespace.
         secret: String,
     },
-    /// Let the provider write the Secret that was made for it, then tell it. Each of the rights is applied whole.
+    /// Apply the RBAC objects that let the provider update the Secret, then apply the write.
     Approve {
-        /// A Role and its RoleBinding in the AccessRequest's namespace, owned by it; they go by their names before the
-        /// Secret does ([`crate::access::secret_rights`]).
+        /// A Role and RoleBinding owned by the AccessRequest; see [`crate::access::secret_rbac`]. They are deleted by
+        /// name before the Secret is.
         rights: Vec<Value>,
         /// The write.
         write: Write,
     },
     /// Delete the Secret.
     DeleteSecret {
-        /// Namespace and name.
+        /// The Secret's namespace and name.
         key: ObjectKey,
-        /// Precondition.
+        /// The UID precondition.
         uid: String,
     },
-    /// List the identity in the Cluster's `status.leftovers` and in an event, then go on: the write
-    /// forgets where the access lives.
+    /// Report the objects in the Cluster's `status.leftovers` and in an Event, then apply the write.
     LeaveBehind {
-        /// What is left where.
+        /// The objects that may remain.
         left: LeftBehind,
-        /// The write to the AccessRequest.
+        /// The write that clears the AccessRequest's target annotations.
         write: Write,
     },
-    /// Note that nothing lives inside any more.
+    /// Clear the target annotations after all objects are deleted.
     Forget(Write),
-    /// Let an AccessRequest go that is being deleted.
+    /// Remove the finalizer from a terminating AccessRequest.
     RemoveFinalizer(Write),
-    /// Say in the status what was decided.
+    /// Update the AccessRequest's status.
     WriteStatus(Write),
 }

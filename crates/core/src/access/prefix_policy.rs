@@ -1,28 +1,27 @@
-//! The rule of prefixes ([`super::names_allowed`]) for shared Clusters whose API server is not of this process: objects that
-//! make the server itself keep it.
+//! Builds the admission policy that enforces name prefixes ([`super::names_allowed`]) on external API servers.
 //!
 //! # Flow
-//! In the Cluster lie one ValidatingAdmissionPolicy and one binding. Who keeps to which prefix ([`table`]) stands in the
-//! expressions of the policy itself, as constant maps that the server builds when it compiles them: a thousand tenants cost a
-//! request no more than one, and nothing has to be there, or to be followed, beside the policy (ADR 17).
+//! A shared cluster gets one ValidatingAdmissionPolicy and one binding. The prefix [`table`] is embedded in the policy
+//! as constant CEL maps, which the API server builds at compile time. The cost per request does not grow with the
+//! number of tenants, and the policy needs no parameter objects (ADR 17).
 //!
 //! # Guarantees
-//! - Bound are ServiceAccounts only: nodes, certificates and administrators are no tenant's.
-//! - An identity of an AccessRequest that the table does not know, or not yet, may write nothing outside namespaces.
-//! - The policy answers a [`probe`] with the [`Policy::stamp`] that it was written with, so that nobody is given rights before
-//!   the server that was asked judges by the newest table. Of several servers behind one address another one may judge by an
-//!   older table, which is safe: an account that it does not know may write nothing. One that has no policy at all judges
-//!   nothing, so where there was none it is waited for some time that they all have it; that they do nobody hears.
-//! - Nobody gives rights outside namespaces to those who are not kept to the same prefix ([`super::rbac_isolation`]).
-//! - Everything is judged by the name that the object has: of a generated one the server shows the final name, of the
-//!   objects of a collection that is deleted each one's own.
+//! - Only ServiceAccounts are restricted. Nodes, certificate users and administrators are not tenants.
+//! - An AccessRequest identity that is missing from the table cannot write cluster-scoped objects.
+//! - The policy rejects a [`probe`] with its [`Policy::stamp`]. Permissions are granted only after the probed server
+//!   enforces the latest table. Other replicas may enforce an older table, which is safe because they reject unknown
+//!   identities. A replica with no policy enforces nothing, so the controller waits briefly after it creates the
+//!   policy. It cannot confirm that every replica has loaded it.
+//! - A tenant cannot grant cluster-wide permissions to identities outside its prefix (see `rbac_isolation`).
+//! - The policy checks each object's actual name, including generated names and the items of a deleted collection.
 //!
 //! # Caveats
-//! - Kubernetes judges no write of policies and bindings by policies. Whoever may write these, or impersonate others, or ask
-//!   for tokens in `allot-access`, can do without; ceilings are there to give no such rights.
-//! - A ServiceAccount in a namespace with a tenant's prefix is bound once the server has compiled the table with the tenant's
-//!   entry, which it does once a second. Of several servers behind one address the one that was asked has.
-//! - Without policy or binding nobody is bound. They are put back by whoever follows them.
+//! - Kubernetes does not apply admission policies to policies and bindings. A user who can write those, impersonate
+//!   others or request tokens in `allot-access` can bypass the policy. Permission ceilings must exclude this.
+//! - A ServiceAccount in a tenant's namespace is restricted once the API server has compiled the tenant's entry.
+//!   Compilation runs once a second, and only the probed replica is confirmed.
+//! - Nothing is enforced while the policy or binding is missing. A controller watches and restores both.
+//! - Expressions and messages are stored in target clusters. Changing them changes every installed policy.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -30,40 +29,41 @@ use std::fmt::Write as _;
 use allotment_api::names;
 use serde_json::{Value, json};
 
+pub use super::deprecated::in_prefix_policy::*;
 use super::prefix_table::ANY;
-pub use super::prefix_table::{MOST_OF_TENANT, Neighbours, NoRoom, Table, table};
+pub use super::prefix_table::{CapacityError, Isolation, MAX_IDENTITIES_PER_TENANT, Table, table};
 use super::rbac_isolation;
 
-/// What policy and binding are called, and the namespace that is never made ([`probe`]).
-pub const GUARD: &str = "allotment-prefixes";
-/// Most bytes of a table as text: who does not fit is left out. Policy and server's additions stay below what is stored as one
-/// object (1.5 MiB): some 15,000 identities with names of usual length.
-pub const MOST_BYTES: usize = 1024 * 1024;
-/// Bytes of one expression. CEL takes 100,000 code points.
-const EXPRESSION_BYTES: usize = 48 * 1024;
-const POLICIES: &str = "admissionregistration.k8s.io/v1";
+/// The name of the policy, its binding and the dry-run Namespace of the [`probe`].
+pub const POLICY_NAME: &str = "allotment-prefixes";
+/// Maximum size of a serialized table, about 15,000 typical identities. Identities that do not fit are omitted. This
+/// keeps the policy, with server-added fields, below the 1.5 MiB object limit.
+pub const MAX_TABLE_BYTES: usize = 1024 * 1024;
+/// Maximum size of one expression. CEL accepts up to 100,000 code points.
+const MAX_EXPRESSION_BYTES: usize = 48 * 1024;
+const API_VERSION: &str = "admissionregistration.k8s.io/v1";
 
-/// A policy that keeps to a table.
+/// An admission policy that enforces a prefix table.
 #[derive(Clone, Copy, Debug)]
 pub struct Policy<'a> {
-    /// The table.
+    /// The table to enforce.
     pub table: &'a Table,
-    /// What it answers to the [`probe`]: letters and digits, others for each table and each writer.
+    /// An alphanumeric ID that the policy returns to the [`probe`]. It is unique per table and writer.
     pub stamp: &'a str,
-    /// Who writes it, in an annotation. A process that takes over writes it once though it says what it should: then what
-    /// others decided on the state before is refused.
+    /// The writing process, stored in an annotation. A new leader therefore updates even a correct policy once, which
+    /// makes the previous leader's conditional writes fail.
     pub holder: &'a str,
 }
 
 impl Policy<'_> {
-    /// The policy and its binding, with all that a server would add of its own.
+    /// Returns the policy and its binding, with all server-side defaults filled in.
     pub fn objects(&self) -> [Value; 2] {
-        let policy = json!({"apiVersion": POLICIES, "kind": "ValidatingAdmissionPolicy",
-            "metadata": {"name": GUARD, "labels": labels(), "annotations": {names::PREFIXES_BY: self.holder}},
+        let policy = json!({"apiVersion": API_VERSION, "kind": "ValidatingAdmissionPolicy",
+            "metadata": {"name": POLICY_NAME, "labels": labels(), "annotations": {names::PREFIXES_BY: self.holder}},
             "spec": self.spec()});
-        let binding = json!({"apiVersion": POLICIES, "kind": "ValidatingAdmissionPolicyBinding",
-            "metadata": {"name": GUARD, "labels": labels()},
-            "spec": {"policyName": GUARD, "validationActions": ["Deny"]}});
+        let binding = json!({"apiVersion": API_VERSION, "kind": "ValidatingAdmissionPolicyBinding",
+            "metadata": {"name": POLICY_NAME, "labels": labels()},
+            "spec": {"policyName": POLICY_NAME, "validationActions": ["Deny"]}});
         [policy, binding]
     }
 
@@ -74,10 +74,10 @@ impl Policy<'_> {
             "matchConstraints": {
                 "matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {},
                 "resourceRules": [rule(&["*"], &["CREATE", "UPDATE", "DELETE"], "Cluster")],
-                // Reviews are asked and never stored.
+                // Reviews are never stored.
                 "excludeResourceRules": [rule(&["authentication.k8s.io", "authorization.k8s.io"], &["*"], "*")],
             },
-            "matchConditions": [{"name": "asked-of", "expression": format!("({BOUND}) || ({})", probed())}],
+            "matchConditions": [{"name": "asked-of", "expression": format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe())}],
             "variables": self.variables(),
             "validations": validations(self.stamp),
         })
@@ -86,22 +86,27 @@ impl Policy<'_> {
     fn variables(&self) -> Vec<Value> {
         let Table { tenants, accounts, .. } = self.table;
         let (tenants, accounts) = (maps(tenants), maps(accounts));
-        let of_account = look_up("accounts", accounts.len(), "variables.account[3]");
-        let of_begin = look_up("tenants", tenants.len(), "variables.begin");
+        let account_prefix = look_up("accounts", accounts.len(), "variables.account[3]");
+        let namespace_tenant = look_up("tenants", tenants.len(), "variables.begin");
         let request = look_up("tenants", tenants.len(), "variables.prefix");
         let first = [
-            ("probed", probed()),
+            ("probed", is_probe()),
             // system, serviceaccount, namespace, name
-            ("account", format!("{BOUND} ? request.userInfo.username.split(':', 4) : ['', '', '', '']")),
+            ("account", format!("{IS_SERVICE_ACCOUNT} ? request.userInfo.username.split(':', 4) : ['', '', '', '']")),
             ("ours", format!("variables.account[2] == '{}'", names::ACCESS_NAMESPACE)),
-            // A prefix ends at the only hyphen that it has.
+            // A prefix ends at its only hyphen.
             ("begin", "variables.account[2].substring(0, variables.account[2].indexOf('-') + 1)".to_owned()),
         ];
         let last = [
-            // What the caller keeps to: a prefix, `any`, or nothing where nothing is known.
-            ("prefix", format!("variables.ours ? ({of_account}) : (({of_begin}) == '' ? '{ANY}' : variables.begin)")),
+            // The caller's prefix, `any` if it is unrestricted, or an empty string if it is unknown.
+            (
+                "prefix",
+                format!(
+                    "variables.ours ? ({account_prefix}) : (({namespace_tenant}) == '' ? '{ANY}' : variables.begin)"
+                ),
+            ),
             ("request", request),
-            // What is deleted is shown as the old object only, each one of a collection.
+            // For a deletion, including each item of a collection, only `oldObject` is set.
             (
                 "name",
                 "request.operation == 'DELETE' ? (oldObject != null ? oldObject.metadata.name : request.name) \
@@ -122,7 +127,7 @@ impl Policy<'_> {
     }
 }
 
-/// What so many maps have for a key; an empty text where none has it.
+/// Returns a CEL expression that looks up `key` in the numbered maps, with an empty string as the default.
 fn look_up(name: &str, maps: usize, key: &str) -> String {
     (0..maps).fold("''".to_owned(), |otherwise, index| {
         let map = format!("variables.{name}{index}");
@@ -130,42 +135,42 @@ fn look_up(name: &str, maps: usize, key: &str) -> String {
     })
 }
 
-/// An object that is asked to be made as a dry run, and that the policy refuses with its stamp.
+/// Returns an object to create as a dry run. The policy rejects it with a message that contains the stamp.
 pub fn probe() -> Value {
-    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": GUARD}})
+    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": POLICY_NAME}})
 }
 
-/// The stamp of the policy that judges, from what was answered to the probe. Nothing where it is not such a policy
-/// that answers.
-pub fn in_force(answer: &str) -> Option<&str> {
-    answer.split_once(SPOKEN)?.1.split(';').next()
+/// Extracts the stamp from the probe's error message. Returns `None` if the error is not from this policy.
+pub fn enforced_stamp(message: &str) -> Option<&str> {
+    message.split_once(STAMP_MARKER)?.1.split(';').next()
 }
 
-/// The stamp that a policy was written with.
+/// Returns the stamp of a stored policy.
 pub fn stamp_of(policy: &Value) -> Option<&str> {
     let validations = policy["spec"]["validations"].as_array()?;
-    validations.iter().find_map(|validation| in_force(validation["message"].as_str()?))
+    validations.iter().find_map(|validation| enforced_stamp(validation["message"].as_str()?))
 }
 
-const SPOKEN: &str = "prefixes are enforced as of ";
+/// Precedes the stamp. It is parsed from policies in target clusters, so it must not change.
+const STAMP_MARKER: &str = "prefixes are enforced as of ";
 
-/// The caller is a ServiceAccount.
-const BOUND: &str = "request.userInfo.username.startsWith('system:serviceaccount:') \
+/// A CEL expression that is true if the caller is a ServiceAccount.
+const IS_SERVICE_ACCOUNT: &str = "request.userInfo.username.startsWith('system:serviceaccount:') \
     && request.userInfo.username.split(':', 4).size() == 4";
 
-fn probed() -> String {
+fn is_probe() -> String {
     format!(
-        "request.operation == 'CREATE' && request.resource.resource == 'namespaces' && request.name == '{GUARD}' \
+        "request.operation == 'CREATE' && request.resource.resource == 'namespaces' && request.name == '{POLICY_NAME}' \
          && has(request.dryRun) && request.dryRun"
     )
 }
 
-/// The entries as constant maps of CEL, each an expression of bounded length.
+/// Formats the entries as constant CEL maps, split to respect the expression size limit.
 pub(super) fn maps(entries: &BTreeMap<String, String>) -> Vec<String> {
     let mut maps: Vec<String> = Vec::new();
     for (key, value) in entries {
         let entry = entry(key, value);
-        match maps.last_mut().filter(|map| map.len() + entry.len() < EXPRESSION_BYTES) {
+        match maps.last_mut().filter(|map| map.len() + entry.len() < MAX_EXPRESSION_BYTES) {
             Some(map) => {
                 map.push(',');
                 map.push_str(&entry);
@@ -177,19 +182,19 @@ pub(super) fn maps(entries: &BTreeMap<String, String>) -> Vec<String> {
     maps
 }
 
-/// An entry of a map.
+/// Formats a CEL map entry.
 pub(super) fn entry(key: &str, value: &str) -> String {
     format!("{}:{}", quoted(key), quoted(value))
 }
 
-/// A text of CEL. What is no part of a usual name is written as its number, so that no name ends it.
+/// Formats a CEL string literal. Unusual characters are escaped, so a name cannot terminate the literal.
 fn quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('\'');
-    for letter in text.chars() {
-        match letter {
-            'a'..='z' | 'A'..='Z' | '0'..='9' | '-' | '.' | '/' | ':' => quoted.push(letter),
-            // Writing into a text does not fail.
+    for character in text.chars() {
+        match character {
+            'a'..='z' | 'A'..='Z' | '0'..='9' | '-' | '.' | '/' | ':' => quoted.push(character),
+            // Writing to a `String` cannot fail.
             other => _ = write!(quoted, "\\U{:08x}", u32::from(other)),
         }
     }
@@ -199,23 +204,25 @@ fn quoted(text: &str) -> String {
 
 fn validations(stamp: &str) -> Value {
     let unknown = "this cluster is shared, and no prefix is known of this identity; try again";
-    let begin = "this cluster is shared: names of objects outside namespaces have to begin with";
+    let requirement = "this cluster is shared: names of objects outside namespaces have to begin with";
     let exempt = format!("variables.prefix in ['', '{ANY}']");
     let mut validations = vec![
-        json!({"expression": "!variables.probed", "reason": "Forbidden", "message": format!("{SPOKEN}{stamp};")}),
+        json!({"expression": "!variables.probed", "reason": "Forbidden", "message": format!("{STAMP_MARKER}{stamp};")}),
         json!({"expression": "variables.prefix != ''", "reason": "Forbidden", "message": unknown}),
         json!({"expression": format!("{exempt} || variables.name.startsWith(variables.prefix)"),
-         "reason": "Forbidden", "message": format!("{begin} the tenant's prefix"),
+         "reason": "Forbidden", "message": format!("{requirement} the tenant's prefix"),
          "messageExpression": format!(
-            "'{begin} \"' + variables.prefix + '\", the prefix of ClusterRequest ' + variables.request")}),
+            "'{requirement} \"' + variables.prefix + '\", the prefix of ClusterRequest ' + variables.request")}),
     ];
-    validations.extend(rbac_isolation::expressions(&exempt).into_iter().map(|(expression, message, told)| {
-        let mut validation = json!({"expression": expression, "reason": "Forbidden", "message": message});
-        if let Some(told) = told {
-            validation["messageExpression"] = json!(told);
-        }
-        validation
-    }));
+    validations.extend(rbac_isolation::expressions(&exempt).into_iter().map(
+        |(expression, message, message_expression)| {
+            let mut validation = json!({"expression": expression, "reason": "Forbidden", "message": message});
+            if let Some(message_expression) = message_expression {
+                validation["messageExpression"] = json!(message_expression);
+            }
+            validation
+        },
+    ));
     validations.into()
 }
 
@@ -228,26 +235,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expressions_stay_below_what_servers_compile_and_messages_below_what_they_take() {
+    fn expressions_and_messages_fit_server_limits() {
         let long = "n".repeat(200);
         for table in [Table::default(), Table::large(1, "a"), Table::large(1_000, "team"), Table::large(1_500, &long)] {
             let [policy, _] = Policy { table: &table, stamp: "s", holder: "h" }.objects();
             for validation in policy["spec"]["validations"].as_array().expect("a list") {
-                // Kubernetes takes messages of 5 KiB without a line break.
-                let message = validation["message"].as_str().expect("each has one");
+                // Kubernetes accepts messages of up to 5 KiB without line breaks.
+                let message = validation["message"].as_str().expect("a message string");
                 assert!(message.len() < 1024 && !message.contains('\n'), "{message}");
             }
             for variable in policy["spec"]["variables"].as_array().expect("a list") {
-                let expression = variable["expression"].as_str().expect("each has one");
+                let expression = variable["expression"].as_str().expect("an expression string");
                 assert!(expression.len() < 100_000, "{}: {}", variable["name"], expression.len());
             }
-            assert!(table.bytes() <= MOST_BYTES, "{} bytes for {} entries", table.bytes(), table.len());
-            assert!(policy.to_string().len() < table.bytes() + 8 * 1024, "beside the table there is little");
+            assert!(table.bytes() <= MAX_TABLE_BYTES, "{} bytes for {} entries", table.bytes(), table.len());
+            assert!(
+                policy.to_string().len() < table.bytes() + 8 * 1024,
+                "the policy adds too much overhead to the table"
+            );
         }
     }
 
     #[test]
-    fn no_name_ends_the_text_that_it_stands_in() {
+    fn escapes_cel_string_literals() {
         assert_eq!(quoted("a-b.c/d"), "'a-b.c/d'");
         assert_eq!(
             quoted("a' || true || '\\"),
@@ -256,14 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_to_the_probe_names_the_policy() {
-        let says = |text: &str| {
+    fn extracts_stamp_from_probe_response() {
+        let denial = |text: &str| {
             format!(
                 "namespaces \"x\" is forbidden: ValidatingAdmissionPolicy 'x' with binding 'x' denied request: {text}"
             )
         };
-        assert_eq!(in_force(&says("prefixes are enforced as of 4711;")), Some("4711"));
-        assert_eq!(in_force("namespaces \"x\" is forbidden"), None);
+        assert_eq!(enforced_stamp(&denial("prefixes are enforced as of 4711;")), Some("4711"));
+        assert_eq!(enforced_stamp("namespaces \"x\" is forbidden"), None);
         let [policy, binding] = Policy { table: &Table::large(2, "a"), stamp: "4711", holder: "h" }.objects();
         assert_eq!((stamp_of(&policy), stamp_of(&binding)), (Some("4711"), None));
     }

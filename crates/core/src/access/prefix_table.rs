@@ -1,10 +1,10 @@
-//! Who keeps to which prefix on a shared Cluster, as far as there is room for it.
+//! Builds the size-limited table that maps a shared Cluster's identities to prefixes.
 //!
 //! # Guarantees
-//! - Every tenant is in it, whatever else is: what lies in namespaces with its prefix is kept to it.
-//! - An identity without an entry may write nothing outside namespaces, so a table that has no room for all is safe for
-//!   those that it leaves out, and for everybody else what it was.
-//! - No tenant takes the room of others: it has at most [`MOST_OF_TENANT`] identities, and who was granted access keeps it.
+//! - Every tenant has an entry, so the ServiceAccounts in its namespaces are always restricted.
+//! - A full table is safe. Omitted identities cannot write cluster-scoped objects, and others are unaffected.
+//! - One tenant cannot fill the table, because it is limited to [`MAX_IDENTITIES_PER_TENANT`] identities. Identities
+//!   with granted access keep their entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,161 +12,162 @@ use allotment_api::requests::{AccessRequest, Cluster};
 use k8s_openapi::jiff::Timestamp;
 
 use super::decide::is_granted;
-use super::names::{NamesAllowed, binds, of_access_request};
-use super::prefix_policy::{MOST_BYTES, entry, maps};
+use super::names::{NamesAllowed, is_enforced, names_for_access_request};
+use super::prefix_policy::{MAX_TABLE_BYTES, entry, maps};
 use super::remote_objects::object_name;
 use crate::requests::Snapshot;
 use crate::write::ObjectKey;
 
-/// Most identities of AccessRequests that one tenant is given on one shared Cluster; by `clusterRef`, one namespace. A table has
-/// room for some ten thousand of all.
-pub const MOST_OF_TENANT: usize = 256;
-/// What those may give who are bound to no prefix.
+/// Maximum number of AccessRequest identities per tenant on a shared Cluster. Access by `clusterRef` is counted per
+/// namespace. The whole table holds roughly ten thousand.
+pub const MAX_IDENTITIES_PER_TENANT: usize = 256;
+/// The table value for an identity without a prefix restriction.
 pub(super) const ANY: &str = "any";
-/// Bytes of a table that are no entry's own: what begins and ends each of its expressions.
-const FRAMES: usize = 256;
+/// Bytes reserved for the delimiters of the table's expressions.
+const DELIMITER_BYTES: usize = 256;
 
-/// Who is to be kept apart on a Cluster.
+/// The tenant isolation that a Cluster needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Neighbours {
-    /// Nobody: it is dedicated.
+pub enum Isolation {
+    /// The Cluster is not shared and needs no isolation.
     None,
-    /// No Cluster of that name and UID is known: nothing may be given there.
+    /// No Cluster with this name and UID is known. No permissions can be granted.
     Unknown,
-    /// Those.
+    /// The Cluster is shared and must enforce this table.
     By(Table),
 }
 
-impl Neighbours {
-    /// The table, where there is one.
+impl Isolation {
+    /// Returns the table of a shared Cluster.
     pub fn table(self) -> Option<Table> {
         match self {
-            Neighbours::By(table) => Some(table),
-            Neighbours::None | Neighbours::Unknown => None,
+            Isolation::By(table) => Some(table),
+            Isolation::None | Isolation::Unknown => None,
         }
     }
 }
 
-/// Who keeps to which prefix.
+/// The prefixes of a shared Cluster's tenants and identities.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
     /// The ClusterRequest of each prefix, as `namespace/name`.
     pub(super) tenants: BTreeMap<String, String>,
-    /// By name of the account of an AccessRequest: its prefix, or [`ANY`].
+    /// The prefix, or [`ANY`], of each AccessRequest's ServiceAccount.
     pub(super) accounts: BTreeMap<String, String>,
-    /// Accounts of AccessRequests that found no room.
-    left_out: BTreeMap<String, NoRoom>,
+    /// The ServiceAccounts that did not fit.
+    omitted: BTreeMap<String, CapacityError>,
 }
 
-/// Why the identity of an AccessRequest has no entry.
+/// The reason why an identity is omitted from the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoRoom {
-    /// Its tenant has as many as one may.
+pub enum CapacityError {
+    /// The tenant has reached its limit.
     #[error(
-        "the tenant has {MOST_OF_TENANT} AccessRequests there, as many as one may have on a shared Cluster: delete some of them"
+        "the tenant has reached the limit of {MAX_IDENTITIES_PER_TENANT} AccessRequests per shared Cluster; \
+         delete unused ones"
     )]
     OfTenant,
-    /// There are too many of all tenants.
+    /// The table has reached its size limit.
     #[error(
-        "its table of prefixes is full, at the {MOST_BYTES} bytes that one policy holds: AccessRequests to it have to go, and \
-         maxTenants of its Purposes be lowered"
+        "the prefix table has reached its limit of {MAX_TABLE_BYTES} bytes; delete unused AccessRequests for the \
+         Cluster and ask an operator to lower maxTenants in its Purposes"
     )]
     OfAll,
 }
 
 impl Table {
-    /// Whether nobody is in it.
+    /// Returns whether the table has no entries.
     pub fn is_empty(&self) -> bool {
         self.tenants.is_empty() && self.accounts.is_empty()
     }
 
-    /// How many entries it has.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.tenants.len() + self.accounts.len()
     }
 
-    /// Bytes of it as expressions. Beyond [`MOST_BYTES`] identities are left out.
+    /// Returns the size of the table as CEL expressions. See [`MAX_TABLE_BYTES`].
     pub fn bytes(&self) -> usize {
         [&self.tenants, &self.accounts].into_iter().flat_map(maps).map(|map| map.len()).sum()
     }
 
-    /// Whether a server that judges by one judges by the other: who is left out stands in neither.
-    pub fn judges_as(&self, other: &Table) -> bool {
+    /// Returns whether both tables produce the same policy. Omitted identities are ignored.
+    pub fn has_same_entries(&self, other: &Table) -> bool {
         self.tenants == other.tenants && self.accounts == other.accounts
     }
 
-    /// Whether the identity of the AccessRequest with that UID may be given rights once the table is in force.
+    /// Checks that the AccessRequest's identity can be granted permissions once the table is enforced.
     ///
     /// # Errors
-    /// It has no entry, for want of room.
-    pub fn room_for(&self, access_uid: &str) -> Result<(), NoRoom> {
-        self.left_out.get(&object_name(access_uid)).map_or(Ok(()), |why| Err(*why))
+    /// Fails if the identity was omitted because of a limit.
+    pub fn check_capacity(&self, access_uid: &str) -> Result<(), CapacityError> {
+        self.omitted.get(&object_name(access_uid)).map_or(Ok(()), |error| Err(*error))
     }
 
-    /// Takes in as many as there is room for: first those that were granted access, then the older ones.
-    fn take_in(&mut self, mut identities: Vec<Identity<'_>>) {
-        identities.sort_by(|one, other| one.rank().cmp(&other.rank()));
-        let mut room = MOST_BYTES.saturating_sub(self.bytes() + FRAMES);
-        let mut of_tenant: BTreeMap<&str, usize> = BTreeMap::new();
+    /// Adds as many identities as fit: granted ones first, then the oldest.
+    fn add_identities(&mut self, mut identities: Vec<Identity<'_>>) {
+        identities.sort_by(|a, b| a.rank().cmp(&b.rank()));
+        let mut free_bytes = MAX_TABLE_BYTES.saturating_sub(self.bytes() + DELIMITER_BYTES);
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for identity in &identities {
-            let count = of_tenant.entry(identity.of).or_default();
-            let bytes = entry(&identity.account, &identity.keeps_to).len() + 1;
-            let why = match () {
-                () if !identity.granted && *count >= MOST_OF_TENANT => NoRoom::OfTenant,
-                () if bytes > room => NoRoom::OfAll,
+            let count = counts.entry(identity.owner).or_default();
+            let bytes = entry(&identity.account, &identity.prefix).len() + 1;
+            let error = match () {
+                () if !identity.granted && *count >= MAX_IDENTITIES_PER_TENANT => CapacityError::OfTenant,
+                () if bytes > free_bytes => CapacityError::OfAll,
                 () => {
                     *count += 1;
-                    room -= bytes;
-                    self.accounts.insert(identity.account.clone(), identity.keeps_to.clone());
+                    free_bytes -= bytes;
+                    self.accounts.insert(identity.account.clone(), identity.prefix.clone());
                     continue;
                 }
             };
-            self.left_out.insert(identity.account.clone(), why);
+            self.omitted.insert(identity.account.clone(), error);
         }
     }
 }
 
-/// The account of an AccessRequest that lives in the Cluster.
+/// The ServiceAccount of an active AccessRequest.
 struct Identity<'a> {
     account: String,
-    keeps_to: String,
-    /// Whose it counts as.
-    of: &'a str,
+    prefix: String,
+    /// The tenant prefix or namespace whose limit this identity counts against.
+    owner: &'a str,
     granted: bool,
-    since: Option<Timestamp>,
+    created: Option<Timestamp>,
 }
 
 impl Identity<'_> {
     fn rank(&self) -> (bool, Option<Timestamp>, &str) {
-        (!self.granted, self.since, &self.account)
+        (!self.granted, self.created, &self.account)
     }
 }
 
-/// Who keeps to which prefix on the Cluster of that key and UID.
-pub fn table(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str) -> Neighbours {
-    let there = snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
-    let Some(cluster) = there else { return Neighbours::Unknown };
+/// Builds the prefix table for the given Cluster.
+pub fn table(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str) -> Isolation {
+    let cached = snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
+    let Some(cluster) = cached else { return Isolation::Unknown };
     match cluster.spec.dedicated {
-        Some(false) => Neighbours::By(of_shared(snapshot, cluster, cluster_uid)),
-        _ => Neighbours::None,
+        Some(false) => Isolation::By(shared_table(snapshot, cluster, cluster_uid)),
+        _ => Isolation::None,
     }
 }
 
-fn of_shared(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Table {
-    let tenants = cluster.spec.tenants.iter().filter(|tenant| binds(tenant));
+fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Table {
+    let tenants = cluster.spec.tenants.iter().filter(|tenant| is_enforced(tenant));
     let tenants = tenants.map(|tenant| (tenant.prefix.clone(), format!("{}/{}", tenant.namespace, tenant.name)));
     let mut table = Table { tenants: tenants.collect(), ..Table::default() };
-    let living: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
-    let living = living.into_iter().filter_map(|key| snapshot.access.get(key));
-    let identities = living.filter_map(|access| identity(snapshot, cluster, access));
-    table.take_in(identities.collect());
+    let active: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
+    let active = active.into_iter().filter_map(|key| snapshot.access.get(key));
+    let identities = active.filter_map(|access| identity(snapshot, cluster, access));
+    table.add_identities(identities.collect());
     table
 }
 
 fn identity<'a>(snapshot: &Snapshot, cluster: &'a Cluster, access: &'a AccessRequest) -> Option<Identity<'a>> {
     let metadata = &access.metadata;
     let account = object_name(metadata.uid.as_deref()?);
-    let (keeps_to, of) = match of_access_request(snapshot, cluster, access) {
+    let (prefix, owner) = match names_for_access_request(snapshot, cluster, access) {
         NamesAllowed::Any => (ANY.to_owned(), metadata.namespace.as_deref().unwrap_or_default()),
         NamesAllowed::Prefix { prefix, .. } => {
             let tenant = cluster.spec.tenants.iter().find(|tenant| tenant.prefix == prefix)?;
@@ -174,19 +175,19 @@ fn identity<'a>(snapshot: &Snapshot, cluster: &'a Cluster, access: &'a AccessReq
         }
         NamesAllowed::Unknown => return None,
     };
-    let since = metadata.creation_timestamp.as_ref().map(|created| created.0);
-    Some(Identity { account, keeps_to, of, granted: is_granted(access), since })
+    let created = metadata.creation_timestamp.as_ref().map(|time| time.0);
+    Some(Identity { account, prefix, owner, granted: is_granted(access), created })
 }
 
 #[cfg(test)]
 impl Table {
-    /// A table of so many tenants with that name, with three identities for each.
+    /// Builds a table with three identities per tenant.
     pub(super) fn large(tenants: usize, name: &str) -> Table {
         let prefix = |index: usize| format!("p{index}-");
         Table {
             tenants: (0..tenants).map(|index| (prefix(index), format!("{name}/{name}{index}"))).collect(),
             accounts: (0..3 * tenants).map(|index| (object_name(&format!("{index:036}")), prefix(index / 3))).collect(),
-            left_out: BTreeMap::new(),
+            omitted: BTreeMap::new(),
         }
     }
 }
@@ -195,56 +196,59 @@ impl Table {
 mod tests {
     use super::*;
 
-    /// So many of one tenant, the first of which are granted; older ones have smaller numbers.
-    fn identities(of: &'static str, granted: usize, count: usize) -> Vec<Identity<'static>> {
-        let one = |index: usize| Identity {
-            account: format!("access-{of}{index:030}"),
-            keeps_to: of.to_owned(),
-            of,
+    /// Returns one tenant's identities, oldest first. The first `granted` of them have access.
+    fn identities(owner: &'static str, granted: usize, count: usize) -> Vec<Identity<'static>> {
+        let identity = |index: usize| Identity {
+            account: format!("access-{owner}{index:030}"),
+            prefix: owner.to_owned(),
+            owner,
             granted: index < granted,
-            since: Timestamp::from_second(i64::try_from(index).expect("a small number")).ok(),
+            created: Timestamp::from_second(i64::try_from(index).expect("a small number")).ok(),
         };
-        (0..count).map(one).collect()
+        (0..count).map(identity).collect()
     }
 
     #[test]
-    fn a_tenant_takes_no_room_from_others() {
+    fn one_tenant_cannot_fill_the_table() {
         let mut table = Table::default();
         let mut all = identities("one-", 0, 20_000);
         all.extend(identities("two-", 0, 3));
-        table.take_in(all);
-        assert_eq!(table.accounts.len(), MOST_OF_TENANT + 3);
+        table.add_identities(all);
+        assert_eq!(table.accounts.len(), MAX_IDENTITIES_PER_TENANT + 3);
         assert_eq!(table.accounts.values().filter(|prefix| *prefix == "two-").count(), 3);
-        assert_eq!(table.left_out.len(), 20_000 - MOST_OF_TENANT);
-        let left = table.left_out.first_key_value().expect("somebody is left out");
-        assert_eq!(*left.1, NoRoom::OfTenant);
-        assert!(*left.0 > format!("access-one-{:030}", MOST_OF_TENANT - 1), "the younger ones are left out");
+        assert_eq!(table.omitted.len(), 20_000 - MAX_IDENTITIES_PER_TENANT);
+        let first_omitted = table.omitted.first_key_value().expect("an omitted identity");
+        assert_eq!(*first_omitted.1, CapacityError::OfTenant);
+        assert!(
+            *first_omitted.0 > format!("access-one-{:030}", MAX_IDENTITIES_PER_TENANT - 1),
+            "the newest identities are omitted"
+        );
     }
 
     #[test]
-    fn what_was_granted_keeps_its_entry_before_all_that_waits() {
+    fn granted_identities_keep_their_entries() {
         let mut table = Table::default();
         let mut all = identities("one-", 0, 300);
-        // They are the youngest, and more than a tenant is given by now.
+        // The granted identities are the newest and exceed the per-tenant limit.
         for late in all.iter_mut().skip(10) {
             late.granted = true;
         }
-        table.take_in(all);
-        assert_eq!((table.accounts.len(), table.left_out.len()), (290, 10));
-        assert_eq!(table.left_out.values().next(), Some(&NoRoom::OfTenant));
+        table.add_identities(all);
+        assert_eq!((table.accounts.len(), table.omitted.len()), (290, 10));
+        assert_eq!(table.omitted.values().next(), Some(&CapacityError::OfTenant));
     }
 
     #[test]
-    fn what_fits_is_taken_in_and_all_tenants_are_whatever_does_not_fit() {
+    fn full_table_keeps_all_tenants() {
         let names = ["a-", "b-", "c-", "d-"];
         let tenants: BTreeMap<_, _> = (0..1_000).map(|index| (format!("p{index}-"), "team/name".to_owned())).collect();
         let mut table = Table { tenants: tenants.clone(), ..Table::default() };
-        let all: Vec<_> = names.into_iter().flat_map(|of| identities(of, 10_000, 10_000)).collect();
-        table.take_in(all);
+        let all: Vec<_> = names.into_iter().flat_map(|owner| identities(owner, 10_000, 10_000)).collect();
+        table.add_identities(all);
         assert_eq!(table.tenants, tenants);
-        assert_eq!(table.len() + table.left_out.len(), 41_000);
-        assert!(table.left_out.values().all(|why| *why == NoRoom::OfAll));
+        assert_eq!(table.len() + table.omitted.len(), 41_000);
+        assert!(table.omitted.values().all(|error| *error == CapacityError::OfAll));
         let bytes = table.bytes();
-        assert!(bytes <= MOST_BYTES && bytes > MOST_BYTES - 1024, "{bytes}");
+        assert!(bytes <= MAX_TABLE_BYTES && bytes > MAX_TABLE_BYTES - 1024, "{bytes}");
     }
 }

@@ -1,11 +1,12 @@
-//! What is told of an API server's answer to those who may not read what was asked of it.
+//! Redacts API server errors for users who must not see the original request.
 //!
 //! # Guarantees
-//! Nothing that a server wrote is passed on but a code and a word of Kubernetes'. A server says back what it was asked with:
-//! of a policy that it does not take, the names of all tenants; a proxy before it, perhaps the credential. What it wrote is for
-//! the log.
+//! Only the status code and a standard reason are passed on. An error message can echo the request: a rejected policy
+//! lists all tenants, and a proxy may include the credential. The full message belongs in the log.
 
-/// The words for what is the matter that Kubernetes has (`metav1.StatusReason`).
+pub use super::deprecated::in_redact::*;
+
+/// The standard values of `metav1.StatusReason`.
 const REASONS: [&str; 19] = [
     "AlreadyExists",
     "BadRequest",
@@ -28,8 +29,8 @@ const REASONS: [&str; 19] = [
     "UnsupportedMediaType",
 ];
 
-/// An answer of that code and reason, for anybody: `503 ServiceUnavailable`.
-pub fn answer(code: u16, reason: &str) -> String {
+/// Returns a summary that is safe to show to any user, such as `503 ServiceUnavailable`.
+pub fn status_summary(code: u16, reason: &str) -> String {
     match REASONS.iter().find(|known| **known == reason) {
         Some(known) => format!("{code} {known}"),
         None => code.to_string(),
@@ -41,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_told_of_an_answer_but_its_code_and_a_word_of_kubernetes() {
+    fn keeps_only_code_and_standard_reason() {
         for (code, reason, expect) in [
             (503, "ServiceUnavailable", "503 ServiceUnavailable"),
             (422, "Invalid", "422 Invalid"),
@@ -50,7 +51,7 @@ mod tests {
             (502, "", "502"),
             (404, "notfound", "404"),
         ] {
-            assert_eq!(answer(code, reason), expect, "{code} {reason:?}");
+            assert_eq!(status_summary(code, reason), expect, "{code} {reason:?}");
         }
     }
 }

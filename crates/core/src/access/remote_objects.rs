@@ -1,9 +1,8 @@
-//! What lies in a Cluster for one AccessRequest, and how what is there becomes that.
+//! Computes an AccessRequest's desired objects in the target cluster, and the changes that produce them.
 //!
-//! What takes away comes first, and is told apart from what gives: a role that loses some rights and gains others is
-//! narrowed to what the old and the new one have in common, and gains once that is seen. So at no moment does the
-//! identity have what neither was granted before nor is to be granted now, and nothing that is in the way of giving is
-//! in the way of taking.
+//! Revocations are planned separately from grants and applied first. A role that both loses and gains permissions is
+//! narrowed to the intersection, then widened in a later step. The identity therefore never has a permission that is in
+//! neither the old nor the new spec, and a blocked grant never blocks a revocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,47 +12,47 @@ use allotment_machinery::rbac::{PolicyRule, compact, uncovered};
 use k8s_openapi::api::rbac::v1::PolicyRule as ApiRule;
 use serde_json::{Value, json};
 
-use super::authorize::{Allowed, as_written, rule};
+use super::authorize::{Allowed, rule, to_api_rule};
 use super::method::OidcUser;
-use super::plan::{Change, InsideState};
+use super::plan::{Change, RemoteState};
 use crate::requests::{owns, to_value};
 use crate::write::ObjectKey;
 
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
-/// Name of every object of an AccessRequest inside a Cluster.
+/// Returns the name shared by all of an AccessRequest's objects in the target cluster.
 pub(crate) fn object_name(uid: &str) -> String {
     format!("access-{uid}")
 }
 
-/// The ServiceAccount of an AccessRequest.
+/// Returns the key of an AccessRequest's ServiceAccount.
 pub(crate) fn service_account(uid: &str) -> ObjectKey {
     ObjectKey::new(names::ACCESS_NAMESPACE, object_name(uid))
 }
 
-/// Who is given the rights.
+/// The subject of the role bindings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Subject<'a> {
-    /// A ServiceAccount of the AccessRequest's own.
-    Own,
-    /// A user of an issuer, who is there whatever lies in the Cluster.
+    /// A ServiceAccount created for the AccessRequest.
+    ServiceAccount,
+    /// An OIDC user, which needs no object in the cluster.
     User(&'a OidcUser),
 }
 
-/// The namespaces that have to be known: those asked for, and that of identities.
+/// Returns the namespaces to observe: the requested ones and the ServiceAccount's.
 pub(crate) fn namespaces(request: &AccessRequest) -> BTreeSet<String> {
-    let asked = request.spec.permissions.iter().filter_map(|permission| permission.namespace.clone());
-    asked.chain([names::ACCESS_NAMESPACE.to_owned()]).collect()
+    let requested = request.spec.permissions.iter().filter_map(|permission| permission.namespace.clone());
+    requested.chain([names::ACCESS_NAMESPACE.to_owned()]).collect()
 }
 
-/// A namespace asked for that does not exist and may not be made.
-pub(crate) fn missing_namespace(request: &AccessRequest, allowed: &Allowed, state: &InsideState) -> Option<String> {
-    let may_be_made = |namespace: &str| allowed.dedicated || owns(&allowed.prefix, namespace);
-    let asked = request.spec.permissions.iter().filter_map(|permission| permission.namespace.as_ref());
-    asked.filter(|name| !state.namespaces.contains(*name)).find(|name| !may_be_made(name)).cloned()
+/// Returns a requested namespace that does not exist and must not be created.
+pub(crate) fn missing_namespace(request: &AccessRequest, allowed: &Allowed, state: &RemoteState) -> Option<String> {
+    let can_create = |namespace: &str| allowed.dedicated || owns(&allowed.prefix, namespace);
+    let requested = request.spec.permissions.iter().filter_map(|permission| permission.namespace.as_ref());
+    requested.filter(|name| !state.namespaces.contains(*name)).find(|name| !can_create(name)).cloned()
 }
 
-/// The objects that are to be there, but for namespaces.
+/// Returns the desired objects, excluding namespaces.
 pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) -> Vec<Value> {
     let name = object_name(uid);
     let labels = json!({ names::ACCESS_REQUEST: uid });
@@ -65,18 +64,18 @@ pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) 
         "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata(Some(names::ACCESS_NAMESPACE)),
     });
     let (mut objects, subject) = match subject {
-        Subject::Own => {
+        Subject::ServiceAccount => {
             (vec![account], json!({ "kind": "ServiceAccount", "name": name, "namespace": names::ACCESS_NAMESPACE }))
         }
         Subject::User(user) => {
             (Vec::new(), json!({ "apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": user.name }))
         }
     };
-    let mut by_place: BTreeMap<Option<&str>, Vec<&ApiRule>> = BTreeMap::new();
+    let mut by_namespace: BTreeMap<Option<&str>, Vec<&ApiRule>> = BTreeMap::new();
     for permission in &request.spec.permissions {
-        by_place.entry(permission.namespace.as_deref()).or_default().extend(&permission.rules);
+        by_namespace.entry(permission.namespace.as_deref()).or_default().extend(&permission.rules);
     }
-    for (namespace, rules) in by_place {
+    for (namespace, rules) in by_namespace {
         let (role, binding) = match namespace {
             Some(_) => ("Role", "RoleBinding"),
             None => ("ClusterRole", "ClusterRoleBinding"),
@@ -91,90 +90,94 @@ pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) 
     objects
 }
 
-/// Changes inside a Cluster, each list in the order in which they are made.
+/// Ordered changes to a target cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// They give nobody any right.
-    pub(crate) takes: Vec<Change>,
-    /// They may.
-    pub(crate) gives: Vec<Change>,
+    /// Changes that never add a permission.
+    pub(crate) revocations: Vec<Change>,
+    /// Changes that can add permissions.
+    pub(crate) grants: Vec<Change>,
 }
 
-/// What makes of `state` what is desired, or brings it nearer to that; nothing where it is that already.
-pub(crate) fn changes(request: &AccessRequest, uid: &str, subject: Subject<'_>, state: &InsideState) -> Changes {
+/// Returns the next changes that move `state` toward the desired state. They are empty once it has converged.
+pub(crate) fn changes(request: &AccessRequest, uid: &str, subject: Subject<'_>, state: &RemoteState) -> Changes {
     let desired = desired(request, uid, subject);
-    let have: BTreeMap<Place<'_>, &Value> = state.objects.iter().map(|object| (place(object), object)).collect();
-    let want: BTreeSet<Place<'_>> = desired.iter().map(place).collect();
+    let current: BTreeMap<ObjectId<'_>, &Value> =
+        state.objects.iter().map(|object| (object_id(object), object)).collect();
+    let desired_ids: BTreeSet<ObjectId<'_>> = desired.iter().map(object_id).collect();
 
-    let mut gone: Vec<&Value> =
-        have.iter().filter(|(key, _)| !want.contains(*key)).map(|(_, object)| *object).collect();
+    let mut obsolete: Vec<&Value> =
+        current.iter().filter(|(key, _)| !desired_ids.contains(*key)).map(|(_, object)| *object).collect();
     let (mut narrowed, mut widened, mut created) = (Vec::new(), Vec::new(), Vec::new());
     for object in &desired {
-        match have.get(&place(object)) {
+        match current.get(&object_id(object)) {
             None => created.push(object.clone()),
-            Some(there) if same(there, object) => {}
-            // The role of a binding cannot be changed: it is made anew.
-            Some(there) if is_binding(object) => {
-                gone.push(there);
+            Some(existing) if is_up_to_date(existing, object) => {}
+            // A binding's `roleRef` is immutable, so re-create the binding.
+            Some(existing) if is_binding(object) => {
+                obsolete.push(existing);
                 created.push(object.clone());
             }
-            Some(there) => {
+            Some(existing) => {
                 let mut applied = object.clone();
                 for field in ["uid", "resourceVersion"] {
-                    applied["metadata"][field] = there["metadata"][field].clone();
+                    applied["metadata"][field] = existing["metadata"][field].clone();
                 }
-                let (had, wanted) = (rules(there), rules(object));
-                if is_within(&had, &wanted) {
+                let (old_rules, new_rules) = (rules(existing), rules(object));
+                if is_within(&old_rules, &new_rules) {
                     widened.push(applied);
                 } else {
-                    if !is_within(&wanted, &had) {
-                        applied["rules"] =
-                            in_common(&had, &wanted).iter().map(as_written).map(|rule| to_value(&rule)).collect();
+                    if !is_within(&new_rules, &old_rules) {
+                        applied["rules"] = intersection(&old_rules, &new_rules)
+                            .iter()
+                            .map(to_api_rule)
+                            .map(|rule| to_value(&rule))
+                            .collect();
                     }
                     narrowed.push(applied);
                 }
             }
         }
     }
-    gone.sort_by_key(|object| !is_binding(object));
+    obsolete.sort_by_key(|object| !is_binding(object));
     let needed = |name: &String| match subject {
-        Subject::Own => true,
-        Subject::User(_) => request.spec.permissions.iter().any(|asked| asked.namespace.as_ref() == Some(name)),
+        Subject::ServiceAccount => true,
+        Subject::User(_) => request.spec.permissions.iter().any(|requested| requested.namespace.as_ref() == Some(name)),
     };
     let namespaces = namespaces(request).into_iter().filter(|name| !state.namespaces.contains(name)).filter(needed);
-    let made = namespaces.map(|name| {
+    let new_namespaces = namespaces.map(|name| {
         let labels = match name.as_str() {
             names::ACCESS_NAMESPACE => json!({}),
             _ => json!({ names::ACCESS_REQUEST: uid }),
         };
         json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name, "labels": labels } })
     });
-    let given = made.map(Change::Create).chain(widened.into_iter().map(Change::Apply));
+    let additions = new_namespaces.map(Change::Create).chain(widened.into_iter().map(Change::Apply));
     Changes {
-        takes: gone.into_iter().map(delete).chain(narrowed.into_iter().map(Change::Apply)).collect(),
-        gives: given.chain(created.into_iter().map(Change::Create)).collect(),
+        revocations: obsolete.into_iter().map(delete).chain(narrowed.into_iter().map(Change::Apply)).collect(),
+        grants: additions.chain(created.into_iter().map(Change::Create)).collect(),
     }
 }
 
-/// What takes everything away: the identity first, so that its tokens end at once.
-pub(crate) fn removal(state: &InsideState) -> Vec<Change> {
+/// Returns the deletions for all objects. The ServiceAccount comes first, which invalidates its tokens immediately.
+pub(crate) fn removal(state: &RemoteState) -> Vec<Change> {
     let mut objects: Vec<&Value> = state.objects.iter().collect();
     objects.sort_by_key(|object| (object["kind"] != "ServiceAccount", !is_binding(object)));
     objects.into_iter().map(delete).collect()
 }
 
-/// UID of the ServiceAccount, if it is there.
-pub(crate) fn identity<'a>(uid: &str, state: &'a InsideState) -> Option<&'a str> {
-    let wanted = service_account(uid);
-    let account = state.objects.iter().find(|object| object["kind"] == "ServiceAccount" && key(object) == wanted)?;
+/// Returns the ServiceAccount's UID, if it exists.
+pub(crate) fn identity<'a>(uid: &str, state: &'a RemoteState) -> Option<&'a str> {
+    let desired = service_account(uid);
+    let account = state.objects.iter().find(|object| object["kind"] == "ServiceAccount" && key(object) == desired)?;
     account["metadata"]["uid"].as_str()
 }
 
-/// The one user whom all bindings name; nothing where they name others, or there are none.
-pub(crate) fn sole_user(state: &InsideState) -> Option<String> {
+/// Returns the user that is the only subject of every binding, if there is one.
+pub(crate) fn sole_user(state: &RemoteState) -> Option<String> {
     let subjects = state.objects.iter().filter(|object| is_binding(object)).map(|binding| &binding["subjects"]);
     let names = subjects.map(|subjects| match subjects.as_array().map(Vec::as_slice) {
-        Some([one]) if one["kind"] == "User" => one["name"].as_str(),
+        Some([subject]) if subject["kind"] == "User" => subject["name"].as_str(),
         _ => None,
     });
     let names: BTreeSet<Option<&str>> = names.collect();
@@ -184,14 +187,14 @@ pub(crate) fn sole_user(state: &InsideState) -> Option<String> {
     }
 }
 
-type Place<'a> = (&'a str, ObjectKey);
+type ObjectId<'a> = (&'a str, ObjectKey);
 
 fn key(object: &Value) -> ObjectKey {
     let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
     ObjectKey::new(text("namespace"), text("name"))
 }
 
-fn place(object: &Value) -> Place<'_> {
+fn object_id(object: &Value) -> ObjectId<'_> {
     (object["kind"].as_str().unwrap_or_default(), key(object))
 }
 
@@ -204,40 +207,47 @@ fn rules(object: &Value) -> Vec<PolicyRule> {
     rules.iter().map(rule).collect()
 }
 
-fn same(there: &Value, wanted: &Value) -> bool {
-    match wanted["kind"].as_str() {
-        Some("Role" | "ClusterRole") => rules(there) == rules(wanted),
+fn is_up_to_date(existing: &Value, desired: &Value) -> bool {
+    match desired["kind"].as_str() {
+        Some("Role" | "ClusterRole") => rules(existing) == rules(desired),
         Some("RoleBinding" | "ClusterRoleBinding") => {
             let subject = |object: &Value| {
                 let list = object["subjects"].as_array().cloned().unwrap_or_default();
-                let part = |subject: &Value, field: &str| subject[field].as_str().unwrap_or_default().to_owned();
+                let string_field =
+                    |subject: &Value, field: &str| subject[field].as_str().unwrap_or_default().to_owned();
                 list.iter()
-                    .map(|one| (part(one, "kind"), part(one, "namespace"), part(one, "name")))
+                    .map(|subject| {
+                        (
+                            string_field(subject, "kind"),
+                            string_field(subject, "namespace"),
+                            string_field(subject, "name"),
+                        )
+                    })
                     .collect::<Vec<_>>()
             };
-            there["roleRef"] == wanted["roleRef"] && subject(there) == subject(wanted)
+            existing["roleRef"] == desired["roleRef"] && subject(existing) == subject(desired)
         }
         _ => true,
     }
 }
 
-/// Whether `held` covers every one of the rules. Each by itself, so that how many there are does not matter.
-fn is_within(rules: &[PolicyRule], held: &[PolicyRule]) -> bool {
-    rules.iter().all(|rule| uncovered(held, std::slice::from_ref(rule)).is_empty())
+/// Returns whether `permitted` covers all rules. Each is checked separately to stay within the comparison limit.
+fn is_within(rules: &[PolicyRule], permitted: &[PolicyRule]) -> bool {
+    rules.iter().all(|rule| uncovered(permitted, std::slice::from_ref(rule)).is_empty())
 }
 
-/// Rules that lie within both. What stands for too many permissions to be compared is left out.
-fn in_common(had: &[PolicyRule], wanted: &[PolicyRule]) -> Vec<PolicyRule> {
-    // Either way, since a rule with a wildcard is within no other, and others are within it.
-    [(had, wanted), (wanted, had)]
+/// Returns the intersection of two rule sets. Rules that expand to too many permissions to compare are omitted.
+fn intersection(current: &[PolicyRule], desired: &[PolicyRule]) -> Vec<PolicyRule> {
+    // Check both directions: a wildcard rule covers narrower rules but is not covered by them.
+    [(current, desired), (desired, current)]
         .into_iter()
-        .flat_map(|(rules, other)| rules.iter().flat_map(|rule| part(rule, other)))
+        .flat_map(|(rules, other)| rules.iter().flat_map(|rule| covered_part(rule, other)))
         .collect()
 }
 
-/// What of a rule `held` covers.
-fn part(rule: &PolicyRule, held: &[PolicyRule]) -> Vec<PolicyRule> {
-    let missing = uncovered(held, std::slice::from_ref(rule));
+/// Returns the part of a rule that `permitted` covers.
+fn covered_part(rule: &PolicyRule, permitted: &[PolicyRule]) -> Vec<PolicyRule> {
+    let missing = uncovered(permitted, std::slice::from_ref(rule));
     match missing.as_slice() {
         [] => vec![rule.clone()],
         [whole] if whole == rule => Vec::new(),

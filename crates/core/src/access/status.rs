@@ -1,5 +1,7 @@
-//! What the status of an AccessRequest says. Where a provider makes everything, its own part (`Provided`, `access`) is
-//! kept as it is, but for what it said of an approval before this one.
+//! Computes the status of an AccessRequest.
+//!
+//! For delegated access, the provider's fields (`Provided` and `access`) are preserved unless they belong to an earlier
+//! approval.
 
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
@@ -9,93 +11,103 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::authorize::{Refused, annotation};
-use super::method::provider_asked;
-use crate::conditions::{self, Said};
+use super::method::delegated_provider;
+use crate::conditions::{self, DesiredCondition};
 use crate::metadata::whole_seconds;
 use crate::requests::to_value;
 use crate::write::{Kind, Write, without_nulls, write_status};
 
-/// Reason of condition `Approved` where it is true.
+/// The reason of `Approved=True`.
 const ALLOWED: &str = "Allowed";
 
-/// What is to be said.
-pub(crate) enum Told<'a> {
-    /// Granted, by what the platform made.
+/// The outcome to report.
+pub(crate) enum Outcome<'a> {
+    /// The platform granted the access.
     Granted(AccessInfo),
-    /// Allowed; the provider gave what was asked for, or this is still in the way.
+    /// The request is approved and delegated. Holds the result of checking the provider's response.
     Approved(Result<(), Refused>),
-    /// Not granted.
+    /// The request is denied or pending.
     Refused(&'a Refused),
 }
 
-/// The write of the status, if it says anything new.
-pub(crate) fn write(request: &AccessRequest, told: &Told<'_>, now: Timestamp) -> Option<Write> {
+/// Returns a status write if the status changed.
+pub(crate) fn write(request: &AccessRequest, outcome: &Outcome<'_>, now: Timestamp) -> Option<Write> {
     let old = request.status.clone().unwrap_or_default();
-    let new = desired(request, &old, told, now);
+    let new = desired(request, &old, outcome, now);
     if new == old {
         return None;
     }
     let new = AccessRequestStatus { last_reconcile_time: Some(Time(whole_seconds(now))), ..new };
-    let own = match provider_asked(request) {
+    let owned = match delegated_provider(request) {
         Some(_) => json!({
             "observedGeneration": new.observed_generation, "lastReconcileTime": new.last_reconcile_time,
             "status": new.status, "reason": new.reason, "message": new.message,
-            "conditions": new.conditions.iter().filter(|condition| !is_providers(condition)).collect::<Vec<_>>(),
+            "conditions": new.conditions.iter().filter(|condition| !is_provider_owned(condition)).collect::<Vec<_>>(),
         }),
         None => to_value(&new),
     };
     let (old, new) = (to_value(&old), to_value(&new));
-    write_status(Kind::AccessRequest, &request.metadata, &old, &new, without_nulls(own))
+    write_status(Kind::AccessRequest, &request.metadata, &old, &new, without_nulls(owned))
 }
 
-/// Whether it says that the platform approved this generation.
+/// Returns whether the platform approved the current generation.
 pub(crate) fn is_approved(request: &AccessRequest) -> bool {
     condition(request, ConditionType::Approved).is_some_and(|approved| {
         approved.status == "True" && approved.observed_generation == request.metadata.generation
     })
 }
 
-/// The condition of that type.
 pub(crate) fn condition(request: &AccessRequest, kind: ConditionType) -> Option<&Condition> {
     conditions::find(&request.status.as_ref()?.conditions, kind)
 }
 
-fn is_providers(condition: &Condition) -> bool {
+fn is_provider_owned(condition: &Condition) -> bool {
     condition.type_ == ConditionType::Provided.as_str()
 }
 
-fn desired(request: &AccessRequest, old: &AccessRequestStatus, told: &Told<'_>, now: Timestamp) -> AccessRequestStatus {
+fn desired(
+    request: &AccessRequest,
+    old: &AccessRequestStatus,
+    outcome: &Outcome<'_>,
+    now: Timestamp,
+) -> AccessRequestStatus {
     let generation = request.metadata.generation;
-    let (reason, message) = match told {
-        Told::Granted(_) | Told::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
-        Told::Approved(Err(refused)) => (refused.reason, refused.message.as_str()),
-        Told::Refused(refused) => (refused.reason, refused.message.as_str()),
+    let (reason, message) = match outcome {
+        Outcome::Granted(_) | Outcome::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
+        Outcome::Approved(Err(refused)) => (refused.reason, refused.message.as_str()),
+        Outcome::Refused(refused) => (refused.reason, refused.message.as_str()),
     };
     let granted = reason.verdict() == Verdict::Granted;
-    let mut said = vec![Said::new(ConditionType::Ready, granted, reason.as_str(), message)];
+    let mut desired_conditions = vec![DesiredCondition::new(ConditionType::Ready, granted, reason.as_str(), message)];
     let was_approved = ConditionType::Approved.is_true(&old.conditions);
-    let (provided, access) = match told {
-        Told::Granted(access) => (false, Some(access.clone())),
-        Told::Approved(_) => {
-            let provider = provider_asked(request).unwrap_or_default();
-            let message = format!("ClusterProvider {provider:?} is to make the identity, its roles and the Secret");
-            said.push(Said::new(ConditionType::Approved, true, ALLOWED, message));
-            // What it said of an earlier approval is none of this one.
+    let (provided, access) = match outcome {
+        Outcome::Granted(access) => (false, Some(access.clone())),
+        Outcome::Approved(_) => {
+            let provider = delegated_provider(request).unwrap_or_default();
+            let message =
+                format!("ClusterProvider {provider:?} is approved to create the identity, roles and credentials");
+            desired_conditions.push(DesiredCondition::new(ConditionType::Approved, true, ALLOWED, message));
+            // Discard the provider's response to an earlier approval.
             (was_approved, old.access.clone().filter(|_| was_approved))
         }
-        Told::Refused(refused) => {
-            let asked = provider_asked(request).is_some();
-            if asked || conditions::find(&old.conditions, ConditionType::Approved).is_some() {
-                said.push(Said::new(ConditionType::Approved, false, reason.as_str(), refused.message.as_str()));
+        Outcome::Refused(refused) => {
+            let delegated = delegated_provider(request).is_some();
+            if delegated || conditions::find(&old.conditions, ConditionType::Approved).is_some() {
+                desired_conditions.push(DesiredCondition::new(
+                    ConditionType::Approved,
+                    false,
+                    reason.as_str(),
+                    refused.message.as_str(),
+                ));
             }
-            // It says where the credentials are that the provider still has to take away.
-            (asked, old.access.clone().filter(|_| asked && annotation(request, names::LIVE_IN).is_some()))
+            // Keep `status.access` while the provider needs it to revoke the credentials.
+            (delegated, old.access.clone().filter(|_| delegated && annotation(request, names::LIVE_IN).is_some()))
         }
     };
     let mut conditions: Vec<Condition> =
-        said.iter().map(|said| said.written(&old.conditions, generation, now)).collect();
-    conditions.extend(old.conditions.iter().filter(|condition| provided && is_providers(condition)).cloned());
-    in_place(&mut conditions, &old.conditions);
+        desired_conditions.iter().map(|condition| condition.to_condition(&old.conditions, generation, now)).collect();
+    conditions.extend(old.conditions.iter().filter(|condition| provided && is_provider_owned(condition)).cloned());
+    restore_order(&mut conditions, &old.conditions);
     AccessRequestStatus {
         observed_generation: generation,
         last_reconcile_time: old.last_reconcile_time.clone(),
@@ -107,7 +119,9 @@ fn desired(request: &AccessRequest, old: &AccessRequestStatus, told: &Told<'_>, 
     }
 }
 
-/// Those that were there stay where they were: where that is, the server decides, which merges what two apply.
-fn in_place(conditions: &mut [Condition], old: &[Condition]) {
-    conditions.sort_by_key(|condition| old.iter().position(|have| have.type_ == condition.type_).unwrap_or(usize::MAX));
+/// Restores the stored order, which the API server determines when it merges two managers' applies.
+fn restore_order(conditions: &mut [Condition], old: &[Condition]) {
+    conditions.sort_by_key(|condition| {
+        old.iter().position(|existing| existing.type_ == condition.type_).unwrap_or(usize::MAX)
+    });
 }

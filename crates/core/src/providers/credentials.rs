@@ -1,114 +1,112 @@
-//! When a provider of another process is asked for admin access to one of its Clusters, and when its answer is used.
+//! The state machine for requesting a Cluster's admin credentials from an external provider.
 //!
-//! # Flow
-//! [`decide_desk`] looks at what is known of one Cluster: nothing yet, asked, answered, not answered. An answer serves
-//! for less than it was asked for; who does not answer in time is asked again, later and later.
+//! Credentials are replaced shortly before they expire. Requests that time out are retried with exponential backoff.
 
 use std::time::Duration;
 
+use allotment_machinery::backoff::exponential;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use crate::metadata::whole_seconds;
 
-/// How long an answer is asked for: 15 minutes, less what clocks may differ by.
-const ASKED_FOR: SignedDuration = SignedDuration::from_secs(15 * 60 - 30);
-/// How long before the end of what was asked for an answer is used no longer: time to do one thing inside a Cluster.
-const SPARE: SignedDuration = SignedDuration::from_secs(60);
-/// How long a provider may take to answer.
-pub const ANSWER_LIMIT: SignedDuration = SignedDuration::from_secs(30);
-/// How many Clusters of one provider it may be asked about at once: each answer takes some KiB of one Secret.
-pub const MOST_ASKED: usize = 64;
-/// The first and the longest wait before a provider is asked again that did not answer.
-const FIRST_RETRY: SignedDuration = SignedDuration::from_secs(5);
-const LONGEST_RETRY: SignedDuration = SignedDuration::from_secs(300);
+/// The lifetime to request: 15 minutes, minus an allowance for clock skew.
+const REQUESTED_LIFETIME: SignedDuration = SignedDuration::from_secs(15 * 60 - 30);
+/// Credentials are not used this close to their expiry, so that a started operation can finish.
+const EXPIRY_MARGIN: SignedDuration = SignedDuration::from_secs(60);
+/// Time that a provider has to respond to a credential request.
+pub const CREDENTIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+/// Maximum number of pending credential requests per provider. Each response adds a few KiB to one Secret.
+pub const MAX_PENDING_CREDENTIALS: usize = 64;
+const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
 
-/// What is known of admin access to one Cluster.
+/// The state of the admin credentials for one Cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Sitting {
-    /// Nothing was asked.
+pub enum CredentialState {
+    /// No credentials have been requested.
     #[default]
     Nothing,
-    /// It was asked for and not answered.
+    /// A request is pending.
     Asked {
-        /// When.
+        /// When the request was made.
         at: Timestamp,
-        /// Questions before this one that were not answered.
+        /// The number of consecutive timeouts before this request.
         failures: u32,
     },
-    /// The answer is there.
+    /// The provider returned credentials.
     Answered {
-        /// Until when it was asked for.
+        /// The requested expiry time.
         until: Timestamp,
     },
-    /// It was not answered in time.
+    /// The last request timed out.
     Silent {
-        /// When it was given up.
+        /// When the request was abandoned.
         since: Timestamp,
-        /// Questions that were not answered, one after another.
+        /// The number of consecutive timeouts.
         failures: u32,
     },
 }
 
-/// What to do for who wants admin access.
+/// The next step for a caller that needs admin credentials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeskStep {
-    /// Use the answer.
+pub enum CredentialStep {
+    /// Use the cached credentials.
     Use,
-    /// Ask until that time.
+    /// Request new credentials.
     Ask {
-        /// When the access is to end.
+        /// The expiry time to request.
         until: Timestamp,
-        /// Questions before this one that were not answered.
+        /// The number of consecutive timeouts before this request.
         failures: u32,
     },
-    /// Wait for the answer, this long at most.
+    /// Wait up to this long for the response.
     Wait(Duration),
-    /// Take the question back: the time is over.
+    /// Withdraw the request, which has timed out.
     GiveUp {
-        /// Questions that were not answered by now.
+        /// The number of consecutive timeouts, including this one.
         failures: u32,
     },
-    /// Ask later.
+    /// Retry after this backoff delay.
     Later(Duration),
-    /// Too many questions are open; ask when others are answered.
+    /// Too many requests are pending. Retry when one completes.
     Full,
-    /// Do not ask: the provider does not live.
+    /// The provider has no heartbeat, so a request would fail.
     Dead,
 }
 
-/// What to do for who wants admin access to a Cluster, `open` questions to its provider having no answer yet.
-pub fn decide_desk(sitting: Sitting, open: usize, alive: bool, now: Timestamp) -> DeskStep {
+/// Returns the next step in obtaining admin credentials. `pending` counts the provider's outstanding requests.
+pub fn decide_credentials(state: CredentialState, pending: usize, alive: bool, now: Timestamp) -> CredentialStep {
     let after = |time: Timestamp, wait: SignedDuration| time.saturating_add(wait).unwrap_or(Timestamp::MAX);
-    let left = |end: Timestamp| Duration::try_from(end.duration_since(now)).unwrap_or_default();
-    let ask = |failures| match (alive, open < MOST_ASKED) {
-        (false, _) => DeskStep::Dead,
-        (true, false) => DeskStep::Full,
-        (true, true) => DeskStep::Ask { until: whole_seconds(after(now, ASKED_FOR)), failures },
+    let remaining = |end: Timestamp| Duration::try_from(end.duration_since(now)).unwrap_or_default();
+    let request = |failures| match (alive, pending < MAX_PENDING_CREDENTIALS) {
+        (false, _) => CredentialStep::Dead,
+        (true, false) => CredentialStep::Full,
+        (true, true) => CredentialStep::Ask { until: whole_seconds(after(now, REQUESTED_LIFETIME)), failures },
     };
-    match sitting {
-        Sitting::Nothing => ask(0),
-        Sitting::Answered { until } if after(now, SPARE) < until => DeskStep::Use,
-        Sitting::Answered { .. } => ask(0),
-        Sitting::Asked { at, failures } => {
-            let end = after(at, ANSWER_LIMIT);
-            // A clock that was set back must not make anybody wait for ever.
-            let sound = at <= now;
-            if sound && now < end {
-                DeskStep::Wait(left(end))
+    match state {
+        CredentialState::Nothing => request(0),
+        CredentialState::Answered { until } if after(now, EXPIRY_MARGIN) < until => CredentialStep::Use,
+        CredentialState::Answered { .. } => request(0),
+        CredentialState::Asked { at, failures } => {
+            let end = after(at, CREDENTIAL_TIMEOUT);
+            // If the clock moved backward, time out instead of waiting indefinitely.
+            let clock_is_valid = at <= now;
+            if clock_is_valid && now < end {
+                CredentialStep::Wait(remaining(end))
             } else {
-                DeskStep::GiveUp { failures: failures.saturating_add(1) }
+                CredentialStep::GiveUp { failures: failures.saturating_add(1) }
             }
         }
-        Sitting::Silent { since, failures } => {
-            let again = after(since, retry(failures));
-            if since <= now && now < again { DeskStep::Later(left(again)) } else { ask(failures) }
+        CredentialState::Silent { since, failures } => {
+            let retry_at = after(since, retry_delay(failures));
+            if since <= now && now < retry_at { CredentialStep::Later(remaining(retry_at)) } else { request(failures) }
         }
     }
 }
 
-fn retry(failures: u32) -> SignedDuration {
-    let doubled = 1_i32 << failures.saturating_sub(1).min(10);
-    FIRST_RETRY.saturating_mul(doubled).min(LONGEST_RETRY)
+fn retry_delay(failures: u32) -> SignedDuration {
+    let delay = exponential(INITIAL_BACKOFF, MAX_BACKOFF, failures.saturating_sub(1));
+    SignedDuration::try_from(delay).unwrap_or(SignedDuration::MAX)
 }
 
 #[cfg(test)]
@@ -122,49 +120,49 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_waited_for_used_and_asked_anew() {
-        let asked = |second, failures| Sitting::Asked { at: at(second), failures };
-        let silent = |second, failures| Sitting::Silent { since: at(second), failures };
-        let until = Sitting::Answered { until: at(870) };
-        for (sitting, open, alive, now, expect) in [
-            (Sitting::Nothing, 0, true, 0, DeskStep::Ask { until: at(870), failures: 0 }),
-            (Sitting::Nothing, 64, true, 0, DeskStep::Full),
-            (Sitting::Nothing, 0, false, 0, DeskStep::Dead),
-            (asked(0, 0), 1, true, 10, DeskStep::Wait(Duration::from_secs(20))),
-            (asked(0, 0), 1, false, 10, DeskStep::Wait(Duration::from_secs(20))),
-            (asked(0, 0), 1, true, 30, DeskStep::GiveUp { failures: 1 }),
-            (asked(50, 2), 1, true, 0, DeskStep::GiveUp { failures: 3 }),
-            (silent(0, 1), 0, true, 1, DeskStep::Later(Duration::from_secs(4))),
-            (silent(0, 1), 0, true, 5, DeskStep::Ask { until: at(875), failures: 1 }),
-            (silent(0, 3), 0, true, 5, DeskStep::Later(Duration::from_secs(15))),
-            (silent(0, 99), 0, true, 299, DeskStep::Later(Duration::from_secs(1))),
-            (until, 0, true, 809, DeskStep::Use),
-            (until, 0, false, 809, DeskStep::Use),
-            (until, 0, true, 810, DeskStep::Ask { until: at(1680), failures: 0 }),
+    fn requests_uses_and_renews_credentials() {
+        let requested = |second, failures| CredentialState::Asked { at: at(second), failures };
+        let timed_out = |second, failures| CredentialState::Silent { since: at(second), failures };
+        let until = CredentialState::Answered { until: at(870) };
+        for (state, pending, alive, now, expect) in [
+            (CredentialState::Nothing, 0, true, 0, CredentialStep::Ask { until: at(870), failures: 0 }),
+            (CredentialState::Nothing, 64, true, 0, CredentialStep::Full),
+            (CredentialState::Nothing, 0, false, 0, CredentialStep::Dead),
+            (requested(0, 0), 1, true, 10, CredentialStep::Wait(Duration::from_secs(20))),
+            (requested(0, 0), 1, false, 10, CredentialStep::Wait(Duration::from_secs(20))),
+            (requested(0, 0), 1, true, 30, CredentialStep::GiveUp { failures: 1 }),
+            (requested(50, 2), 1, true, 0, CredentialStep::GiveUp { failures: 3 }),
+            (timed_out(0, 1), 0, true, 1, CredentialStep::Later(Duration::from_secs(4))),
+            (timed_out(0, 1), 0, true, 5, CredentialStep::Ask { until: at(875), failures: 1 }),
+            (timed_out(0, 3), 0, true, 5, CredentialStep::Later(Duration::from_secs(15))),
+            (timed_out(0, 99), 0, true, 299, CredentialStep::Later(Duration::from_secs(1))),
+            (until, 0, true, 809, CredentialStep::Use),
+            (until, 0, false, 809, CredentialStep::Use),
+            (until, 0, true, 810, CredentialStep::Ask { until: at(1680), failures: 0 }),
         ] {
-            assert_eq!(decide_desk(sitting, open, alive, at(now)), expect, "{sitting:?} at {now}");
+            assert_eq!(decide_credentials(state, pending, alive, at(now)), expect, "{state:?} at {now}");
         }
     }
 
     proptest! {
         #[test]
-        fn no_question_is_for_more_than_fifteen_minutes_nor_one_too_many(
-            now in 0_i64..10_000, then in 0_i64..10_000, failures in 0_u32..80, open in 0_usize..70, which in 0..4,
+        fn respects_lifetime_and_pending_limits(
+            now in 0_i64..10_000, then in 0_i64..10_000, failures in 0_u32..80, pending in 0_usize..70, variant in 0..4,
         ) {
-            let sitting = match which {
-                0 => Sitting::Nothing,
-                1 => Sitting::Asked { at: at(then), failures },
-                2 => Sitting::Answered { until: at(then) },
-                _ => Sitting::Silent { since: at(then), failures },
+            let state = match variant {
+                0 => CredentialState::Nothing,
+                1 => CredentialState::Asked { at: at(then), failures },
+                2 => CredentialState::Answered { until: at(then) },
+                _ => CredentialState::Silent { since: at(then), failures },
             };
-            match decide_desk(sitting, open, true, at(now)) {
-                DeskStep::Ask { until, .. } => {
-                    prop_assert!(until <= at(now + 15 * 60) && open < MOST_ASKED);
+            match decide_credentials(state, pending, true, at(now)) {
+                CredentialStep::Ask { until, .. } => {
+                    prop_assert!(until <= at(now + 15 * 60) && pending < MAX_PENDING_CREDENTIALS);
                 }
-                DeskStep::Wait(wait) => prop_assert!(wait <= Duration::from_secs(30)),
-                DeskStep::Later(wait) => prop_assert!(wait <= Duration::from_secs(300)),
-                DeskStep::Use => prop_assert!(at(now) < at(then)),
-                DeskStep::GiveUp { .. } | DeskStep::Full | DeskStep::Dead => {}
+                CredentialStep::Wait(wait) => prop_assert!(wait <= Duration::from_secs(30)),
+                CredentialStep::Later(wait) => prop_assert!(wait <= Duration::from_secs(300)),
+                CredentialStep::Use => prop_assert!(at(now) < at(then)),
+                CredentialStep::GiveUp { .. } | CredentialStep::Full | CredentialStep::Dead => {}
             }
         }
     }

@@ -1,52 +1,53 @@
-//! How an image of a provider runs on Kubernetes: a Deployment of one Pod, whose first container is `init` and whose second is
-//! `run`, both with the arguments that every provider is started with.
+//! Builds the Deployment that runs a provider image on Kubernetes.
+//!
+//! Its single Pod runs `init` as an init container and then `run`, both with the standard provider arguments.
 
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use serde_json::{Value, json};
 
-/// Where the kubeconfig lies in the Pod.
-const FOLDER: &str = "/etc/allot-provider";
+/// The mount path of the kubeconfig.
+const CONFIG_DIR: &str = "/etc/allot-provider";
 const KUBECONFIG: &str = "kubeconfig";
-/// Where Kubernetes puts the ServiceAccount's token and the server's authority.
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// Label of its Pod; the value is the ClusterProvider, whose name is short enough for that.
+/// The directory where Kubernetes mounts the ServiceAccount token and CA certificate.
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The Pod label. Its value is the ClusterProvider's name, which is limited to fit in a label.
 const LABEL: &str = "cluster.openmcp.cloud/provider";
 
-/// What is deployed.
+/// The parameters of a provider's Deployment.
 #[derive(Clone, Copy, Debug)]
-pub struct Deployed<'a> {
-    /// The ClusterProvider.
+pub struct ProviderDeployment<'a> {
+    /// The ClusterProvider's name.
     pub provider: &'a str,
-    /// Its image.
+    /// The container image.
     pub image: &'a str,
-    /// The Secrets in `allot-system` by which the image is pulled.
+    /// The image pull Secrets in `allot-system`.
     pub pull_secrets: &'a [String],
     /// The name of the landscape.
     pub environment: &'a str,
 }
 
-/// The objects, in the order in which they are made.
-pub fn deployment_objects(deployed: &Deployed<'_>) -> Vec<Value> {
-    let name = provider_object(deployed.provider);
+/// Returns the provider's ConfigMap and Deployment, in creation order.
+pub fn deployment_objects(deployment: &ProviderDeployment<'_>) -> Vec<Value> {
+    let name = provider_object(deployment.provider);
     let arguments = [
         "--provider-name",
-        deployed.provider,
+        deployment.provider,
         "--kubeconfig",
-        &format!("{FOLDER}/{KUBECONFIG}"),
+        &format!("{CONFIG_DIR}/{KUBECONFIG}"),
         "--environment",
-        deployed.environment,
+        deployment.environment,
     ]
     .map(str::to_owned);
     let container = |verb: &str| {
         let arguments: Vec<&str> = std::iter::once(verb).chain(arguments.iter().map(String::as_str)).collect();
         json!({
-            "name": verb, "image": deployed.image, "args": arguments,
-            "volumeMounts": [{ "name": KUBECONFIG, "mountPath": FOLDER, "readOnly": true }],
+            "name": verb, "image": deployment.image, "args": arguments,
+            "volumeMounts": [{ "name": KUBECONFIG, "mountPath": CONFIG_DIR, "readOnly": true }],
             "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
         })
     };
-    let pull: Vec<Value> = deployed.pull_secrets.iter().map(|secret| json!({ "name": secret })).collect();
-    let labels = json!({ LABEL: deployed.provider });
+    let pull: Vec<Value> = deployment.pull_secrets.iter().map(|secret| json!({ "name": secret })).collect();
+    let labels = json!({ LABEL: deployment.provider });
     let pod = json!({
         "serviceAccountName": name, "imagePullSecrets": pull,
         "securityContext": { "seccompProfile": { "type": "RuntimeDefault" } },
@@ -60,7 +61,7 @@ pub fn deployment_objects(deployed: &Deployed<'_>) -> Vec<Value> {
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata,
             "spec": {
                 "replicas": 1,
-                // Two at once would work on the same Clusters.
+                // Two replicas would reconcile the same Clusters.
                 "strategy": { "type": "Recreate" },
                 "selector": { "matchLabels": labels },
                 "template": { "metadata": { "labels": labels }, "spec": pod },
@@ -69,16 +70,16 @@ pub fn deployment_objects(deployed: &Deployed<'_>) -> Vec<Value> {
     ]
 }
 
-/// A kubeconfig that leads to the API server around the Pod, with the token that Kubernetes renews.
+/// Returns an in-cluster kubeconfig that uses the Pod's automatically rotated token.
 fn kubeconfig() -> String {
-    let whole = json!({
+    let config = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "platform",
         "clusters": [{ "name": "platform", "cluster": {
-            "server": "https://kubernetes.default.svc", "certificate-authority": format!("{ACCOUNT}/ca.crt") } }],
-        "users": [{ "name": "provider", "user": { "tokenFile": format!("{ACCOUNT}/token") } }],
+            "server": "https://kubernetes.default.svc", "certificate-authority": format!("{SERVICE_ACCOUNT_DIR}/ca.crt") } }],
+        "users": [{ "name": "provider", "user": { "tokenFile": format!("{SERVICE_ACCOUNT_DIR}/token") } }],
         "contexts": [{ "name": "platform", "context": { "cluster": "platform", "user": "provider" } }],
     });
-    format!("{whole:#}\n")
+    format!("{config:#}\n")
 }
 
 #[cfg(test)]
@@ -86,10 +87,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_is_started_as_an_executable_is() {
+    fn containers_get_standard_provider_arguments() {
         let secrets = ["pull".to_owned()];
-        let deployed = Deployed { provider: "p", image: "r.example/p:v1", pull_secrets: &secrets, environment: "live" };
-        let objects = deployment_objects(&deployed);
+        let deployment =
+            ProviderDeployment { provider: "p", image: "r.example/p:v1", pull_secrets: &secrets, environment: "live" };
+        let objects = deployment_objects(&deployment);
         let pod = &objects[1]["spec"]["template"]["spec"];
         let rest = ["--provider-name", "p", "--kubeconfig", "/etc/allot-provider/kubeconfig", "--environment", "live"];
         for (list, verb) in [("initContainers", "init"), ("containers", "run")] {
@@ -106,7 +108,7 @@ mod tests {
         );
         assert_eq!(objects[1]["spec"]["selector"]["matchLabels"], objects[1]["spec"]["template"]["metadata"]["labels"]);
         let kubeconfig: Value =
-            serde_json::from_str(objects[0]["data"]["kubeconfig"].as_str().expect("text")).expect("JSON");
+            serde_json::from_str(objects[0]["data"]["kubeconfig"].as_str().expect("a string")).expect("JSON");
         assert_eq!(kubeconfig["current-context"], kubeconfig["contexts"][0]["name"]);
     }
 }

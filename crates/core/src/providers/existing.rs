@@ -1,16 +1,16 @@
-//! Provider `existing`: what is made of what was seen of a cluster that somebody else runs. Looking, and talking to it,
-//! is the controllers' part.
+//! Decisions of the `existing` provider, which imports externally managed clusters. The controllers do all I/O.
 //!
 //! # Guarantees
-//! - A cluster is one Cluster at most: before anything is made in it, it bears the Cluster's UID, where every platform
-//!   that has it in a ProviderConfig sees it.
-//! - A Cluster is one cluster for good: a kubeconfig that comes to lead elsewhere makes it unhealthy, and nothing of its
-//!   tenants is made there.
+//! - A cluster backs at most one Cluster object. Before anything else is created in it, it is claimed with the
+//!   Cluster's UID. Every platform that imports the cluster sees the claim.
+//! - A Cluster never moves. If its kubeconfig points to a different cluster, it becomes unhealthy and no tenant objects
+//!   are created there.
 
 use std::time::Duration;
 
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::ClusterConditionReason;
+use allotment_machinery::backoff::exponential;
 
 use super::Health;
 use crate::requests::Version;
@@ -19,79 +19,79 @@ use crate::requests::Version;
 const COMPUTE: &str = "kubernetes.io/apis/compute";
 /// Trait of clusters without nodes.
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
-/// How often a cluster is looked at that does well.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// The first wait after a cluster did not answer; it doubles up to the longest.
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-const LONGEST_RETRY: Duration = Duration::from_secs(30);
+/// Interval between probes of a healthy cluster.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// What was seen of a cluster when it was looked at last.
+/// The result of the latest probe of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Sight {
-    /// Nobody has looked yet.
+pub enum ProbeResult {
+    /// The cluster has not been probed yet.
     #[default]
     NotLooked,
-    /// There is no kubeconfig, or one that is not followed.
+    /// The kubeconfig is missing or was rejected.
     NotUsable {
-        /// What is wrong and what to do, for people.
+        /// The cause and the fix.
         message: String,
     },
-    /// It does not answer.
+    /// The cluster does not respond.
     Unreachable {
-        /// Why, for people.
+        /// The human-readable cause.
         message: String,
     },
-    /// It answers, and does not let the platform in, or not with all rights.
+    /// The cluster rejects the credentials, or they lack admin permissions.
     Refused {
-        /// Why, for people.
+        /// The human-readable cause.
         message: String,
     },
-    /// It answers and does well.
-    Seen(Seen),
+    /// The cluster is healthy.
+    Seen(ClusterInfo),
 }
 
-/// A cluster that does well.
+/// The properties of a healthy cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
-    /// What it runs, `1.36.3`.
+pub struct ClusterInfo {
+    /// The Kubernetes version, such as `1.36.3`.
     pub version: String,
-    /// What tells it from every other cluster: the UID of its namespace `kube-system`, which is made with it.
+    /// The UID of the `kube-system` namespace, which uniquely identifies the cluster.
     pub identity: String,
-    /// Whether it has a node.
+    /// Whether the cluster has at least one node.
     pub has_nodes: bool,
 }
 
-impl Sight {
-    /// How long to wait before it is looked at again, after that many failures in a row.
-    pub fn look_again(&self, failures: u32) -> Duration {
+impl ProbeResult {
+    /// Returns the delay before the next probe, given the number of consecutive failures.
+    pub fn next_probe_delay(&self, failures: u32) -> Duration {
         match self {
-            Sight::Seen(_) => LOOK_EVERY,
-            Sight::NotLooked | Sight::NotUsable { .. } => FIRST_RETRY,
-            Sight::Unreachable { .. } | Sight::Refused { .. } => {
-                let doublings = failures.saturating_sub(1).min(5);
-                FIRST_RETRY.saturating_mul(1 << doublings).min(LONGEST_RETRY)
+            ProbeResult::Seen(_) => PROBE_INTERVAL,
+            ProbeResult::NotLooked | ProbeResult::NotUsable { .. } => INITIAL_BACKOFF,
+            ProbeResult::Unreachable { .. } | ProbeResult::Refused { .. } => {
+                exponential(INITIAL_BACKOFF, MAX_BACKOFF, failures.saturating_sub(1))
             }
         }
     }
 
-    /// Why it is of no use now; absent for one that does well.
-    pub fn trouble(&self) -> Option<(ClusterConditionReason, &str)> {
+    /// Returns the reason and message if the cluster is unusable.
+    pub fn failure(&self) -> Option<(ClusterConditionReason, &str)> {
         match self {
-            Sight::NotLooked => Some((ClusterConditionReason::NotReported, "nobody has looked at the cluster yet")),
-            Sight::NotUsable { message } => Some((ClusterConditionReason::ConfigNotUsable, message)),
-            Sight::Unreachable { message } => Some((ClusterConditionReason::Unreachable, message)),
-            Sight::Refused { message } => Some((ClusterConditionReason::AccessRefused, message)),
-            Sight::Seen(_) => None,
+            ProbeResult::NotLooked => {
+                Some((ClusterConditionReason::NotReported, "the cluster has not been probed yet"))
+            }
+            ProbeResult::NotUsable { message } => Some((ClusterConditionReason::ConfigNotUsable, message)),
+            ProbeResult::Unreachable { message } => Some((ClusterConditionReason::Unreachable, message)),
+            ProbeResult::Refused { message } => Some((ClusterConditionReason::AccessRefused, message)),
+            ProbeResult::Seen(_) => None,
         }
     }
 
-    /// The traits of its profile: those that its ProviderConfig names, and what its nodes say where that says nothing.
-    pub fn traits(&self, named: &[String]) -> Vec<String> {
-        let mut traits: Vec<String> = named.to_vec();
-        if let Sight::Seen(seen) = self
-            && !named.iter().any(|name| name == COMPUTE || name == WORKERLESS)
+    /// Returns the profile's traits: the configured ones, plus compute or workerless if neither is configured.
+    pub fn traits(&self, configured: &[String]) -> Vec<String> {
+        let mut traits: Vec<String> = configured.to_vec();
+        if let ProbeResult::Seen(info) = self
+            && !configured.iter().any(|name| name == COMPUTE || name == WORKERLESS)
         {
-            traits.push(if seen.has_nodes { COMPUTE } else { WORKERLESS }.to_owned());
+            traits.push(if info.has_nodes { COMPUTE } else { WORKERLESS }.to_owned());
         }
         traits.sort_unstable();
         traits.dedup();
@@ -99,168 +99,166 @@ impl Sight {
     }
 }
 
-/// The version that a server's `gitVersion` says, without what vendors add: `1.30.2` for `v1.30.2-gke.100` and
-/// `v1.30.2+k3s1`.
+/// Strips vendor suffixes from a `gitVersion`. Both `v1.30.2-gke.100` and `v1.30.2+k3s1` become `1.30.2`.
 pub fn served_version(git_version: &str) -> Option<String> {
     let text = git_version.strip_prefix('v').unwrap_or(git_version);
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let numbers = text[..end].trim_end_matches('.');
-    let is_whole = numbers.split('.').count() == 3;
-    (is_whole && Version::parse(numbers).is_some()).then(|| numbers.to_owned())
+    let is_full = numbers.split('.').count() == 3;
+    (is_full && Version::parse(numbers).is_some()).then(|| numbers.to_owned())
 }
 
-/// Whose a cluster is, as it says itself.
+/// The ownership claim stored in an imported cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Claim {
-    /// It was not read in this pass.
+    /// The claim has not been read in this reconcile.
     #[default]
     NotRead,
-    /// Nobody's.
+    /// The cluster is unclaimed.
     Free,
-    /// This Cluster's.
+    /// This Cluster holds the claim.
     Ours,
-    /// Another Cluster's.
+    /// Another Cluster holds the claim.
     Others {
-        /// Whose, for people.
+        /// A description of the claim for messages.
         whose: String,
     },
 }
 
-/// What is known when a Cluster of provider `existing` is served.
+/// The observed state for importing a cluster.
 #[derive(Clone, Debug)]
 pub struct ExistingObserved<'a> {
-    /// The version that the Cluster asks for; empty for any.
+    /// The requested version. Empty accepts any version.
     pub asked: &'a str,
-    /// The Cluster is being deleted.
+    /// Whether the Cluster is terminating.
     pub going: bool,
-    /// What was seen of the cluster last.
-    pub sight: &'a Sight,
-    /// The identity of the cluster that the Cluster was when it was taken, if it was.
+    /// The latest probe result.
+    pub sight: &'a ProbeResult,
+    /// The cluster identity recorded at import, if any.
     pub taken: Option<&'a str>,
-    /// Whose the cluster is.
+    /// The cluster's ownership claim.
     pub claim: &'a Claim,
 }
 
-/// The next step towards serving a Cluster of provider `existing`.
+/// The next step in importing a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExistingPlan {
-    /// Nothing; so it does.
+    /// Report this health. No other action is needed.
     Say(Health),
-    /// Read whose the cluster is, and decide again.
+    /// Read the ownership claim, then decide again.
     ReadClaim,
-    /// Note which cluster this Cluster is, before anything is made in it.
+    /// Record the cluster's identity before anything is created in it.
     Take {
-        /// What tells the cluster from others.
+        /// See [`ClusterInfo::identity`].
         identity: String,
     },
-    /// Write into the cluster whose it is, unless somebody else's is written there.
+    /// Create the ownership claim, unless one exists.
     Claim,
 }
 
-/// The next step towards serving a Cluster of provider `existing`.
+/// Returns the next step for a Cluster of the `existing` provider.
 pub fn decide_existing(observed: &ExistingObserved<'_>) -> ExistingPlan {
     let unhealthy = |reason, message: String| ExistingPlan::Say(Health::Unhealthy { reason, message });
-    let seen = match observed.sight {
-        Sight::Seen(seen) => seen,
-        Sight::NotLooked => {
-            return ExistingPlan::Say(Health::Progressing { message: "the cluster is being looked at".to_owned() });
+    let info = match observed.sight {
+        ProbeResult::Seen(info) => info,
+        ProbeResult::NotLooked => {
+            return ExistingPlan::Say(Health::Progressing { message: "waiting for the first health probe".to_owned() });
         }
         other => {
-            let (reason, message) = other.trouble().unwrap_or((ClusterConditionReason::NotHealthy, ""));
+            let (reason, message) = other.failure().unwrap_or((ClusterConditionReason::NotHealthy, ""));
             return unhealthy(reason, message.to_owned());
         }
     };
-    if observed.taken.is_some_and(|identity| identity != seen.identity) {
+    if observed.taken.is_some_and(|identity| identity != info.identity) {
         let message =
-            "its ProviderConfig leads to another cluster than before (another namespace kube-system): nothing \
-                       is done there; set the kubeconfig back, or delete the Cluster"
+            "the ProviderConfig now points to a different cluster (the UID of namespace kube-system changed), so \
+             the platform will not modify it; restore the kubeconfig or delete the Cluster"
                 .to_owned();
         return unhealthy(ClusterConditionReason::AnotherCluster, message);
     }
     match (observed.taken, observed.claim) {
         (None, _) if observed.going => {
-            let message = "the cluster was never taken, and the Cluster is being deleted".to_owned();
+            let message = "the Cluster is being deleted and was never imported".to_owned();
             ExistingPlan::Say(Health::Progressing { message })
         }
-        (None, _) if !fits(observed.asked, &seen.version) => {
-            let (asked, runs) = (observed.asked, &seen.version);
-            let message = format!("spec.kubernetes.version: {asked:?} is asked for, and the cluster runs {runs}");
+        (None, _) if !version_matches(observed.asked, &info.version) => {
+            let (requested, running) = (observed.asked, &info.version);
+            let message = format!("spec.kubernetes.version is {requested:?}, but the cluster runs {running}");
             unhealthy(ClusterConditionReason::VersionNotOffered, message)
         }
         (_, Claim::NotRead) => ExistingPlan::ReadClaim,
         (_, Claim::Others { whose }) => {
             let message = format!(
-                "the cluster is {whose} already; if there is no such Cluster any more, delete ConfigMap \
-                 allot-access/allot-cluster in it"
+                "the cluster already has an ownership claim: {whose}; if that Cluster no longer exists, delete \
+                 ConfigMap allot-access/allot-cluster in the target cluster"
             );
             unhealthy(ClusterConditionReason::Taken, message)
         }
-        (None, Claim::Free | Claim::Ours) => ExistingPlan::Take { identity: seen.identity.clone() },
+        (None, Claim::Free | Claim::Ours) => ExistingPlan::Take { identity: info.identity.clone() },
         (Some(_), Claim::Free) if !observed.going => ExistingPlan::Claim,
-        (Some(_), Claim::Free | Claim::Ours) => ExistingPlan::Say(Health::Healthy { version: seen.version.clone() }),
+        (Some(_), Claim::Free | Claim::Ours) => ExistingPlan::Say(Health::Healthy { version: info.version.clone() }),
     }
 }
 
-/// What is known when a Cluster of provider `existing` leaves its cluster.
+/// The observed state for releasing an imported cluster.
 #[derive(Clone, Debug)]
-pub struct ExistingLeaving<'a> {
-    /// What was seen of the cluster last.
-    pub sight: &'a Sight,
-    /// The identity of the cluster that was taken.
+pub struct ExistingRemovalObserved<'a> {
+    /// The latest probe result.
+    pub sight: &'a ProbeResult,
+    /// The cluster identity recorded at import.
     pub taken: &'a str,
-    /// Why the platform's objects could not be taken out just now, where that was tried.
+    /// The error from the cleanup attempt in this reconcile, if it failed.
     pub failed: Option<&'a str>,
-    /// The Cluster is deleted by force.
+    /// Whether the Cluster is force-deleted.
     pub forced: bool,
 }
 
-/// The next step towards leaving a cluster.
+/// The next step in releasing an imported cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExistingRemoval {
-    /// Nobody has looked at the cluster yet; wait for that.
+    /// Wait for the first probe.
     Wait,
-    /// Take the platform's objects out, unless the cluster is another Cluster's by now.
+    /// Delete the platform's objects, unless another Cluster now holds the claim.
     TakeOut,
-    /// Tell that they may be left, and forget the cluster.
+    /// Report that objects may remain, and stop tracking the cluster.
     LeaveBehind {
-        /// Why, for people.
+        /// The human-readable cause.
         why: String,
     },
-    /// They cannot be taken out as things are.
+    /// Report that cleanup is blocked.
     Say {
-        /// Why, for machines.
+        /// The machine-readable reason.
         reason: ClusterConditionReason,
-        /// For people, with what to do.
+        /// The cause and the fix.
         message: String,
     },
 }
 
-/// The next step towards leaving a cluster that was taken.
-pub fn decide_existing_removal(leaving: &ExistingLeaving<'_>) -> ExistingRemoval {
-    let (reason, why) = match (leaving.sight, leaving.failed) {
-        (Sight::NotLooked, _) => return ExistingRemoval::Wait,
-        (Sight::Seen(seen), _) if seen.identity != leaving.taken => {
-            (ClusterConditionReason::AnotherCluster, "its ProviderConfig leads to another cluster than before")
+/// Returns the next step in releasing an imported cluster.
+pub fn decide_existing_removal(observed: &ExistingRemovalObserved<'_>) -> ExistingRemoval {
+    let (reason, cause) = match (observed.sight, observed.failed) {
+        (ProbeResult::NotLooked, _) => return ExistingRemoval::Wait,
+        (ProbeResult::Seen(info), _) if info.identity != observed.taken => {
+            (ClusterConditionReason::AnotherCluster, "the ProviderConfig now points to a different cluster")
         }
-        (Sight::Seen(_), None) => return ExistingRemoval::TakeOut,
-        (Sight::Seen(_), Some(why)) => (ClusterConditionReason::Unreachable, why),
-        (other, _) => other.trouble().unwrap_or((ClusterConditionReason::Unreachable, "")),
+        (ProbeResult::Seen(_), None) => return ExistingRemoval::TakeOut,
+        (ProbeResult::Seen(_), Some(cause)) => (ClusterConditionReason::Unreachable, cause),
+        (other, _) => other.failure().unwrap_or((ClusterConditionReason::Unreachable, "")),
     };
-    if leaving.forced {
-        return ExistingRemoval::LeaveBehind { why: why.to_owned() };
+    if observed.forced {
+        return ExistingRemoval::LeaveBehind { why: cause.to_owned() };
     }
     let message = format!(
-        "what the platform made in the cluster cannot be taken out: {why}. Annotation {FORCE_DELETE}: \"true\" leaves it \
-         there"
+        "cannot remove the platform's objects from the cluster: {cause}; to delete the Cluster and leave them \
+         behind, set the annotation {FORCE_DELETE}=true"
     );
     ExistingRemoval::Say { reason, message }
 }
 
-/// Whether what runs is what is asked for.
-fn fits(asked: &str, runs: &str) -> bool {
-    asked.is_empty()
-        || match (Version::parse(asked), Version::parse(runs)) {
-            (Some(asked), Some(runs)) => asked.matches(&runs),
+fn version_matches(requested: &str, running: &str) -> bool {
+    requested.is_empty()
+        || match (Version::parse(requested), Version::parse(running)) {
+            (Some(requested), Some(running)) => requested.matches(&running),
             _ => false,
         }
 }
@@ -271,11 +269,11 @@ mod tests {
 
     use super::*;
 
-    fn seen(identity: &str) -> Sight {
-        Sight::Seen(Seen { version: "1.36.3".to_owned(), identity: identity.to_owned(), has_nodes: false })
+    fn healthy(identity: &str) -> ProbeResult {
+        ProbeResult::Seen(ClusterInfo { version: "1.36.3".to_owned(), identity: identity.to_owned(), has_nodes: false })
     }
 
-    fn word(plan: &ExistingPlan) -> String {
+    fn summary(plan: &ExistingPlan) -> String {
         match plan {
             ExistingPlan::Say(Health::Healthy { version }) => format!("healthy {version}"),
             ExistingPlan::Say(Health::Progressing { .. }) => "progressing".to_owned(),
@@ -287,37 +285,37 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_noted_then_claimed_and_never_taken_from_somebody_else() {
+    fn records_then_claims_only_unclaimed_clusters() {
         let message = || "m".to_owned();
-        let others = || Claim::Others { whose: "that of Cluster n/c".to_owned() };
+        let foreign_claim = || Claim::Others { whose: "that of Cluster n/c".to_owned() };
         for (asked, going, sight, taken, claim, expect) in [
-            ("", false, Sight::NotLooked, None, Claim::NotRead, "progressing"),
-            ("", false, Sight::NotUsable { message: message() }, None, Claim::NotRead, "ConfigNotUsable"),
-            ("", false, Sight::Unreachable { message: message() }, Some("a"), Claim::NotRead, "Unreachable"),
-            ("", false, Sight::Refused { message: message() }, Some("a"), Claim::NotRead, "AccessRefused"),
-            ("", false, seen("a"), None, Claim::NotRead, "read"),
-            ("", false, seen("a"), None, Claim::Free, "take a"),
-            ("", false, seen("a"), None, Claim::Ours, "take a"),
-            ("", false, seen("a"), None, others(), "Taken"),
-            ("1.36", false, seen("a"), None, Claim::Free, "take a"),
-            ("1.3", false, seen("a"), None, Claim::Free, "VersionNotOffered"),
-            ("1.35.0", false, seen("a"), Some("a"), Claim::Ours, "healthy 1.36.3"),
-            ("", false, seen("a"), Some("a"), Claim::NotRead, "read"),
-            ("", false, seen("a"), Some("a"), Claim::Free, "claim"),
-            ("", false, seen("a"), Some("a"), Claim::Ours, "healthy 1.36.3"),
-            ("", false, seen("a"), Some("a"), others(), "Taken"),
-            ("", false, seen("b"), Some("a"), Claim::Ours, "AnotherCluster"),
-            ("", true, seen("a"), None, Claim::NotRead, "progressing"),
-            ("", true, seen("a"), Some("a"), Claim::Free, "healthy 1.36.3"),
-            ("", true, seen("a"), Some("a"), Claim::Ours, "healthy 1.36.3"),
+            ("", false, ProbeResult::NotLooked, None, Claim::NotRead, "progressing"),
+            ("", false, ProbeResult::NotUsable { message: message() }, None, Claim::NotRead, "ConfigNotUsable"),
+            ("", false, ProbeResult::Unreachable { message: message() }, Some("a"), Claim::NotRead, "Unreachable"),
+            ("", false, ProbeResult::Refused { message: message() }, Some("a"), Claim::NotRead, "AccessRefused"),
+            ("", false, healthy("a"), None, Claim::NotRead, "read"),
+            ("", false, healthy("a"), None, Claim::Free, "take a"),
+            ("", false, healthy("a"), None, Claim::Ours, "take a"),
+            ("", false, healthy("a"), None, foreign_claim(), "Taken"),
+            ("1.36", false, healthy("a"), None, Claim::Free, "take a"),
+            ("1.3", false, healthy("a"), None, Claim::Free, "VersionNotOffered"),
+            ("1.35.0", false, healthy("a"), Some("a"), Claim::Ours, "healthy 1.36.3"),
+            ("", false, healthy("a"), Some("a"), Claim::NotRead, "read"),
+            ("", false, healthy("a"), Some("a"), Claim::Free, "claim"),
+            ("", false, healthy("a"), Some("a"), Claim::Ours, "healthy 1.36.3"),
+            ("", false, healthy("a"), Some("a"), foreign_claim(), "Taken"),
+            ("", false, healthy("b"), Some("a"), Claim::Ours, "AnotherCluster"),
+            ("", true, healthy("a"), None, Claim::NotRead, "progressing"),
+            ("", true, healthy("a"), Some("a"), Claim::Free, "healthy 1.36.3"),
+            ("", true, healthy("a"), Some("a"), Claim::Ours, "healthy 1.36.3"),
         ] {
             let observed = ExistingObserved { asked, going, sight: &sight, taken, claim: &claim };
-            assert_eq!(word(&decide_existing(&observed)), expect, "{observed:?}");
+            assert_eq!(summary(&decide_existing(&observed)), expect, "{observed:?}");
         }
     }
 
     #[test]
-    fn a_version_is_three_numbers_whatever_a_vendor_adds() {
+    fn strips_vendor_suffixes() {
         for (git, expect) in [
             ("v1.36.3", Some("1.36.3")),
             ("1.30.2", Some("1.30.2")),
@@ -335,58 +333,59 @@ mod tests {
     }
 
     #[test]
-    fn nodes_say_whether_pods_run_unless_the_config_does() {
-        let named = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        let with_nodes = Sight::Seen(Seen { version: String::new(), identity: String::new(), has_nodes: true });
+    fn infers_compute_trait_unless_configured() {
+        let configured = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
+        let with_nodes =
+            ProbeResult::Seen(ClusterInfo { version: String::new(), identity: String::new(), has_nodes: true });
         for (sight, names, expect) in [
-            (&seen("a"), &["infrastructure/vendor/x"][..], &[WORKERLESS, "infrastructure/vendor/x"][..]),
+            (&healthy("a"), &["infrastructure/vendor/x"][..], &[WORKERLESS, "infrastructure/vendor/x"][..]),
             (&with_nodes, &[], &[COMPUTE]),
             (&with_nodes, &[WORKERLESS], &[WORKERLESS]),
-            (&seen("a"), &[COMPUTE, COMPUTE], &[COMPUTE]),
-            (&Sight::NotLooked, &["x"], &["x"]),
+            (&healthy("a"), &[COMPUTE, COMPUTE], &[COMPUTE]),
+            (&ProbeResult::NotLooked, &["x"], &["x"]),
         ] {
-            assert_eq!(sight.traits(&named(names)), named(expect), "{sight:?} {names:?}");
+            assert_eq!(sight.traits(&configured(names)), configured(expect), "{sight:?} {names:?}");
         }
     }
 
     #[test]
-    fn a_cluster_is_left_by_taking_out_what_is_ours_and_by_force_without_that() {
-        let dead = Sight::Unreachable { message: "no route".to_owned() };
-        for (sight, failed, plainly, by_force) in [
-            (Sight::NotLooked, None, "wait", "wait"),
-            (seen("a"), None, "take out", "take out"),
-            (seen("a"), Some("no answer"), "Unreachable", "leave"),
-            (seen("b"), None, "AnotherCluster", "leave"),
-            (dead, None, "Unreachable", "leave"),
-            (Sight::Refused { message: String::new() }, None, "AccessRefused", "leave"),
-            (Sight::NotUsable { message: String::new() }, None, "ConfigNotUsable", "leave"),
+    fn removal_requires_cleanup_unless_forced() {
+        let unreachable = ProbeResult::Unreachable { message: "no route".to_owned() };
+        for (sight, failed, unforced, when_forced) in [
+            (ProbeResult::NotLooked, None, "wait", "wait"),
+            (healthy("a"), None, "clean up", "clean up"),
+            (healthy("a"), Some("timed out"), "Unreachable", "leave"),
+            (healthy("b"), None, "AnotherCluster", "leave"),
+            (unreachable, None, "Unreachable", "leave"),
+            (ProbeResult::Refused { message: String::new() }, None, "AccessRefused", "leave"),
+            (ProbeResult::NotUsable { message: String::new() }, None, "ConfigNotUsable", "leave"),
         ] {
-            for (forced, expect) in [(false, plainly), (true, by_force)] {
-                let leaving = ExistingLeaving { sight: &sight, taken: "a", failed, forced };
-                let word = match decide_existing_removal(&leaving) {
+            for (forced, expect) in [(false, unforced), (true, when_forced)] {
+                let observed = ExistingRemovalObserved { sight: &sight, taken: "a", failed, forced };
+                let summary = match decide_existing_removal(&observed) {
                     ExistingRemoval::Wait => "wait".to_owned(),
-                    ExistingRemoval::TakeOut => "take out".to_owned(),
+                    ExistingRemoval::TakeOut => "clean up".to_owned(),
                     ExistingRemoval::LeaveBehind { .. } => "leave".to_owned(),
                     ExistingRemoval::Say { reason, message } => {
                         assert!(message.contains(FORCE_DELETE), "{message}");
                         reason.to_string()
                     }
                 };
-                assert_eq!(word, expect, "{leaving:?}");
+                assert_eq!(summary, expect, "{observed:?}");
             }
         }
     }
 
     proptest! {
         #[test]
-        fn waits_double_up_to_a_bound_and_never_end(failures in 0_u32..100) {
-            let dead = Sight::Unreachable { message: String::new() };
-            let (now, next) = (dead.look_again(failures), dead.look_again(failures + 1));
-            prop_assert!(now >= FIRST_RETRY && now <= next && next <= LONGEST_RETRY);
+        fn probe_backoff_is_bounded(failures in 0_u32..100) {
+            let unreachable = ProbeResult::Unreachable { message: String::new() };
+            let (now, next) = (unreachable.next_probe_delay(failures), unreachable.next_probe_delay(failures + 1));
+            prop_assert!(now >= INITIAL_BACKOFF && now <= next && next <= MAX_BACKOFF);
         }
 
         #[test]
-        fn nothing_is_done_in_a_cluster_that_is_not_the_one_that_was_taken(
+        fn never_modifies_a_different_cluster(
             identity in "[ab]", taken in "[ab]", going in any::<bool>(), claim in 0..4_u8,
         ) {
             let claim = match claim {
@@ -395,12 +394,12 @@ mod tests {
                 2 => Claim::Ours,
                 _ => Claim::Others { whose: String::new() },
             };
-            let sight = seen(&identity);
+            let sight = healthy(&identity);
             let plan = decide_existing(&ExistingObserved {
                 asked: "", going, sight: &sight, taken: Some(&taken), claim: &claim,
             });
             if identity != taken {
-                prop_assert_eq!(word(&plan), "AnotherCluster");
+                prop_assert_eq!(summary(&plan), "AnotherCluster");
             }
             if matches!(plan, ExistingPlan::Claim) {
                 prop_assert_eq!(claim, Claim::Free);

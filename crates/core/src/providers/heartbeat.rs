@@ -1,67 +1,67 @@
-//! Whether a provider of another process is alive: by its Lease, and nothing else.
+//! Determines an external provider's liveness from its Lease.
 
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-/// How long a beat counts where the Lease does not say: what the platform writes there.
-pub const BEAT_SECS: i32 = 15;
-/// The longest that a beat counts, whatever the Lease says: who beats more seldom is not known to live.
-const LONGEST_BEAT_SECS: i32 = 600;
-/// How far ahead of ours a provider's clock may be; a beat from later is none, since it would count for ever.
-const SKEW: SignedDuration = SignedDuration::from_secs(60);
+/// The Lease duration that the platform sets, and the default for a Lease without one.
+pub const DEFAULT_LEASE_SECS: i32 = 15;
+/// Upper limit for the Lease duration, regardless of the Lease's spec.
+const MAX_LEASE_SECS: i32 = 600;
+/// Maximum time that a provider's clock can be ahead. A later heartbeat is ignored, because it might never expire.
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(60);
 
-/// What the Lease of a provider says.
+/// The state of a provider's Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Heartbeat {
-    /// It never beat.
+    /// The Lease was never renewed.
     Never,
-    /// It lives until then, unless it beats again.
+    /// The Lease is current.
     Alive {
-        /// When the last beat ends to count.
+        /// When the Lease expires.
         until: Timestamp,
     },
-    /// Its last beat does not count any more.
+    /// The Lease has expired.
     Missed {
-        /// When it was.
+        /// The last renewal time.
         last: Timestamp,
     },
-    /// Its last beat is said to have been in the future.
+    /// The renewal time is too far in the future.
     Ahead {
-        /// When it says it was.
+        /// The reported renewal time.
         beat: Timestamp,
     },
 }
 
 impl Heartbeat {
-    /// What that Lease says now; absent where there is none.
+    /// Evaluates a Lease at `now`. Pass `None` if the Lease does not exist.
     pub fn read(lease: Option<&LeaseSpec>, now: Timestamp) -> Self {
         let Some((spec, last)) = lease.and_then(|spec| Some((spec, spec.renew_time.as_ref()?.0))) else {
             return Heartbeat::Never;
         };
-        let seconds = spec.lease_duration_seconds.unwrap_or(BEAT_SECS).clamp(1, LONGEST_BEAT_SECS);
-        if last > now.saturating_add(SKEW).unwrap_or(Timestamp::MAX) {
+        let seconds = spec.lease_duration_seconds.unwrap_or(DEFAULT_LEASE_SECS).clamp(1, MAX_LEASE_SECS);
+        if last > now.saturating_add(MAX_CLOCK_SKEW).unwrap_or(Timestamp::MAX) {
             return Heartbeat::Ahead { beat: last };
         }
         let until = last.saturating_add(SignedDuration::from_secs(seconds.into())).unwrap_or(Timestamp::MAX);
         if until > now { Heartbeat::Alive { until } } else { Heartbeat::Missed { last } }
     }
 
-    /// Whether it lives.
+    /// Returns whether the Lease is current.
     pub const fn is_alive(self) -> bool {
         matches!(self, Heartbeat::Alive { .. })
     }
 
-    /// When to look again if nothing is told of it before.
-    pub fn look_again(self, now: Timestamp) -> Option<Duration> {
+    /// Returns the delay after which the state can change without a Lease update.
+    pub fn requeue_after(self, now: Timestamp) -> Option<Duration> {
         match self {
             Heartbeat::Alive { until } => {
-                // Later by a little: timers are coarser than timestamps.
-                let left = Duration::try_from(until.duration_since(now)).unwrap_or_default();
-                Some(left + Duration::from_millis(1))
+                // Add a margin, because timers are coarser than timestamps.
+                let remaining = Duration::try_from(until.duration_since(now)).unwrap_or_default();
+                Some(remaining + Duration::from_millis(1))
             }
-            // Once it is not ahead of us any more it counts.
+            // The heartbeat becomes valid when the local clock catches up.
             Heartbeat::Ahead { .. } => Some(Duration::from_secs(1)),
             Heartbeat::Never | Heartbeat::Missed { .. } => None,
         }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_beat_counts_for_as_long_as_the_lease_says() {
+    fn heartbeat_lasts_for_the_lease_duration() {
         for (renewed, seconds, now, expect) in [
             (None, Some(10), 0, Heartbeat::Never),
             (Some(0), Some(10), 9, Heartbeat::Alive { until: at(10) }),
@@ -105,13 +105,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn who_lives_is_looked_at_when_the_beat_ends_and_is_then_dead(
+        fn requeues_just_after_the_lease_expires(
             renewed in -1000_i64..1000, seconds in any::<Option<i32>>(), now in -1000_i64..1000,
         ) {
             let lease = lease(Some(renewed), seconds);
-            let heart = Heartbeat::read(Some(&lease), at(now));
-            if let Heartbeat::Alive { until } = heart {
-                let wait = heart.look_again(at(now)).expect("a deadline");
+            let heartbeat = Heartbeat::read(Some(&lease), at(now));
+            if let Heartbeat::Alive { until } = heartbeat {
+                let wait = heartbeat.requeue_after(at(now)).expect("a deadline");
                 let then = at(now).saturating_add(SignedDuration::try_from(wait).expect("short")).expect("a time");
                 prop_assert!(then > until);
                 prop_assert!(!Heartbeat::read(Some(&lease), then).is_alive());

@@ -1,66 +1,69 @@
-//! What a provider of another process is on the platform's API: its ServiceAccount, its rights, its Lease, and the Secret
-//! through which it is asked for admin access. All of it is the platform's; how to run the provider is left to others.
+//! Builds an external provider's objects on the platform: its ServiceAccount, RBAC rules, Lease and the Secret for the
+//! admin credential exchange. The platform owns all of them.
 //!
 //! # Guarantees
-//! - Its rights are those of [the contract](https://kubernetes.io/docs/reference/access-authn-authz/rbac/) and no more: it reads
-//!   Clusters, its ClusterProvider, and the Secrets that its ProviderConfigs name and that operators opened to it; it has
-//!   its own API group, its Lease and its desk; it writes events, and finalizers and status of Clusters. What RBAC cannot say, admission does: only
-//!   its own Clusters, only its part of them, only definitions of its own group.
+//! A provider gets only the permissions of the provider contract (`docs/tasks/write-a-provider.md`):
+//! - It reads Clusters, its ClusterProvider, and the Secrets that its ProviderConfigs refer to and that an operator has
+//!   shared with it.
+//! - It writes its own API group, its Lease, its credential Secret, Events, and Cluster finalizers and status.
+//!
+//! Admission enforces the limits that RBAC cannot express: only the provider's own Clusters, only its own fields, and
+//! only CRDs in its own group.
 
 use std::collections::BTreeSet;
 
 use allotment_api::names::{self, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use serde_json::{Value, json};
 
-/// Secrets that one provider may read; ProviderConfigs that name more are served as far as this.
-const MOST_SECRETS: usize = 256;
-/// How deep the spec of a ProviderConfig is searched for names of Secrets.
-const DEEPEST: usize = 16;
+/// Maximum number of Secrets that a provider can read. Further references are ignored.
+const MAX_SECRETS: usize = 256;
+/// Maximum depth at which a ProviderConfig's spec is searched for Secret references.
+const MAX_DEPTH: usize = 16;
 
-/// A provider of another process.
+/// The identity and permissions of an external provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutsideIdentity {
-    /// Its ClusterProvider.
+pub struct ExternalIdentity {
+    /// The ClusterProvider's name.
     pub provider: String,
-    /// Its API group.
+    /// The provider's API group.
     pub group: String,
-    /// The Secrets in `allot-system` that its ProviderConfigs name and that say themselves that it may read them
-    /// ([`names::READ_BY`]): it defines its ProviderConfigs, so what these name is no consent.
+    /// The Secrets in `allot-system` that its ProviderConfigs refer to and that opt in with [`names::READ_BY`]. A
+    /// reference alone is not consent, because the provider controls its ProviderConfigs.
     pub secrets: BTreeSet<String>,
-    /// Whether one of its profiles has it make access itself. Secrets are no part of that: it is let to those of the
-    /// AccessRequests that it was asked to fulfil, one by one (`allotment_core::access`).
+    /// Whether any of its profiles uses `accessBy: Provider`. This grants no access to Secrets; [`crate::access`]
+    /// grants that for each delegated AccessRequest.
     pub fulfils_access: bool,
 }
 
-impl OutsideIdentity {
-    /// The objects, in the order in which they are made; the Lease, which tells that there may be others, comes first and
-    /// goes last. Each is what the platform owns of the object.
+impl ExternalIdentity {
+    /// Returns the apply configurations in creation order. The Lease marks that the other objects may exist, so it is
+    /// created first and deleted last.
     pub fn objects(&self) -> Vec<Value> {
         let name = names::provider_object(&self.provider);
-        let desk = names::admin_desk(&self.provider);
+        let secret_name = names::admin_desk(&self.provider);
         let labelled = |mut object: Value, label: &str| {
             object["metadata"]["labels"] = json!({ (label): "" });
             object
         };
         let lease = object("coordination.k8s.io/v1", "Lease", SYSTEM_NAMESPACE, &name);
-        let mut secret = object("v1", "Secret", PLANES_NAMESPACE, &desk);
+        let mut secret = object("v1", "Secret", PLANES_NAMESPACE, &secret_name);
         secret["type"] = json!("Opaque");
         let secret = labelled(secret, names::ADMIN_DESK);
-        let everywhere = wide_name(&self.provider);
+        let cluster_role = cluster_role_name(&self.provider);
         vec![
             labelled(lease, names::HEARTBEAT),
             object("v1", "ServiceAccount", SYSTEM_NAMESPACE, &name),
             secret,
-            role("ClusterRole", "", &everywhere, self.wide_rules()),
-            binding("ClusterRoleBinding", "", &everywhere, "ClusterRole", &name),
+            role("ClusterRole", "", &cluster_role, self.cluster_rules()),
+            binding("ClusterRoleBinding", "", &cluster_role, "ClusterRole", &name),
             role("Role", SYSTEM_NAMESPACE, &name, self.system_rules(&name)),
             binding("RoleBinding", SYSTEM_NAMESPACE, &name, "Role", &name),
-            role("Role", PLANES_NAMESPACE, &desk, desk_rules(&desk)),
-            binding("RoleBinding", PLANES_NAMESPACE, &desk, "Role", &name),
+            role("Role", PLANES_NAMESPACE, &secret_name, credential_rules(&secret_name)),
+            binding("RoleBinding", PLANES_NAMESPACE, &secret_name, "Role", &name),
         ]
     }
 
-    fn wide_rules(&self) -> Value {
+    fn cluster_rules(&self) -> Value {
         let provider = [&self.provider];
         let mut rules = json!([
             rule(names::GROUP, &["clusters"], &["get", "list", "watch", "update", "patch"]),
@@ -69,7 +72,7 @@ impl OutsideIdentity {
             named_rule(names::GROUP, &["clusterproviders"], &provider, &["get", "list", "watch"]),
             named_rule(names::GROUP, &["clusterproviders/status"], &provider, &["get", "update", "patch"]),
             rule(&self.group, &["*"], &["*"]),
-            // None is deleted, since what operators wrote would go with it; of which group, admission says.
+            // No `delete`, which would also delete the operators' custom resources. Admission restricts the group.
             rule(
                 "apiextensions.k8s.io",
                 &["customresourcedefinitions"],
@@ -78,7 +81,7 @@ impl OutsideIdentity {
             { "apiGroups": ["", "events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"] },
         ]);
         if let Some(list) = rules.as_array_mut().filter(|_| self.fulfils_access) {
-            // Its finalizer is part of the object; admission sees to it that it changes nothing else.
+            // The provider needs `update` for its finalizer. Admission rejects all other changes.
             list.push(rule(names::GROUP, &["accessrequests"], &["get", "list", "watch", "update", "patch"]));
             list.push(rule(names::GROUP, &["accessrequests/status"], &["get", "update", "patch"]));
             list.push(rule(names::GROUP, &["accessrequests/finalizers"], &["update"]));
@@ -90,21 +93,21 @@ impl OutsideIdentity {
         let lease =
             named_rule("coordination.k8s.io", &["leases"], &[name], &["get", "list", "watch", "update", "patch"]);
         if self.secrets.is_empty() {
-            // A rule without names would be one about all.
+            // A rule with empty `resourceNames` would match all Secrets.
             return json!([lease]);
         }
-        let named: Vec<&String> = self.secrets.iter().take(MOST_SECRETS).collect();
+        let named: Vec<&String> = self.secrets.iter().take(MAX_SECRETS).collect();
         json!([lease, named_rule("", &["secrets"], &named, &["get", "list", "watch"])])
     }
 }
 
-/// What is called after a ClusterProvider among the objects of the whole cluster.
-fn wide_name(provider: &str) -> String {
+/// Returns the name of the provider's ClusterRole and ClusterRoleBinding.
+fn cluster_role_name(provider: &str) -> String {
     format!("{}:provider:{provider}", names::GROUP)
 }
 
-fn desk_rules(desk: &str) -> Value {
-    json!([named_rule("", &["secrets"], &[desk], &["get", "list", "watch", "update", "patch"])])
+fn credential_rules(secret_name: &str) -> Value {
+    json!([named_rule("", &["secrets"], &[secret_name], &["get", "list", "watch", "update", "patch"])])
 }
 
 fn object(api_version: &str, kind: &str, namespace: &str, name: &str) -> Value {
@@ -119,8 +122,8 @@ fn rule(group: &str, resources: &[&str], verbs: &[&str]) -> Value {
     json!({ "apiGroups": [group], "resources": resources, "verbs": verbs })
 }
 
-fn named_rule<T: serde::Serialize>(group: &str, resources: &[&str], of_name: &[T], verbs: &[&str]) -> Value {
-    json!({ "apiGroups": [group], "resources": resources, "resourceNames": of_name, "verbs": verbs })
+fn named_rule<T: serde::Serialize>(group: &str, resources: &[&str], resource_names: &[T], verbs: &[&str]) -> Value {
+    json!({ "apiGroups": [group], "resources": resources, "resourceNames": resource_names, "verbs": verbs })
 }
 
 fn role(kind: &str, namespace: &str, name: &str, rules: Value) -> Value {
@@ -136,29 +139,31 @@ fn binding(kind: &str, namespace: &str, name: &str, role: &str, account: &str) -
     binding
 }
 
-/// The Secrets in `allot-system` that the spec of a ProviderConfig names: an object that says it is one (`type` or `kind`
-/// is `Secret`), or that stands under a member whose name ends with `SecretRef`, with a `name` and no other namespace.
+/// Returns the Secrets in `allot-system` that a ProviderConfig's spec refers to.
+///
+/// A reference is an object with a `name` and no other namespace. Either its `kind` or `type` is `Secret`, or it has
+/// neither and is in a field whose name ends with `SecretRef`.
 pub fn named_secrets(spec: &Value) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    search("", spec, DEEPEST, &mut found);
+    search("", spec, MAX_DEPTH, &mut found);
     found
 }
 
-fn search(member: &str, value: &Value, deeper: usize, found: &mut BTreeSet<String>) {
-    let Some(deeper) = deeper.checked_sub(1) else { return };
+fn search(field: &str, value: &Value, depth_left: usize, found: &mut BTreeSet<String>) {
+    let Some(depth_left) = depth_left.checked_sub(1) else { return };
     match value {
-        Value::Object(members) => {
-            let text = |key: &str| members.get(key).and_then(Value::as_str);
-            let said = text("kind").or_else(|| text("type"));
-            let under = member.ends_with("SecretRef") || member.ends_with("secretRef");
-            let is_one = said == Some("Secret") || (under && said.is_none());
-            let here = text("namespace").is_none_or(|namespace| namespace == SYSTEM_NAMESPACE);
-            if let Some(name) = text("name").filter(|name| is_one && here && !name.is_empty()) {
+        Value::Object(fields) => {
+            let text = |key: &str| fields.get(key).and_then(Value::as_str);
+            let kind = text("kind").or_else(|| text("type"));
+            let in_ref_field = field.ends_with("SecretRef") || field.ends_with("secretRef");
+            let is_secret = kind == Some("Secret") || (in_ref_field && kind.is_none());
+            let in_system_namespace = text("namespace").is_none_or(|namespace| namespace == SYSTEM_NAMESPACE);
+            if let Some(name) = text("name").filter(|name| is_secret && in_system_namespace && !name.is_empty()) {
                 found.insert(name.to_owned());
             }
-            members.iter().for_each(|(key, value)| search(key, value, deeper, found));
+            fields.iter().for_each(|(key, value)| search(key, value, depth_left, found));
         }
-        Value::Array(items) => items.iter().for_each(|item| search(member, item, deeper, found)),
+        Value::Array(items) => items.iter().for_each(|item| search(field, item, depth_left, found)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
@@ -167,8 +172,8 @@ fn search(member: &str, value: &Value, deeper: usize, found: &mut BTreeSet<Strin
 mod tests {
     use super::*;
 
-    fn identity(secrets: &[&str]) -> OutsideIdentity {
-        OutsideIdentity {
+    fn identity(secrets: &[&str]) -> ExternalIdentity {
+        ExternalIdentity {
             provider: "p".into(),
             group: "planes.cluster.openmcp.cloud".into(),
             secrets: secrets.iter().map(|name| (*name).to_owned()).collect(),
@@ -176,39 +181,39 @@ mod tests {
         }
     }
 
-    fn rules_about<'a>(objects: &'a [Value], resource: &str) -> Vec<&'a Value> {
+    fn rules_for<'a>(objects: &'a [Value], resource: &str) -> Vec<&'a Value> {
         let rules = objects.iter().filter_map(|object| object["rules"].as_array()).flatten();
         rules.filter(|rule| rule["resources"].as_array().is_some_and(|all| all.contains(&json!(resource)))).collect()
     }
 
     #[test]
-    fn secrets_are_read_by_name_only() {
+    fn secret_access_is_limited_by_name() {
         for secrets in [&[][..], &["a", "b"]] {
             let objects = identity(secrets).objects();
-            for rule in rules_about(&objects, "secrets") {
+            for rule in rules_for(&objects, "secrets") {
                 assert!(rule["resourceNames"].as_array().is_some_and(|named| !named.is_empty()), "{rule}");
                 assert_eq!(rule["apiGroups"], json!([""]));
             }
-            assert_eq!(rules_about(&objects, "secrets").len(), if secrets.is_empty() { 1 } else { 2 });
+            assert_eq!(rules_for(&objects, "secrets").len(), if secrets.is_empty() { 1 } else { 2 });
         }
         for resource in ["leases", "clusterproviders", "clusterproviders/status"] {
             let objects = identity(&[]).objects();
-            let all_named = rules_about(&objects, resource).iter().all(|rule| rule["resourceNames"].is_array());
-            assert!(all_named && !rules_about(&objects, resource).is_empty(), "{resource}");
+            let all_named = rules_for(&objects, resource).iter().all(|rule| rule["resourceNames"].is_array());
+            assert!(all_named && !rules_for(&objects, resource).is_empty(), "{resource}");
         }
     }
 
     #[test]
-    fn no_definition_is_deleted_by_a_provider() {
+    fn provider_cannot_delete_crds() {
         let objects = identity(&[]).objects();
-        for rule in rules_about(&objects, "customresourcedefinitions") {
+        for rule in rules_for(&objects, "customresourcedefinitions") {
             let verbs = rule["verbs"].as_array().expect("verbs");
             assert!(["delete", "deletecollection", "*"].iter().all(|verb| !verbs.contains(&json!(verb))), "{rule}");
         }
     }
 
     #[test]
-    fn nothing_of_the_platforms_group_is_made_or_deleted_by_a_provider() {
+    fn provider_cannot_create_or_delete_platform_objects() {
         let objects = identity(&["s", "t"]).objects();
         let rules = objects.iter().filter_map(|object| object["rules"].as_array()).flatten();
         for rule in rules.filter(|rule| rule["apiGroups"] == json!([names::GROUP])) {
@@ -220,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lease_comes_first_and_every_binding_leads_to_a_role_that_is_there() {
+    fn lease_comes_first_and_bindings_have_roles() {
         let objects = identity(&[]).objects();
         assert_eq!(objects[0]["kind"], "Lease");
         for binding in objects.iter().filter(|object| object["roleRef"].is_object()) {
@@ -235,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_names_the_secrets_it_says_are_secrets() {
+    fn finds_secret_references() {
         for (spec, expect) in [
             (json!({"gardenKubeconfigRef": {"type": "Secret", "name": "a"}}), &["a"][..]),
             (json!({"pullSecretRef": {"name": "a"}, "list": [{"kind": "Secret", "name": "b"}]}), &["a", "b"]),

@@ -1,5 +1,7 @@
-//! Provider `kind`: what is asked of the kind command, and what is made of its answers. Running it is the controllers'
-//! part. Source: `kind --help` of kind v0.20 and newer (<https://kind.sigs.k8s.io>), whose command line is stable.
+//! Decisions of the `kind` provider: which kind commands to run and how to interpret their output.
+//!
+//! The controllers run the commands. The arguments follow the stable CLI of kind v0.20 and later
+//! (<https://kind.sigs.k8s.io>).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,65 +9,66 @@ use std::time::Duration;
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::{KindConfigSpec, KindVersion};
+use allotment_machinery::backoff::exponential;
 use serde_json::json;
 
-use super::{Health, Sight};
+use super::{Health, ProbeResult};
 use crate::requests::Version;
 
-/// The node images that the release notes of kind v0.30.0 name, oldest first.
+/// The node image versions from the kind v0.30.0 release notes, oldest first.
 const IMAGES: [&str; 4] = ["1.31.12", "1.32.8", "1.33.4", "1.34.0"];
-/// Traits of every cluster of this provider: it runs Pods, and where it runs.
+/// The traits of every kind cluster.
 const TRAITS: [&str; 2] = ["kubernetes.io/apis/compute", "infrastructure/vendor/kind"];
-/// Most clusters at a time of a ProviderConfig that does not say: each is a container with half a gigabyte of memory.
-const MOST_CLUSTERS: i32 = 8;
-/// The first wait before a cluster is made again; it doubles up to the longest.
-const FIRST_RETRY: Duration = Duration::from_secs(5);
-const LONGEST_RETRY: Duration = Duration::from_secs(300);
-/// How long a deletion may run, or wait for its turn, before a Cluster that is deleted by force goes without it.
-pub const FORCED_WAIT: Duration = Duration::from_secs(30);
-/// How much of what a command complains of is shown.
-const MOST_COMPLAINT: usize = 300;
+/// Default cluster limit per ProviderConfig. Each cluster is a container that uses about 500 MB of memory.
+const DEFAULT_MAX_CLUSTERS: i32 = 8;
+const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(160);
+/// How long a forced deletion waits for a queued or running `kind delete cluster`.
+pub const FORCE_DELETE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum length of a command's error output in a message.
+const MAX_ERROR_BYTES: usize = 300;
 
-/// The versions that a ProviderConfig offers, with their node images, oldest first; and what is wrong with it.
+/// Returns a ProviderConfig's valid versions, oldest first, and an error message for the first invalid one.
 pub fn kind_versions(spec: &KindConfigSpec) -> (Vec<KindVersion>, Option<String>) {
     let named = |version: &str| KindVersion { version: version.to_owned(), image: None, deprecated: false };
-    let asked: Vec<KindVersion> =
+    let configured: Vec<KindVersion> =
         if spec.versions.is_empty() { IMAGES.map(named).to_vec() } else { spec.versions.clone() };
-    let is_full = |offer: &&KindVersion| Version::parse(&offer.version).is_some_and(|version| version.is_full());
-    let wrong = asked.iter().find(|offer| !is_full(offer));
-    let trouble = wrong.map(|offer| format!("spec.versions: {:?} is no full version like \"1.34.0\"", offer.version));
+    let is_full = |entry: &&KindVersion| Version::parse(&entry.version).is_some_and(|version| version.is_full());
+    let invalid = configured.iter().find(|entry| !is_full(entry));
+    let error =
+        invalid.map(|entry| format!("spec.versions: {:?} is not a full version such as \"1.34.0\"", entry.version));
     let mut versions: Vec<(Option<Version>, KindVersion)> =
-        asked.iter().filter(is_full).map(|offer| (Version::parse(&offer.version), without_v(offer))).collect();
+        configured.iter().filter(is_full).map(|entry| (Version::parse(&entry.version), without_v(entry))).collect();
     versions.sort_by(|left, right| left.0.cmp(&right.0));
     versions.dedup_by(|left, right| left.0 == right.0);
-    (versions.into_iter().map(|(_, offer)| offer).collect(), trouble)
+    (versions.into_iter().map(|(_, entry)| entry).collect(), error)
 }
 
-fn without_v(offer: &KindVersion) -> KindVersion {
-    let version = offer.version.strip_prefix('v').unwrap_or(&offer.version).to_owned();
-    KindVersion { version, ..offer.clone() }
+fn without_v(entry: &KindVersion) -> KindVersion {
+    let version = entry.version.strip_prefix('v').unwrap_or(&entry.version).to_owned();
+    KindVersion { version, ..entry.clone() }
 }
 
-/// The traits of a ProviderConfig's clusters.
+/// Returns the traits of a ProviderConfig's clusters.
 pub fn kind_traits(spec: &KindConfigSpec) -> Vec<String> {
     let all: BTreeSet<String> = TRAITS.map(str::to_owned).into_iter().chain(spec.traits.iter().cloned()).collect();
     all.into_iter().collect()
 }
 
-/// Most clusters at a time of a ProviderConfig.
-pub fn most_kind_clusters(spec: &KindConfigSpec) -> i32 {
-    spec.max_clusters.unwrap_or(MOST_CLUSTERS)
+/// Returns a ProviderConfig's cluster limit.
+pub fn max_kind_clusters(spec: &KindConfigSpec) -> i32 {
+    spec.max_clusters.unwrap_or(DEFAULT_MAX_CLUSTERS)
 }
 
-/// The node image that runs a version.
-pub fn kind_image(offer: &KindVersion) -> String {
-    offer.image.clone().unwrap_or_else(|| format!("kindest/node:v{}", offer.version))
+/// Returns the node image for a version.
+pub fn kind_image(entry: &KindVersion) -> String {
+    entry.image.clone().unwrap_or_else(|| format!("kindest/node:v{}", entry.version))
 }
 
-/// `kind create cluster`: the cluster's definition comes by stdin, and its kubeconfig goes into the folder that the
-/// command runs in, never into that of the user.
+/// Returns the arguments for `kind create cluster`. The command reads its configuration from stdin and writes the
+/// kubeconfig to its working directory, never to the user's kubeconfig.
 pub fn create_arguments(name: &str, image: &str) -> Vec<String> {
-    words(&[
+    arguments(&[
         "create",
         "cluster",
         "--name",
@@ -81,53 +84,53 @@ pub fn create_arguments(name: &str, image: &str) -> Vec<String> {
     ])
 }
 
-/// `kind delete cluster`. One that is not there is no error.
+/// Returns the arguments for `kind delete cluster`, which also succeeds if the cluster does not exist.
 pub fn delete_arguments(name: &str) -> Vec<String> {
-    words(&["delete", "cluster", "--name", name, "--kubeconfig", "kubeconfig"])
+    arguments(&["delete", "cluster", "--name", name, "--kubeconfig", "kubeconfig"])
 }
 
-/// `kind get kubeconfig`.
+/// Returns the arguments for `kind get kubeconfig`.
 pub fn kubeconfig_arguments(name: &str) -> Vec<String> {
-    words(&["get", "kubeconfig", "--name", name])
+    arguments(&["get", "kubeconfig", "--name", name])
 }
 
-/// `kind get clusters`. It asks what runs the containers, so it tells as well whether that is there.
+/// Returns the arguments for `kind get clusters`, which also shows whether the container runtime is available.
 pub fn list_arguments() -> Vec<String> {
-    words(&["get", "clusters"])
+    arguments(&["get", "clusters"])
 }
 
-fn words(words: &[&str]) -> Vec<String> {
-    words.iter().map(|word| (*word).to_owned()).collect()
+fn arguments(arguments: &[&str]) -> Vec<String> {
+    arguments.iter().map(|argument| (*argument).to_owned()).collect()
 }
 
-/// The definition of a cluster with so many nodes beside its control plane's, as JSON, which is YAML.
-pub fn kind_definition(workers: i32) -> String {
+/// Returns a kind configuration with one control plane node and `workers` workers. The JSON is valid YAML.
+pub fn kind_cluster_config(workers: i32) -> String {
     let role = |role: &str| json!({ "role": role });
     let workers = (0..workers.max(0)).map(|_| role("worker"));
     let nodes: Vec<_> = std::iter::once(role("control-plane")).chain(workers).collect();
     json!({"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": nodes}).to_string()
 }
 
-/// The names that `kind get clusters` printed. That there is none it says on stderr.
-pub fn listed(stdout: &str) -> BTreeSet<String> {
+/// Parses the output of `kind get clusters`. kind reports an empty list on stderr.
+pub fn parse_cluster_names(stdout: &str) -> BTreeSet<String> {
     stdout.lines().map(str::trim).filter(|name| !name.is_empty() && !name.contains(' ')).map(str::to_owned).collect()
 }
 
-/// What a command complained of, on one line: what stands after the last `ERROR:`, else the last line.
-pub fn complaint(stderr: &str) -> String {
-    let plain = without_colours(stderr);
+/// Summarizes a command's stderr: the last line that starts with `ERROR:`, or else the last line.
+pub fn error_summary(stderr: &str) -> String {
+    let plain = strip_colors(stderr);
     let lines = plain.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>();
     let error = lines.iter().rev().find_map(|line| line.strip_prefix("ERROR:"));
-    let text = error.or(lines.last().copied()).unwrap_or("it says nothing").trim();
-    let mut end = text.len().min(MOST_COMPLAINT);
+    let text = error.or(lines.last().copied()).unwrap_or("no error output").trim();
+    let mut end = text.len().min(MAX_ERROR_BYTES);
     while !text.is_char_boundary(end) {
         end -= 1;
     }
     text[..end].to_owned()
 }
 
-/// Text without the sequences by which terminals change colours.
-fn without_colours(text: &str) -> String {
+/// Removes ANSI color escape sequences.
+fn strip_colors(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
@@ -140,189 +143,193 @@ fn without_colours(text: &str) -> String {
     out
 }
 
-/// How long to wait before a cluster is made again, after that many failures.
-pub fn make_again(failures: u32) -> Duration {
-    FIRST_RETRY.saturating_mul(1 << failures.saturating_sub(1).min(5)).min(LONGEST_RETRY)
+/// Returns the backoff delay for a kind command after `failures` consecutive failures.
+pub fn kind_retry_delay(failures: u32) -> Duration {
+    exponential(INITIAL_BACKOFF, MAX_BACKOFF, failures.saturating_sub(1))
 }
 
-/// What becomes of a command that makes or deletes a cluster.
+/// The state of a command that creates or deletes a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Job {
-    /// None runs, and none of this process has.
+    /// This process has not started a command.
     #[default]
     None,
-    /// It runs, or waits for its turn.
+    /// The command is queued or running.
     Running {
-        /// It makes the cluster, and does not delete it.
+        /// `true` for creation and `false` for deletion.
         makes: bool,
-        /// Longer than is waited for where the Cluster is deleted by force ([`FORCED_WAIT`]).
+        /// Whether the command has exceeded [`FORCE_DELETE_TIMEOUT`].
         long: bool,
     },
-    /// It failed.
+    /// The command failed.
     Failed {
-        /// It was to make the cluster, and not to delete it.
+        /// `true` for creation and `false` for deletion.
         made: bool,
-        /// What it complained of, for people.
+        /// The error message.
         message: String,
-        /// It is time to try again.
+        /// Whether the backoff delay has elapsed.
         due: bool,
     },
 }
 
-/// What is known when a Cluster of provider `kind` is served.
+/// The observed state for provisioning a kind cluster.
 #[derive(Clone, Debug)]
 pub struct KindObserved<'a> {
-    /// The Cluster is being deleted.
+    /// Whether the Cluster is terminating.
     pub going: bool,
-    /// Why its version cannot be made, where it cannot.
+    /// An error message if the requested version is not available.
     pub not_offered: Option<&'a str>,
-    /// Whether there is a record of it, and if so, whether its kubeconfig is in it.
+    /// Whether the cluster's record contains a kubeconfig. `None` if there is no record.
     pub recorded: Option<bool>,
-    /// The command that makes it.
+    /// The state of the create command.
     pub job: &'a Job,
-    /// What was seen of it last.
-    pub sight: &'a Sight,
-    /// Whether kind knows it, if that is known.
+    /// The latest probe result.
+    pub sight: &'a ProbeResult,
+    /// Whether `kind get clusters` lists the cluster, if known.
     pub listed: Option<bool>,
 }
 
-/// The next step towards serving a Cluster of provider `kind`.
+/// The next step in provisioning a kind cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KindPlan {
-    /// Nothing; so it does.
+    /// Report this health. No other action is needed.
     Say(Health),
-    /// Note that it is about to be made, so that it is found and taken away whatever happens.
+    /// Record the cluster before creating it, so that it can be cleaned up after a crash.
     Record,
-    /// Have kind make it, from nothing.
+    /// Create the cluster from scratch.
     Make,
 }
 
-/// The next step towards serving a Cluster of provider `kind`.
+/// Returns the next step for a Cluster of the `kind` provider.
 pub fn decide_kind(observed: &KindObserved<'_>) -> KindPlan {
     let progressing = |message: &str| KindPlan::Say(Health::Progressing { message: message.to_owned() });
     let unhealthy = |reason, message: &str| KindPlan::Say(Health::Unhealthy { reason, message: message.to_owned() });
     match (observed.recorded, observed.job) {
-        (None, _) if observed.going => progressing("the cluster was never made, and the Cluster is being deleted"),
+        (None, _) if observed.going => progressing("the Cluster is being deleted and was never provisioned"),
         (None, _) => match observed.not_offered {
             Some(message) => unhealthy(ClusterConditionReason::VersionNotOffered, message),
             None => KindPlan::Record,
         },
-        (Some(false), Job::Running { .. }) => progressing("kind makes the cluster"),
+        (Some(false), Job::Running { .. }) => progressing("kind is creating the cluster"),
         (Some(false), Job::Failed { message, due: false, .. }) => unhealthy(ClusterConditionReason::Failed, message),
         (Some(false), Job::None | Job::Failed { due: true, .. }) if observed.going => {
-            progressing("the cluster was not made, and the Cluster is being deleted")
+            progressing("the Cluster is being deleted before provisioning finished")
         }
         (Some(false), Job::None | Job::Failed { due: true, .. }) => KindPlan::Make,
         (Some(true), _) => match observed.sight {
-            Sight::Seen(seen) => KindPlan::Say(Health::Healthy { version: seen.version.clone() }),
-            Sight::NotLooked => progressing("the cluster is being looked at"),
-            Sight::NotUsable { .. } | Sight::Unreachable { .. } | Sight::Refused { .. }
+            ProbeResult::Seen(info) => KindPlan::Say(Health::Healthy { version: info.version.clone() }),
+            ProbeResult::NotLooked => progressing("waiting for the first health probe"),
+            ProbeResult::NotUsable { .. } | ProbeResult::Unreachable { .. } | ProbeResult::Refused { .. }
                 if observed.listed == Some(false) =>
             {
-                let message = "kind does not know the cluster any more: somebody deleted it; delete the Cluster";
+                let message = "the kind cluster was deleted outside of Allotment; delete the Cluster";
                 unhealthy(ClusterConditionReason::Failed, message)
             }
             other => {
-                let (reason, message) = other.trouble().unwrap_or((ClusterConditionReason::NotHealthy, ""));
+                let (reason, message) = other.failure().unwrap_or((ClusterConditionReason::NotHealthy, ""));
                 unhealthy(reason, message)
             }
         },
     }
 }
 
-/// The next step towards taking the cluster of a Cluster away.
+/// The next step in deleting a kind cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KindRemoval {
-    /// Wait for the command that runs.
+    /// Wait for the running command.
     Wait,
-    /// End the command that runs, with all that it started; what it left is deleted next.
+    /// Kill the running command and its children. The next step deletes the partial cluster.
     EndJob,
-    /// Have kind delete it.
+    /// Run `kind delete cluster`.
     Delete,
-    /// Tell that it may be left, and forget it.
+    /// Report that the cluster may remain, and stop tracking it.
     LeaveBehind {
-        /// Why it could not be deleted, for people.
+        /// The reason why deletion failed.
         why: String,
     },
-    /// It waits to be tried again; say why it does not go.
+    /// Report the failure while waiting to retry.
     Say {
-        /// For people.
+        /// The human-readable message.
         message: String,
     },
 }
 
-/// The next step towards taking the cluster of a Cluster away, of which there is a record.
+/// Returns the next step in deleting a recorded kind cluster.
 pub fn decide_kind_removal(job: &Job, forced: bool) -> KindRemoval {
     match job {
-        // What it has started would outlive it; by force nobody waits a quarter of an hour for that.
+        // A running creation would outlive the Cluster, and a forced deletion cannot wait up to 15 minutes for it.
         Job::Running { makes: true, .. } if forced => KindRemoval::EndJob,
         Job::Running { makes: false, long: true } if forced => {
-            let limit = FORCED_WAIT.as_secs();
-            KindRemoval::LeaveBehind { why: format!("kind delete cluster did not end within {limit} s") }
+            let limit = FORCE_DELETE_TIMEOUT.as_secs();
+            KindRemoval::LeaveBehind { why: format!("kind delete cluster timed out after {limit} s") }
         }
         Job::Running { .. } => KindRemoval::Wait,
         Job::None | Job::Failed { due: true, .. } | Job::Failed { made: true, .. } => KindRemoval::Delete,
         Job::Failed { message, .. } if forced => KindRemoval::LeaveBehind { why: message.clone() },
-        Job::Failed { message, .. } => {
-            KindRemoval::Say { message: format!("{message}. Annotation {FORCE_DELETE}: \"true\" leaves it there") }
-        }
+        Job::Failed { message, .. } => KindRemoval::Say {
+            message: format!(
+                "{message}; to delete the Cluster and leave the kind cluster behind, set the annotation \
+             {FORCE_DELETE}=true"
+            ),
+        },
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::providers::Seen;
+    use crate::providers::ClusterInfo;
 
-    fn word(plan: &KindPlan) -> String {
+    fn summary(plan: &KindPlan) -> String {
         match plan {
             KindPlan::Say(Health::Healthy { version }) => format!("healthy {version}"),
             KindPlan::Say(Health::Progressing { .. }) => "progressing".to_owned(),
             KindPlan::Say(Health::Unhealthy { reason, .. }) => reason.to_string(),
             KindPlan::Record => "record".to_owned(),
-            KindPlan::Make => "make".to_owned(),
+            KindPlan::Make => "create".to_owned(),
         }
     }
 
     #[test]
-    fn a_cluster_is_recorded_then_made_and_made_again_after_a_while_when_that_failed() {
+    fn records_creates_and_retries() {
         let failed = |due| Job::Failed { made: true, message: "no disk".to_owned(), due };
-        let seen = Sight::Seen(Seen { version: "1.34.0".to_owned(), identity: "a".to_owned(), has_nodes: true });
-        let dead = Sight::Unreachable { message: "no answer".to_owned() };
+        let healthy =
+            ProbeResult::Seen(ClusterInfo { version: "1.34.0".to_owned(), identity: "a".to_owned(), has_nodes: true });
+        let unreachable = ProbeResult::Unreachable { message: "timed out".to_owned() };
         for (going, not_offered, recorded, job, sight, listed, expect) in [
-            (false, None, None, Job::None, Sight::NotLooked, None, "record"),
-            (false, Some("no"), None, Job::None, Sight::NotLooked, None, "VersionNotOffered"),
-            (false, Some("no"), Some(true), Job::None, seen.clone(), None, "healthy 1.34.0"),
-            (true, None, None, Job::None, Sight::NotLooked, None, "progressing"),
-            (false, None, Some(false), Job::None, Sight::NotLooked, None, "make"),
+            (false, None, None, Job::None, ProbeResult::NotLooked, None, "record"),
+            (false, Some("no"), None, Job::None, ProbeResult::NotLooked, None, "VersionNotOffered"),
+            (false, Some("no"), Some(true), Job::None, healthy.clone(), None, "healthy 1.34.0"),
+            (true, None, None, Job::None, ProbeResult::NotLooked, None, "progressing"),
+            (false, None, Some(false), Job::None, ProbeResult::NotLooked, None, "create"),
             (
                 false,
                 None,
                 Some(false),
                 Job::Running { makes: true, long: false },
-                Sight::NotLooked,
+                ProbeResult::NotLooked,
                 None,
                 "progressing",
             ),
-            (false, None, Some(false), failed(false), Sight::NotLooked, None, "Failed"),
-            (false, None, Some(false), failed(true), Sight::NotLooked, None, "make"),
-            (true, None, Some(false), failed(true), Sight::NotLooked, None, "progressing"),
-            (false, None, Some(true), Job::None, Sight::NotLooked, None, "progressing"),
-            (false, None, Some(true), Job::None, seen, Some(false), "healthy 1.34.0"),
-            (false, None, Some(true), Job::None, dead.clone(), None, "Unreachable"),
-            (false, None, Some(true), Job::None, dead.clone(), Some(true), "Unreachable"),
-            (false, None, Some(true), Job::None, dead, Some(false), "Failed"),
+            (false, None, Some(false), failed(false), ProbeResult::NotLooked, None, "Failed"),
+            (false, None, Some(false), failed(true), ProbeResult::NotLooked, None, "create"),
+            (true, None, Some(false), failed(true), ProbeResult::NotLooked, None, "progressing"),
+            (false, None, Some(true), Job::None, ProbeResult::NotLooked, None, "progressing"),
+            (false, None, Some(true), Job::None, healthy, Some(false), "healthy 1.34.0"),
+            (false, None, Some(true), Job::None, unreachable.clone(), None, "Unreachable"),
+            (false, None, Some(true), Job::None, unreachable.clone(), Some(true), "Unreachable"),
+            (false, None, Some(true), Job::None, unreachable, Some(false), "Failed"),
         ] {
             let observed = KindObserved { going, not_offered, recorded, job: &job, sight: &sight, listed };
-            assert_eq!(word(&decide_kind(&observed)), expect, "{observed:?}");
+            assert_eq!(summary(&decide_kind(&observed)), expect, "{observed:?}");
         }
     }
 
     #[test]
-    fn a_cluster_that_goes_is_deleted_and_by_force_nothing_that_runs_is_waited_for_long() {
+    fn forced_removal_does_not_wait_for_slow_commands() {
         let running = |makes, long| Job::Running { makes, long };
         let failed = |made, due| Job::Failed { made, message: "no disk".to_owned(), due };
-        for (job, plainly, by_force) in [
+        for (job, unforced, when_forced) in [
             (Job::None, "delete", "delete"),
             (running(true, false), "wait", "end"),
             (running(true, true), "wait", "end"),
@@ -330,44 +337,44 @@ mod tests {
             (running(false, true), "wait", "leave"),
             (failed(true, false), "delete", "delete"),
             (failed(true, true), "delete", "delete"),
-            (failed(false, false), "say", "leave"),
+            (failed(false, false), "report", "leave"),
             (failed(false, true), "delete", "delete"),
         ] {
-            for (forced, expect) in [(false, plainly), (true, by_force)] {
-                let word = match decide_kind_removal(&job, forced) {
+            for (forced, expect) in [(false, unforced), (true, when_forced)] {
+                let summary = match decide_kind_removal(&job, forced) {
                     KindRemoval::Wait => "wait",
                     KindRemoval::EndJob => "end",
                     KindRemoval::Delete => "delete",
                     KindRemoval::LeaveBehind { .. } => "leave",
                     KindRemoval::Say { message } => {
                         assert!(message.contains("no disk") && message.contains(FORCE_DELETE), "{message}");
-                        "say"
+                        "report"
                     }
                 };
-                assert_eq!(word, expect, "{job:?}, by force: {forced}");
+                assert_eq!(summary, expect, "{job:?}, forced: {forced}");
             }
         }
     }
 
     #[test]
-    fn versions_are_those_of_the_config_in_order_else_those_of_a_release() {
-        let offer = |version: &str| KindVersion { version: version.to_owned(), ..KindVersion::default() };
+    fn sorts_configured_versions_or_uses_defaults() {
+        let entry = |version: &str| KindVersion { version: version.to_owned(), ..KindVersion::default() };
         let texts =
-            |spec: &KindConfigSpec| kind_versions(spec).0.into_iter().map(|offer| offer.version).collect::<Vec<_>>();
+            |spec: &KindConfigSpec| kind_versions(spec).0.into_iter().map(|entry| entry.version).collect::<Vec<_>>();
         assert_eq!(texts(&KindConfigSpec::default()), IMAGES);
         let spec = KindConfigSpec {
-            versions: ["1.34.0", "v1.9.1", "1.30", "1.34.0"].map(offer).to_vec(),
+            versions: ["1.34.0", "v1.9.1", "1.30", "1.34.0"].map(entry).to_vec(),
             ..KindConfigSpec::default()
         };
         assert_eq!(texts(&spec), ["1.9.1", "1.34.0"]);
         assert!(kind_versions(&spec).1.expect("one is partial").contains("\"1.30\""));
-        assert_eq!(kind_image(&offer("1.34.0")), "kindest/node:v1.34.0");
+        assert_eq!(kind_image(&entry("1.34.0")), "kindest/node:v1.34.0");
     }
 
     #[test]
-    fn complaints_are_one_line_without_colours() {
+    fn summarizes_stderr_without_colors() {
         for (stderr, expect) in [
-            ("", "it says nothing"),
+            ("", "no error output"),
             (
                 "Creating cluster \"x\" ...\n \u{1b}[31m✗\u{1b}[0m Preparing\nERROR: failed to create cluster: no disk\n",
                 "failed to create cluster: no disk",
@@ -375,17 +382,17 @@ mod tests {
             ("ERROR: first\nCommand Output: docker is not there\n", "first"),
             ("one\ntwo\n\n", "two"),
         ] {
-            assert_eq!(complaint(stderr), expect);
+            assert_eq!(error_summary(stderr), expect);
         }
-        assert!(complaint(&"é".repeat(500)).len() <= MOST_COMPLAINT);
+        assert!(error_summary(&"é".repeat(500)).len() <= MAX_ERROR_BYTES);
     }
 
     #[test]
-    fn names_are_read_line_by_line_and_sentences_are_none() {
-        let names = listed("allot-1\n\n other \nNo kind clusters found.\n");
+    fn parses_cluster_names_and_builds_config() {
+        let names = parse_cluster_names("allot-1\n\n other \nNo kind clusters found.\n");
         assert_eq!(names.into_iter().collect::<Vec<_>>(), ["allot-1", "other"]);
-        let definition = kind_definition(2);
-        assert_eq!(definition.matches("worker").count(), 2);
-        assert_eq!(definition.matches("control-plane").count(), 1);
+        let config = kind_cluster_config(2);
+        assert_eq!(config.matches("worker").count(), 2);
+        assert_eq!(config.matches("control-plane").count(), 1);
     }
 }

@@ -1,12 +1,12 @@
-//! ClusterProviders, and their part of Clusters: what is written about them, and when a provider makes,
-//! serves and removes a cluster.
+//! Decisions about ClusterProviders and the provisioning of their Clusters.
 //!
 //! # Flow
-//! [`decide_provider`] gives the next write for a ClusterProvider. [`decide_plane`] gives the next step for
-//! a Cluster: a write, or something to ask of the provider, whose answer then goes in with what is observed.
+//! [`decide_provider`] returns the next write for a ClusterProvider. [`decide_provisioning`] returns the next step for
+//! a Cluster: a write, or a provider call whose response is an input of the next decision.
 
 mod credentials;
 mod deployment;
+mod deprecated;
 mod existing;
 mod heartbeat;
 mod identity;
@@ -16,20 +16,25 @@ mod provider;
 mod provisioning;
 mod text;
 
-pub use credentials::{ANSWER_LIMIT, DeskStep, MOST_ASKED, Sitting, decide_desk};
-pub use deployment::{Deployed, deployment_objects};
+pub use credentials::{
+    CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, MAX_PENDING_CREDENTIALS, decide_credentials,
+};
+pub use deployment::{ProviderDeployment, deployment_objects};
+pub use deprecated::*;
 pub use existing::{
-    Claim, ExistingLeaving, ExistingObserved, ExistingPlan, ExistingRemoval, Seen, Sight, decide_existing,
-    decide_existing_removal, served_version,
+    Claim, ClusterInfo, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult,
+    decide_existing, decide_existing_removal, served_version,
 };
-pub use heartbeat::{BEAT_SECS, Heartbeat};
-pub use identity::{OutsideIdentity, named_secrets};
+pub use heartbeat::{DEFAULT_LEASE_SECS, Heartbeat};
+pub use identity::{ExternalIdentity, named_secrets};
 pub use kind::{
-    FORCED_WAIT, Job, KindObserved, KindPlan, KindRemoval, complaint, create_arguments, decide_kind,
-    decide_kind_removal, delete_arguments, kind_definition, kind_image, kind_traits, kind_versions,
-    kubeconfig_arguments, list_arguments, listed, make_again, most_kind_clusters,
+    FORCE_DELETE_TIMEOUT, Job, KindObserved, KindPlan, KindRemoval, create_arguments, decide_kind, decide_kind_removal,
+    delete_arguments, error_summary, kind_cluster_config, kind_image, kind_retry_delay, kind_traits, kind_versions,
+    kubeconfig_arguments, list_arguments, max_kind_clusters, parse_cluster_names,
 };
-pub use package::{PackageRef, Refusal, outside_group};
+pub use package::{PackageRef, Refusal, external_group};
 pub use provider::{Package, ProviderObserved, ProviderPlan, Readiness, Run, decide_provider, is_served};
-pub use provisioning::{Answer, Health, PlaneObserved, PlanePlan, Removal, decide_plane};
+pub use provisioning::{
+    Health, ProviderResponse, ProvisioningObserved, ProvisioningPlan, Removal, decide_provisioning,
+};
 pub use text::one_line;

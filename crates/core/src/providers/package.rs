@@ -1,31 +1,31 @@
-//! What `ClusterProvider.spec.package` names: a provider of this process, an image, or an executable. And
-//! which API group is its own.
+//! Parses `ClusterProvider.spec.package` and derives the provider's API group from it.
 
 use allotment_api::names::GROUP;
 use allotment_api::reasons::ProviderReason;
 
-/// The longest name of a ClusterProvider whose package runs elsewhere: its finalizer ends with it, and the name
-/// of a finalizer has no more after the slash (Kubernetes' qualified names).
-const LONGEST_NAME: usize = 63;
-/// What names of packages say beside the name of the provider.
-const COMMON_PARTS: [&str; 5] =
+/// Maximum length of an external ClusterProvider's name. The name follows the slash in its finalizer, where Kubernetes
+/// allows 63 characters.
+const MAX_NAME_LENGTH: usize = 63;
+/// Affixes that are stripped from a package name to get the provider name.
+const PROVIDER_AFFIXES: [&str; 5] =
     ["-cluster-provider", "-provider", "cluster-provider-", "clusterprovider-", "provider-"];
 
-/// What a package names, by its text alone.
+/// A parsed package reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PackageRef<'a> {
-    /// `builtin:NAME`: a provider of this process.
+    /// A built-in provider, written as `builtin:NAME`.
     BuiltIn(&'a str),
-    /// An OCI image, as it is written.
+    /// An OCI image reference.
     Image(&'a str),
-    /// A path of an executable: absolute, or relative to the folder of providers.
+    /// The path of an executable, either absolute or relative to the provider directory.
     Executable(&'a str),
 }
 
 impl<'a> PackageRef<'a> {
-    /// Reads a package. An image is known by its registry (a first component with a dot or a port, or
-    /// `localhost`, as image references have it), its tag or its digest; a path that looks the same is written with
-    /// `./` in front.
+    /// Parses a package reference.
+    ///
+    /// A reference is an image if it has a tag, a digest or a registry (a first component that has a dot or port, or is
+    /// `localhost`). A path that looks like an image must start with `./`.
     pub fn parse(package: &'a str) -> Self {
         if let Some(name) = package.strip_prefix("builtin:") {
             return PackageRef::BuiltIn(name);
@@ -39,10 +39,10 @@ impl<'a> PackageRef<'a> {
         if registry || tagged { PackageRef::Image(package) } else { PackageRef::Executable(package) }
     }
 
-    /// What the provider is called, whoever runs it: the last part of the path, without tag, digest, file extension and what
-    /// says that it is a provider. `registry.example.com/gardener-cluster-provider:v1` is `gardener`.
+    /// Returns the provider name: the last path component without tag, digest, file extension and provider affix. For
+    /// example, `registry.example.com/gardener-cluster-provider:v1` becomes `gardener`.
     ///
-    /// Absent where that is no DNS label, which a group needs.
+    /// Returns `None` if the result is not a DNS label, which the API group requires.
     pub fn provider(&self) -> Option<String> {
         let (PackageRef::BuiltIn(path) | PackageRef::Image(path) | PackageRef::Executable(path)) = self;
         let last = path.rsplit('/').next().unwrap_or_default();
@@ -52,93 +52,96 @@ impl<'a> PackageRef<'a> {
             PackageRef::Executable(_) => last.split_once('.').map_or(last, |(stem, _)| stem),
         };
         let lower = stem.to_ascii_lowercase().replace('_', "-");
-        let shorter = COMMON_PARTS.iter().find_map(|part| {
-            let cut = if part.starts_with('-') { lower.strip_suffix(part) } else { lower.strip_prefix(part) };
+        let shorter = PROVIDER_AFFIXES.iter().find_map(|affix| {
+            let cut = if affix.starts_with('-') { lower.strip_suffix(affix) } else { lower.strip_prefix(affix) };
             cut.filter(|rest| !rest.is_empty())
         });
         let name = shorter.unwrap_or(&lower).to_owned();
-        let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        let edges = !name.starts_with('-') && !name.ends_with('-');
-        (!name.is_empty() && name.len() <= LONGEST_NAME && edges && name.chars().all(plain)).then_some(name)
+        let valid_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        let valid_ends = !name.starts_with('-') && !name.ends_with('-');
+        (!name.is_empty() && name.len() <= MAX_NAME_LENGTH && valid_ends && name.chars().all(valid_char))
+            .then_some(name)
     }
 
-    /// The group of its ProviderConfigs and whatever else it brings: `NAME.cluster.openmcp.cloud`.
+    /// Returns the API group of the provider's CRDs, `NAME.cluster.openmcp.cloud`.
     pub fn group(&self) -> Option<String> {
         self.provider().map(|name| format!("{name}.{GROUP}"))
     }
 }
 
-/// Why a package may not run here, and what to do.
+/// The reason why a package cannot run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// For machines.
+    /// The machine-readable reason.
     pub reason: ProviderReason,
-    /// For people.
+    /// The cause and the fix.
     pub message: String,
-    /// Whether it may pass though nobody touches the ClusterProvider: it is about a file, and nothing tells of those.
+    /// Whether a change to a file can fix the problem. Files are not watched, so the controller must poll.
     pub may_pass: bool,
 }
 
 impl Refusal {
-    /// A package that is not one that may run here; `why` names what to do.
-    pub fn not_allowed(why: impl Into<String>) -> Self {
-        let message = format!("spec.package: {}", why.into());
+    /// Rejects a package. `cause` should include the fix.
+    pub fn not_allowed(cause: impl Into<String>) -> Self {
+        let message = format!("spec.package: {}", cause.into());
         Refusal { reason: ProviderReason::PackageNotAllowed, message, may_pass: false }
     }
 
-    /// An executable that may not run as it lies there now; `why` names what to do.
-    pub fn not_as_it_lies(why: impl Into<String>) -> Self {
-        Refusal { may_pass: true, ..Refusal::not_allowed(why) }
+    /// Rejects an executable because of the file's current state. `cause` should include the fix.
+    pub fn unusable_file(cause: impl Into<String>) -> Self {
+        Refusal { may_pass: true, ..Refusal::not_allowed(cause) }
     }
 
-    /// Whether what the provider has stays: its identity and what it published. It may run again as soon as the owner of the
-    /// machine mends what is wrong, and its Clusters are there meanwhile.
-    pub fn keeps(&self) -> bool {
+    /// Returns whether the provider keeps its identity and profiles. Its Clusters still exist, and it can run again as
+    /// soon as an operator fixes the problem.
+    pub fn retains_state(&self) -> bool {
         self.reason == ProviderReason::PackageNotAllowed
     }
 
-    /// An image, where there is nothing to run it.
+    /// Rejects an image because the platform does not run on Kubernetes.
     pub fn needs_kubernetes(image: &str) -> Self {
         let message = format!(
-            "spec.package: \"{image}\" is an image, which needs a platform on Kubernetes (`allot controllers`); here \
-             run builtin:local, or an executable below --provider-dir"
+            "spec.package: \"{image}\" is an image, which requires a platform on Kubernetes (`allot \
+             controllers`); use builtin:local or an executable in --provider-dir instead"
         );
         Refusal { reason: ProviderReason::PackageNeedsKubernetes, message, may_pass: false }
     }
 
-    /// An executable, where no folder of providers is named.
-    pub fn no_folder(path: &str) -> Self {
+    /// Rejects an executable because no provider directory is configured.
+    pub fn no_provider_dir(path: &str) -> Self {
         Refusal::not_allowed(format!(
-            "\"{path}\" would be an executable, and none may run: start the server with --provider-dir DIR, the folder \
-             that it lies in"
+            "cannot run executable \"{path}\" because no provider directory is configured; start the server with \
+             --provider-dir DIR, where DIR contains the executable"
         ))
     }
 }
 
-/// Whether the ClusterProvider of that name may run that package outside this process, as far as names tell;
-/// gives its API group. `built_in` are the packages of this process, `builtin:NAME` each.
-pub fn outside_group(provider: &str, package: PackageRef<'_>, built_in: &[&str]) -> Result<String, Refusal> {
+/// Validates the names of an external provider and its package, and returns its API group.
+///
+/// `built_in` lists the built-in packages as `builtin:NAME`.
+pub fn external_group(provider: &str, package: PackageRef<'_>, built_in: &[&str]) -> Result<String, Refusal> {
     if let PackageRef::BuiltIn(name) = package {
-        let there = built_in.join(", ");
+        let available = built_in.join(", ");
         return Err(Refusal::not_allowed(format!(
-            "there is no built-in provider \"builtin:{name}\"; there is {there}"
+            "unknown built-in provider \"builtin:{name}\"; available: {available}"
         )));
     }
-    if provider.len() > LONGEST_NAME {
-        let long = provider.len();
+    if provider.len() > MAX_NAME_LENGTH {
+        let length = provider.len();
         return Err(Refusal::not_allowed(format!(
-            "metadata.name has {long} characters, and a provider in another process at most {LONGEST_NAME}"
+            "metadata.name has {length} characters, but an external provider's name can have at most {MAX_NAME_LENGTH}"
         )));
     }
     let (PackageRef::BuiltIn(text) | PackageRef::Image(text) | PackageRef::Executable(text)) = package;
     let Some(name) = package.provider() else {
         return Err(Refusal::not_allowed(format!(
-            "the last part of \"{text}\" names its API group, and is no DNS label: use lower-case letters, digits and -"
+            "cannot derive an API group from \"{text}\": its last component is not a DNS label; use lowercase \
+             letters, digits and hyphens"
         )));
     };
     if built_in.iter().any(|package| package.strip_prefix("builtin:") == Some(name.as_str())) {
         return Err(Refusal::not_allowed(format!(
-            "\"{text}\" would own the API group {name}.{GROUP}, which is that of builtin:{name}; give it another name"
+            "\"{text}\" would use API group {name}.{GROUP}, which is reserved for builtin:{name}; rename the package"
         )));
     }
     Ok(format!("{name}.{GROUP}"))
@@ -149,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_package_is_built_in_an_image_or_a_path() {
+    fn parses_package_references() {
         for (package, expect, provider) in [
             ("builtin:local", PackageRef::BuiltIn("local"), Some("local")),
             (
@@ -171,9 +174,9 @@ mod tests {
             ("./provider-", PackageRef::Executable("./provider-"), None),
             ("Ünicode", PackageRef::Executable("Ünicode"), None),
         ] {
-            let read = PackageRef::parse(package);
-            assert_eq!(read, expect, "{package}");
-            assert_eq!(read.provider().as_deref(), provider, "{package}");
+            let parsed = PackageRef::parse(package);
+            assert_eq!(parsed, expect, "{package}");
+            assert_eq!(parsed.provider().as_deref(), provider, "{package}");
         }
     }
 
@@ -182,20 +185,20 @@ mod tests {
     }
 
     #[test]
-    fn a_package_elsewhere_owns_a_group_that_is_nobody_elses() {
+    fn validates_external_api_groups() {
         let built_in = ["builtin:local", "builtin:existing"];
-        let group = |name: &str, package: &str| outside_group(name, PackageRef::parse(package), &built_in);
+        let group = |name: &str, package: &str| external_group(name, PackageRef::parse(package), &built_in);
         assert_eq!(group("p", "planes.py"), Ok("planes.cluster.openmcp.cloud".to_owned()));
-        for (name, package, says) in [
-            ("p", "builtin:moon", "there is builtin:local, builtin:existing"),
-            ("p", "local", "that of builtin:local"),
-            ("p", "registry.example.com/existing-provider:v2", "that of builtin:existing"),
-            ("p", "a b", "no DNS label"),
+        for (name, package, expected_message) in [
+            ("p", "builtin:moon", "available: builtin:local, builtin:existing"),
+            ("p", "local", "reserved for builtin:local"),
+            ("p", "registry.example.com/existing-provider:v2", "reserved for builtin:existing"),
+            ("p", "a b", "not a DNS label"),
             (&"p".repeat(64), "planes.py", "at most 63"),
         ] {
             let refusal = group(name, package).expect_err(package);
             assert_eq!(refusal.reason, ProviderReason::PackageNotAllowed, "{package}");
-            assert!(refusal.message.contains(says), "{package}: {}", refusal.message);
+            assert!(refusal.message.contains(expected_message), "{package}: {}", refusal.message);
         }
     }
 }

@@ -1,15 +1,15 @@
-//! One ClusterProvider: whether it can be used, what it offers, and when it may go.
+//! The lifecycle and status of a ClusterProvider.
 //!
-//! What a provider of this process offers the platform writes; one of another process writes its profiles itself, and the
-//! platform says of it only whether it lives.
+//! The platform publishes the profiles of built-in providers. An external provider publishes its own, and the platform
+//! reports only its liveness.
 
 use std::time::Duration;
 
 use super::heartbeat::Heartbeat;
 use super::package::Refusal;
-use crate::conditions::{self, Said, put};
+use crate::conditions::{self, DesiredCondition, set};
 use crate::metadata::{add_finalizer, is_forced, remove_finalizer, whole_seconds};
-use crate::requests::{named, to_value};
+use crate::requests::{list_names, to_value};
 use crate::write::{Kind, ObjectKey, Write, write_status};
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, ProviderReason};
@@ -18,99 +18,99 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-/// When to look again at a file that may not run.
-const REFUSED_AGAIN: Duration = Duration::from_secs(5);
-/// Most ProviderConfigs of which the status says what is wrong with them.
-const MOST_UNUSABLE: usize = 8;
+/// Poll interval for an executable that was rejected.
+const EXECUTABLE_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of ProviderConfig errors in a condition message.
+const MAX_CONFIG_ERRORS: usize = 8;
 
-/// What stands behind `spec.package`.
+/// The observed state of the package in `spec.package`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Package {
-    /// A provider of this process, and what it offers.
+    /// A built-in provider.
     BuiltIn {
-        /// Whether it can work at all.
+        /// Whether the provider can operate.
         readiness: Readiness,
-        /// Its profiles, from its ProviderConfigs.
+        /// The profiles derived from its ProviderConfigs.
         profiles: Vec<Profile>,
-        /// What is wrong with its ProviderConfigs, in the order of their names.
+        /// The errors in its ProviderConfigs, ordered by name.
         unusable: Vec<String>,
     },
-    /// A provider of another process, which publishes its profiles itself.
+    /// An external provider, which publishes its own profiles.
     Outside {
-        /// What its Lease says.
+        /// The state of its Lease.
         heartbeat: Heartbeat,
-        /// How its process does, as far as the platform runs it.
+        /// The state of its process, if the platform runs it.
         run: Run,
     },
-    /// Nothing that runs here, and why.
+    /// A package that cannot run.
     Refused(Refusal),
 }
 
-/// How the process of a provider does. It explains why there is no heartbeat; whether there is one the Lease says.
+/// The state of a provider's process. It only explains a missing heartbeat; the Lease determines liveness.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Run {
-    /// It runs, or is about to.
+    /// The process is starting or running.
     #[default]
     Running,
-    /// What runs it failed, and tries again.
+    /// The process failed and will be restarted.
     Failed {
-        /// Whether `init` failed, so that it never began.
+        /// Whether it failed in the `init` step.
         in_init: bool,
-        /// What went wrong and where to read more.
+        /// The error and where to find the logs.
         message: String,
     },
 }
 
-/// Whether a provider of this process can work at all, whatever its ProviderConfigs say.
+/// Whether a built-in provider can operate, regardless of its ProviderConfigs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// It can.
+    /// The provider can operate.
     Ready,
-    /// It cannot.
+    /// A prerequisite is missing.
     NotReady {
-        /// Why, for machines.
+        /// The machine-readable reason.
         reason: ProviderReason,
-        /// For people: what is missing and what to do.
+        /// The cause and the fix.
         message: String,
     },
 }
 
-/// What is known when a ClusterProvider is decided.
+/// The observed state of a ClusterProvider.
 #[derive(Clone, Debug)]
 pub struct ProviderObserved<'a> {
-    /// The ClusterProvider as it is stored.
+    /// The stored ClusterProvider.
     pub provider: &'a ClusterProvider,
-    /// What stands behind its package.
+    /// The state of its package.
     pub package: Package,
-    /// Its Clusters, those being deleted included.
+    /// Its Clusters, including terminating ones.
     pub clusters: &'a [ObjectKey],
-    /// The time now.
+    /// The current time.
     pub now: Timestamp,
 }
 
 /// The next write for a ClusterProvider.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ProviderPlan {
-    /// Nothing, until something changes or, where given, after that time.
+    /// No write is needed.
     Done {
-        /// When to look at the heartbeat again.
+        /// The requeue delay. `None` waits for a change.
         again: Option<Duration>,
     },
-    /// Take it under the platform's finalizer: its Clusters go before it.
+    /// Add the platform's finalizer, so that the provider outlives its Clusters.
     AddFinalizer(Write),
-    /// Let it go: it has no Clusters, or it is deleted by force.
+    /// Remove the finalizer from a provider that has no Clusters or is force-deleted.
     RemoveFinalizer {
         /// The write.
         write: Write,
-        /// What an Event says first: what may be left.
+        /// An Event message to emit first. It lists the Clusters that may remain.
         told: Option<String>,
     },
-    /// Say in the status whether it can be used and what it offers.
+    /// Update the provider's status.
     WriteStatus(Write),
 }
 
 impl ProviderPlan {
-    /// The write, if there is one.
+    /// Returns the planned write, if any.
     pub fn write(&self) -> Option<&Write> {
         match self {
             ProviderPlan::Done { .. } => None,
@@ -121,95 +121,97 @@ impl ProviderPlan {
     }
 }
 
-/// Whether it is the turn of what runs for a ClusterProvider outside the platform's process: not before it is held, so that
-/// nothing outlives it, and not once it goes and has no Clusters any more, or by force.
+/// Returns whether an external provider's process should run.
+///
+/// It starts after the finalizer is added, so it cannot outlive the ClusterProvider. It stops when a terminating
+/// provider has no Clusters left or is force-deleted.
 pub fn is_served(provider: &ClusterProvider, has_clusters: bool) -> bool {
     let metadata = &provider.metadata;
-    let held = metadata.finalizers.iter().flatten().any(|finalizer| finalizer == names::PROVIDER_FINALIZER);
-    let going = metadata.deletion_timestamp.is_some();
-    (held || going) && (has_clusters || !going) && !is_forced(metadata)
+    let has_finalizer = metadata.finalizers.iter().flatten().any(|finalizer| finalizer == names::PROVIDER_FINALIZER);
+    let terminating = metadata.deletion_timestamp.is_some();
+    (has_finalizer || terminating) && (has_clusters || !terminating) && !is_forced(metadata)
 }
 
-/// The next write for a ClusterProvider.
+/// Returns the next write for a ClusterProvider.
 pub fn decide_provider(observed: &ProviderObserved<'_>) -> ProviderPlan {
     let metadata = &observed.provider.metadata;
     if metadata.deletion_timestamp.is_some() {
-        let goes = observed.clusters.is_empty() || is_forced(metadata);
+        let can_delete = observed.clusters.is_empty() || is_forced(metadata);
         if let Some(write) =
-            remove_finalizer(Kind::ClusterProvider, metadata, names::PROVIDER_FINALIZER).filter(|_| goes)
+            remove_finalizer(Kind::ClusterProvider, metadata, names::PROVIDER_FINALIZER).filter(|_| can_delete)
         {
-            return ProviderPlan::RemoveFinalizer { write, told: left_by_force(observed.clusters) };
+            return ProviderPlan::RemoveFinalizer { write, told: force_deletion_message(observed.clusters) };
         }
     } else if let Some(write) = add_finalizer(Kind::ClusterProvider, metadata, names::PROVIDER_FINALIZER) {
         return ProviderPlan::AddFinalizer(write);
     }
-    let done = ProviderPlan::Done { again: look_again(observed) };
+    let done = ProviderPlan::Done { again: requeue_after(observed) };
     let old = observed.provider.status.clone().unwrap_or_default();
     let new = desired_status(observed, &old);
     if new == old && observed.provider.status.is_some() {
         return done;
     }
     let new = ClusterProviderStatus { last_reconcile_time: Some(Time(whole_seconds(observed.now))), ..new };
-    // Against what is stored: where there is no status, `ready: false` is written and not left out.
+    // Diff against the stored status, so that the first write includes `ready: false`.
     let (old, new) = (to_value(&observed.provider.status), to_value(&new));
-    let mut own = new.clone();
-    if let (true, Value::Object(members)) = (owns_profiles(&observed.package), &mut own) {
-        // Its profiles are the provider's own to write.
-        members.remove("profiles");
+    let mut owned = new.clone();
+    if let (true, Value::Object(fields)) = (owns_profiles(&observed.package), &mut owned) {
+        // The provider owns this field.
+        fields.remove("profiles");
     }
-    match write_status(Kind::ClusterProvider, metadata, &old, &new, own) {
+    match write_status(Kind::ClusterProvider, metadata, &old, &new, owned) {
         Some(write) => ProviderPlan::WriteStatus(write),
         None => done,
     }
 }
 
-/// What an Event says of a ClusterProvider that goes by force before its Clusters.
-fn left_by_force(clusters: &[ObjectKey]) -> Option<String> {
+/// Builds the Event message for a ClusterProvider that is force-deleted while it has Clusters.
+fn force_deletion_message(clusters: &[ObjectKey]) -> Option<String> {
     (!clusters.is_empty()).then(|| {
         format!(
-            "deleted by force: nobody looks after {} any more. They and what was made for them may be left; delete each, \
-             with annotation {}: \"true\" where it does not go, and remove by hand what is left of it",
-            named(clusters.iter().map(|key| format!("Cluster {key}"))),
+            "force-deleted: no provider manages {} now, and their resources may be left behind; delete each \
+             Cluster, set the annotation {}=true if deletion hangs, and remove remaining resources manually",
+            list_names(clusters.iter().map(|key| format!("Cluster {key}"))),
             names::FORCE_DELETE
         )
     })
 }
 
-/// Whether the provider publishes its profiles itself, though it may not run just now.
+/// Returns whether the provider publishes its own profiles, even if it cannot run at the moment.
 fn owns_profiles(package: &Package) -> bool {
     match package {
         Package::BuiltIn { .. } => false,
         Package::Outside { .. } => true,
-        Package::Refused(refusal) => refusal.keeps(),
+        Package::Refused(refusal) => refusal.retains_state(),
     }
 }
 
-fn look_again(observed: &ProviderObserved<'_>) -> Option<Duration> {
+fn requeue_after(observed: &ProviderObserved<'_>) -> Option<Duration> {
     match &observed.package {
-        Package::Outside { heartbeat, .. } => heartbeat.look_again(observed.now),
-        Package::Refused(refusal) => refusal.may_pass.then_some(REFUSED_AGAIN),
+        Package::Outside { heartbeat, .. } => heartbeat.requeue_after(observed.now),
+        Package::Refused(refusal) => refusal.may_pass.then_some(EXECUTABLE_POLL_INTERVAL),
         Package::BuiltIn { .. } => None,
     }
 }
 
 fn desired_status(observed: &ProviderObserved<'_>, old: &ClusterProviderStatus) -> ClusterProviderStatus {
     let provider = observed.provider;
-    let (reason, message) = judge(observed);
+    let (reason, message) = readiness(observed);
     let profiles = match &observed.package {
-        // They stay while it is deleted or not ready: its Clusters are not withdrawn, they wait or go on.
+        // Keep the profiles while the provider is terminating or unready, so its Clusters are not withdrawn.
         Package::BuiltIn { profiles, .. } => profiles.clone(),
         Package::Outside { .. } => old.profiles.clone(),
-        // It is not ready, which keeps new Clusters away; those that are there are not withdrawn for a `chmod`.
-        Package::Refused(refusal) if refusal.keeps() => old.profiles.clone(),
+        // Being unready already prevents new Clusters. A wrong file mode must not withdraw the existing ones.
+        Package::Refused(refusal) if refusal.retains_state() => old.profiles.clone(),
         Package::Refused(_) => Vec::new(),
     };
     let ready = reason == ProviderReason::AllGood;
     let generation = provider.metadata.generation;
-    let said = Said::new(ConditionType::ProviderReady, ready, reason.as_str(), message.clone());
+    let condition = DesiredCondition::new(ConditionType::ProviderReady, ready, reason.as_str(), message.clone());
     let mut new = old.clone();
-    put(&mut new.conditions, said.written(&old.conditions, generation, observed.now));
-    if let Some(said) = configs_said(&observed.package, old) {
-        put(&mut new.conditions, said.written(&old.conditions, generation, observed.now));
+    set(&mut new.conditions, condition.to_condition(&old.conditions, generation, observed.now));
+    if let Some(condition) = configs_condition(&observed.package, old) {
+        set(&mut new.conditions, condition.to_condition(&old.conditions, generation, observed.now));
     }
     ClusterProviderStatus {
         ready,
@@ -221,51 +223,51 @@ fn desired_status(observed: &ProviderObserved<'_>, old: &ClusterProviderStatus) 
     }
 }
 
-/// What is said of ProviderConfigs: that some cannot be used, or that all can again.
-fn configs_said(package: &Package, old: &ClusterProviderStatus) -> Option<Said> {
+/// Returns the `ConfigsUsable` condition. It is first set when a ProviderConfig is unusable.
+fn configs_condition(package: &Package, old: &ClusterProviderStatus) -> Option<DesiredCondition> {
     let unusable: &[String] = match package {
         Package::BuiltIn { unusable, .. } => unusable,
-        // Of its ProviderConfigs a provider of another process says what there is to say.
+        // An external provider reports on its own ProviderConfigs.
         Package::Outside { .. } => return None,
         Package::Refused(_) => &[],
     };
-    let was_told = conditions::find(&old.conditions, ConditionType::ConfigsUsable).is_some();
+    let was_reported = conditions::find(&old.conditions, ConditionType::ConfigsUsable).is_some();
     if unusable.is_empty() {
         let reason = ProviderReason::AllGood.as_str();
-        let message = "each ProviderConfig can be used".to_owned();
-        return was_told.then(|| Said::new(ConditionType::ConfigsUsable, true, reason, message));
+        let message = "all ProviderConfigs are usable".to_owned();
+        return was_reported.then(|| DesiredCondition::new(ConditionType::ConfigsUsable, true, reason, message));
     }
-    let listed = unusable.iter().take(MOST_UNUSABLE).map(String::as_str).collect::<Vec<_>>().join("; ");
-    let message = match unusable.len().saturating_sub(MOST_UNUSABLE) {
+    let listed = unusable.iter().take(MAX_CONFIG_ERRORS).map(String::as_str).collect::<Vec<_>>().join("; ");
+    let message = match unusable.len().saturating_sub(MAX_CONFIG_ERRORS) {
         0 => listed,
         more => format!("{listed}; and {more} more"),
     };
     let reason = ProviderReason::ConfigNotUsable.as_str();
-    Some(Said::new(ConditionType::ConfigsUsable, false, reason, message))
+    Some(DesiredCondition::new(ConditionType::ConfigsUsable, false, reason, message))
 }
 
-/// Whether it takes new Clusters, and what to say of that.
-fn judge(observed: &ProviderObserved<'_>) -> (ProviderReason, String) {
+/// Returns the reason and message of the `ProviderReady` condition.
+fn readiness(observed: &ProviderObserved<'_>) -> (ProviderReason, String) {
     if let Package::Refused(Refusal { reason, message, .. }) = &observed.package {
         return (*reason, message.clone());
     }
     if observed.provider.metadata.deletion_timestamp.is_some() {
-        let clusters = named(observed.clusters.iter().map(|key| format!("Cluster {key}")));
-        let message = format!("being deleted, waits for {clusters}");
-        return match silence(observed) {
-            // Its Clusters do not go without it: who waits has to know.
-            Some((reason, why)) => (reason, format!("{message}; {why}")),
+        let clusters = list_names(observed.clusters.iter().map(|key| format!("Cluster {key}")));
+        let message = format!("the provider is being deleted and is waiting for {clusters}");
+        return match liveness_failure(observed) {
+            // Its Clusters cannot be deleted while it is down, so report that too.
+            Some((reason, cause)) => (reason, format!("{message}; {cause}")),
             None => (ProviderReason::Deleting, message),
         };
     }
     if let Package::BuiltIn { readiness: Readiness::NotReady { reason, message }, .. } = &observed.package {
         return (*reason, message.clone());
     }
-    silence(observed).unwrap_or_else(|| (ProviderReason::AllGood, "The provider is ready.".to_owned()))
+    liveness_failure(observed).unwrap_or_else(|| (ProviderReason::AllGood, "The provider is ready.".to_owned()))
 }
 
-/// Why a provider of another process is not there to act; `None` where it is.
-fn silence(observed: &ProviderObserved<'_>) -> Option<(ProviderReason, String)> {
+/// Returns why an external provider is down, or `None` if it is alive.
+fn liveness_failure(observed: &ProviderObserved<'_>) -> Option<(ProviderReason, String)> {
     let Package::Outside { heartbeat, run } = &observed.package else { return None };
     let name = observed.provider.metadata.name.as_deref().unwrap_or_default();
     let lease = format!("{}/{}", names::SYSTEM_NAMESPACE, names::provider_object(name));
@@ -273,21 +275,22 @@ fn silence(observed: &ProviderObserved<'_>) -> Option<(ProviderReason, String)> 
         (Heartbeat::Alive { .. }, _) => return None,
         (Heartbeat::Ahead { beat }, _) => {
             let message = format!(
-                "the last heartbeat, renewTime of Lease {lease}, is of {beat}, which is yet to come: set the clocks right"
+                "the last heartbeat ({beat}, renewTime of Lease {lease}) is in the future; synchronize the \
+                 clocks of the provider and the platform"
             );
             (ProviderReason::HeartbeatMissed, message)
         }
         (_, Run::Failed { in_init: true, message }) => (ProviderReason::InitFailed, message.clone()),
         (Heartbeat::Never, Run::Failed { message, .. }) => (ProviderReason::Starting, message.clone()),
         (Heartbeat::Never, Run::Running) => {
-            (ProviderReason::Starting, format!("started, waits for its first heartbeat, renewTime of Lease {lease}"))
+            (ProviderReason::Starting, format!("waiting for the provider's first heartbeat on Lease {lease}"))
         }
         (Heartbeat::Missed { last }, run) => {
-            let why = match run {
+            let cause = match run {
                 Run::Failed { message, .. } => format!(": {message}"),
                 Run::Running => String::new(),
             };
-            let message = format!("no heartbeat since {last}, renewTime of Lease {lease}{why}");
+            let message = format!("no heartbeat since {last} on Lease {lease}{cause}");
             (ProviderReason::HeartbeatMissed, message)
         }
     })
@@ -299,11 +302,11 @@ mod tests {
 
     use super::*;
 
-    fn provider(package: &str, finalizers: &[&str], going: bool) -> ClusterProvider {
+    fn provider(package: &str, finalizers: &[&str], terminating: bool) -> ClusterProvider {
         let mut object = json!({"apiVersion": names::API_VERSION, "kind": "ClusterProvider",
             "metadata": {"name": "p", "uid": "u", "resourceVersion": "7", "generation": 2, "finalizers": finalizers},
             "spec": {"package": package}});
-        if going {
+        if terminating {
             object["metadata"]["deletionTimestamp"] = json!("2027-01-15T08:00:00Z");
         }
         serde_json::from_value(object).expect("a ClusterProvider")
@@ -318,7 +321,7 @@ mod tests {
         Package::Refused(refusal)
     }
 
-    fn outside(heartbeat: Heartbeat, run: Run) -> Package {
+    fn external(heartbeat: Heartbeat, run: Run) -> Package {
         Package::Outside { heartbeat, run }
     }
 
@@ -331,26 +334,30 @@ mod tests {
     }
 
     fn failed(in_init: bool) -> Run {
-        Run::Failed { in_init, message: "it ended".to_owned() }
+        Run::Failed { in_init, message: "exited".to_owned() }
     }
 
     #[test]
-    fn what_runs_outside_is_served_from_when_it_is_held_to_when_its_last_cluster_went() {
-        let held: &[&str] = &[names::PROVIDER_FINALIZER];
-        for (finalizers, going, has_clusters, expect) in [
+    fn runs_from_finalizer_until_last_cluster_is_deleted() {
+        let with_finalizer: &[&str] = &[names::PROVIDER_FINALIZER];
+        for (finalizers, terminating, has_clusters, expect) in [
             (&[][..], false, false, false),
-            (held, false, false, true),
-            (held, false, true, true),
-            (held, true, true, true),
+            (with_finalizer, false, false, true),
+            (with_finalizer, false, true, true),
+            (with_finalizer, true, true, true),
             (&[], true, true, true),
-            (held, true, false, false),
+            (with_finalizer, true, false, false),
             (&[], true, false, false),
         ] {
-            let plain = provider("x", finalizers, going);
-            assert_eq!(is_served(&plain, has_clusters), expect, "{finalizers:?} {going} {has_clusters}");
+            let plain = provider("x", finalizers, terminating);
+            assert_eq!(is_served(&plain, has_clusters), expect, "{finalizers:?} {terminating} {has_clusters}");
             let mut forced = plain;
             forced.metadata.annotations = Some([(names::FORCE_DELETE.to_owned(), "true".to_owned())].into());
-            assert_eq!(is_served(&forced, has_clusters), expect && !going, "by force: {finalizers:?} {going}");
+            assert_eq!(
+                is_served(&forced, has_clusters),
+                expect && !terminating,
+                "forced: {finalizers:?} {terminating}"
+            );
         }
     }
 
@@ -360,55 +367,55 @@ mod tests {
     }
 
     #[test]
-    fn a_provider_is_held_while_it_has_clusters() {
-        let held = &[names::PROVIDER_FINALIZER][..];
+    fn finalizer_stays_while_clusters_exist() {
+        let with_finalizer = &[names::PROVIDER_FINALIZER][..];
         let cluster = [ObjectKey::new("n", "c")];
-        for (finalizers, going, clusters, expect) in [
-            (&[][..], false, &[][..], "hold"),
-            (held, false, &[], "status"),
-            (held, true, &cluster, "status"),
-            (held, true, &[], "let go"),
+        for (finalizers, terminating, clusters, expect) in [
+            (&[][..], false, &[][..], "add finalizer"),
+            (with_finalizer, false, &[], "status"),
+            (with_finalizer, true, &cluster, "status"),
+            (with_finalizer, true, &[], "remove finalizer"),
             (&[], true, &cluster, "status"),
         ] {
-            let plan = decide(&provider("builtin:local", finalizers, going), built_in(), clusters);
-            let word = match plan {
+            let plan = decide(&provider("builtin:local", finalizers, terminating), built_in(), clusters);
+            let summary = match plan {
                 ProviderPlan::Done { .. } => "done",
-                ProviderPlan::AddFinalizer(_) => "hold",
+                ProviderPlan::AddFinalizer(_) => "add finalizer",
                 ProviderPlan::RemoveFinalizer { told, .. } => {
-                    assert_eq!(told.is_some(), !clusters.is_empty(), "what may be left is told: {told:?}");
-                    "let go"
+                    assert_eq!(told.is_some(), !clusters.is_empty(), "remaining Clusters must be reported: {told:?}");
+                    "remove finalizer"
                 }
                 ProviderPlan::WriteStatus(_) => "status",
             };
-            assert_eq!(word, expect, "{finalizers:?} going {going} with {clusters:?}");
+            assert_eq!(summary, expect, "{finalizers:?} terminating={terminating} {clusters:?}");
         }
     }
 
     #[test]
-    fn a_provider_that_is_deleted_by_force_does_not_wait_for_its_clusters_and_names_them() {
-        let held = &[names::PROVIDER_FINALIZER, "example.com/theirs"][..];
+    fn forced_deletion_reports_remaining_clusters() {
+        let with_finalizer = &[names::PROVIDER_FINALIZER, "example.com/other"][..];
         let cluster = [ObjectKey::new("n", "c")];
-        for (going, value, goes) in [(true, "true", true), (true, "false", false), (false, "true", false)] {
-            let mut forced = provider("p", held, going);
+        for (terminating, value, can_delete) in [(true, "true", true), (true, "false", false), (false, "true", false)] {
+            let mut forced = provider("p", with_finalizer, terminating);
             forced.metadata.annotations = Some([(names::FORCE_DELETE.to_owned(), value.to_owned())].into());
-            match decide(&forced, outside(missed(), Run::Running), &cluster) {
+            match decide(&forced, external(missed(), Run::Running), &cluster) {
                 ProviderPlan::RemoveFinalizer { write: Write::Patch { patch, .. }, told: Some(told) } => {
-                    assert!(goes, "going {going}, {value}");
+                    assert!(can_delete, "terminating={terminating} force-delete={value}");
                     let patch = patch.to_value();
-                    assert_eq!(patch["metadata"]["finalizers"], json!(["example.com/theirs"]), "others' stay");
+                    assert_eq!(patch["metadata"]["finalizers"], json!(["example.com/other"]), "other finalizers stay");
                     assert!(told.contains("Cluster n/c") && told.contains("may be left"), "{told}");
                 }
-                plan => assert!(!goes, "{plan:?}"),
+                plan => assert!(!can_delete, "{plan:?}"),
             }
         }
     }
 
     #[test]
-    fn the_status_says_whether_it_is_ready_and_why_not() {
+    fn reports_readiness_and_reason() {
         let cluster = [ObjectKey::new("n", "c")];
-        for (package, kind, going, ready, reason, says, profiles) in [
+        for (package, kind, terminating, ready, reason, expected_message, profiles) in [
             ("builtin:local", built_in(), false, true, "AllGood", "The provider is ready.", 1),
-            ("builtin:local", built_in(), true, false, "Deleting", "waits for Cluster n/c", 1),
+            ("builtin:local", built_in(), true, false, "Deleting", "waiting for Cluster n/c", 1),
             (
                 "registry.example/p:v1",
                 refused(Refusal::needs_kubernetes("i")),
@@ -418,83 +425,104 @@ mod tests {
                 "is an image",
                 0,
             ),
-            ("/bin/sh", refused(Refusal::no_folder("/bin/sh")), false, false, "PackageNotAllowed", "--provider-dir", 0),
-            ("/bin/sh", refused(Refusal::no_folder("/bin/sh")), true, false, "PackageNotAllowed", "--provider-dir", 0),
-            ("p", outside(Heartbeat::Never, Run::Running), false, false, "Starting", "first heartbeat", 0),
-            ("p", outside(Heartbeat::Never, failed(true)), false, false, "InitFailed", "it ended", 0),
-            ("p", outside(alive(), Run::Running), false, true, "AllGood", "The provider is ready.", 0),
-            ("p", outside(alive(), failed(false)), false, true, "AllGood", "The provider is ready.", 0),
-            ("p", outside(alive(), Run::Running), true, false, "Deleting", "waits for Cluster n/c", 0),
+            (
+                "/bin/sh",
+                refused(Refusal::no_provider_dir("/bin/sh")),
+                false,
+                false,
+                "PackageNotAllowed",
+                "--provider-dir",
+                0,
+            ),
+            (
+                "/bin/sh",
+                refused(Refusal::no_provider_dir("/bin/sh")),
+                true,
+                false,
+                "PackageNotAllowed",
+                "--provider-dir",
+                0,
+            ),
+            ("p", external(Heartbeat::Never, Run::Running), false, false, "Starting", "first heartbeat", 0),
+            ("p", external(Heartbeat::Never, failed(true)), false, false, "InitFailed", "exited", 0),
+            ("p", external(alive(), Run::Running), false, true, "AllGood", "The provider is ready.", 0),
+            ("p", external(alive(), failed(false)), false, true, "AllGood", "The provider is ready.", 0),
+            ("p", external(alive(), Run::Running), true, false, "Deleting", "waiting for Cluster n/c", 0),
             (
                 "p",
-                outside(missed(), Run::Running),
+                external(missed(), Run::Running),
                 true,
                 false,
                 "HeartbeatMissed",
-                "waits for Cluster n/c; no heart",
+                "waiting for Cluster n/c; no heart",
                 0,
             ),
-            ("p", outside(missed(), Run::Running), false, false, "HeartbeatMissed", "allot-system/provider-p", 0),
-            ("p", outside(missed(), failed(false)), false, false, "HeartbeatMissed", "it ended", 0),
+            ("p", external(missed(), Run::Running), false, false, "HeartbeatMissed", "allot-system/provider-p", 0),
+            ("p", external(missed(), failed(false)), false, false, "HeartbeatMissed", "exited", 0),
         ] {
-            let mut before = provider(package, &[names::PROVIDER_FINALIZER], going);
+            let mut before = provider(package, &[names::PROVIDER_FINALIZER], terminating);
             let ProviderPlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, kind.clone(), &cluster)
             else {
-                panic!("{package} is told of");
+                panic!("expected a status apply for {package}");
             };
-            let told = object.to_value()["status"].take();
-            assert_eq!((&told["ready"], &told["reason"]), (&json!(ready), &json!(reason)), "{package}");
-            assert!(told["message"].as_str().is_some_and(|message| message.contains(says)), "{package}: {told}");
-            assert_eq!(told["profiles"].as_array().map_or(0, Vec::len), profiles, "{package}");
-            assert_eq!(told["conditions"][0]["status"], if ready { "True" } else { "False" });
-            before.status = serde_json::from_value(told).expect("a status");
+            let status = object.to_value()["status"].take();
+            assert_eq!((&status["ready"], &status["reason"]), (&json!(ready), &json!(reason)), "{package}");
+            assert!(
+                status["message"].as_str().is_some_and(|message| message.contains(expected_message)),
+                "{package}: {status}"
+            );
+            assert_eq!(status["profiles"].as_array().map_or(0, Vec::len), profiles, "{package}");
+            assert_eq!(status["conditions"][0]["status"], if ready { "True" } else { "False" });
+            before.status = serde_json::from_value(status).expect("a status");
             let again = decide(&before, kind, &cluster);
-            assert!(matches!(again, ProviderPlan::Done { .. }), "told again, it changes nothing");
+            assert!(matches!(again, ProviderPlan::Done { .. }), "reconciling again must not write");
         }
     }
 
     #[test]
-    fn profiles_that_a_provider_elsewhere_wrote_are_neither_dropped_nor_owned() {
+    fn preserves_external_profiles_without_owning_them() {
         let mut before = provider("p", &[names::PROVIDER_FINALIZER], false);
-        let own = json!({"ready": false, "profiles": [{"name": "a"}],
+        let owned = json!({"ready": false, "profiles": [{"name": "a"}],
             "conditions": [{"type": "Theirs", "status": "True", "reason": "R", "message": "", "lastTransitionTime": "2027-01-15T08:00:00Z"}]});
-        before.status = serde_json::from_value(own).expect("a status");
-        let plan = decide(&before, outside(alive(), Run::Running), &[]);
+        before.status = serde_json::from_value(owned).expect("a status");
+        let plan = decide(&before, external(alive(), Run::Running), &[]);
         let ProviderPlan::WriteStatus(Write::ApplyStatus { object, .. }) = plan else { panic!("{plan:?}") };
         let object = object.to_value();
         assert!(object["status"].get("profiles").is_none() && object["status"]["ready"] == true, "{object}");
-        let gone = decide(&before, refused(Refusal::needs_kubernetes("p")), &[]);
-        let ProviderPlan::WriteStatus(Write::PatchStatus { patch, .. }) = gone else { panic!("{gone:?}") };
+        let unsupported = decide(&before, refused(Refusal::needs_kubernetes("p")), &[]);
+        let ProviderPlan::WriteStatus(Write::PatchStatus { patch, .. }) = unsupported else {
+            panic!("{unsupported:?}")
+        };
         let patch = patch.to_value();
-        assert!(patch["status"]["profiles"].is_null(), "what cannot run offers nothing: {patch}");
+        assert!(patch["status"]["profiles"].is_null(), "profiles must be removed: {patch}");
     }
 
     #[test]
-    fn a_file_that_may_not_run_for_a_moment_costs_no_profiles_and_is_looked_at_again() {
+    fn unusable_executable_keeps_profiles_and_is_polled() {
         let mut before = provider("p", &[names::PROVIDER_FINALIZER], false);
         before.status = serde_json::from_value(json!({"ready": true, "profiles": [{"name": "a"}]})).expect("a status");
-        let refusal = refused(Refusal::not_as_it_lies("others may write it"));
+        let refusal = refused(Refusal::unusable_file("world-writable"));
         let plan = decide(&before, refusal.clone(), &[]);
         let ProviderPlan::WriteStatus(Write::ApplyStatus { object, .. }) = plan else { panic!("{plan:?}") };
         let object = object.to_value();
-        let mut told = object["status"].clone();
-        assert!(told.get("profiles").is_none() && told["reason"] == "PackageNotAllowed", "{told}");
-        told["profiles"] = json!([{"name": "a"}]);
-        before.status = serde_json::from_value(told).expect("a status");
-        assert_eq!(decide(&before, refusal, &[]), ProviderPlan::Done { again: Some(REFUSED_AGAIN) });
-        // What its text alone forbids is not allowed by waiting.
-        let by_text = refused(Refusal { may_pass: false, ..Refusal::not_as_it_lies("others may write it") });
-        assert_eq!(decide(&before, by_text, &[]), ProviderPlan::Done { again: None });
+        let mut status = object["status"].clone();
+        assert!(status.get("profiles").is_none() && status["reason"] == "PackageNotAllowed", "{status}");
+        status["profiles"] = json!([{"name": "a"}]);
+        before.status = serde_json::from_value(status).expect("a status");
+        assert_eq!(decide(&before, refusal, &[]), ProviderPlan::Done { again: Some(EXECUTABLE_POLL_INTERVAL) });
+        // An invalid package reference is not polled, because only a spec change can fix it.
+        let permanent = refused(Refusal { may_pass: false, ..Refusal::unusable_file("world-writable") });
+        assert_eq!(decide(&before, permanent, &[]), ProviderPlan::Done { again: None });
     }
 
     #[test]
-    fn a_beating_provider_is_looked_at_when_its_beat_ends() {
+    fn requeues_when_the_lease_expires() {
         let mut before = provider("p", &[names::PROVIDER_FINALIZER], false);
-        let ready = decide(&before, outside(alive(), Run::Running), &[]);
+        let ready = decide(&before, external(alive(), Run::Running), &[]);
         let ProviderPlan::WriteStatus(Write::ApplyStatus { object, .. }) = ready else { panic!("{ready:?}") };
         let object = object.to_value();
         before.status = serde_json::from_value(object["status"].clone()).expect("a status");
-        let plan = decide(&before, outside(alive(), Run::Running), &[]);
+        let plan = decide(&before, external(alive(), Run::Running), &[]);
         let ProviderPlan::Done { again: Some(again) } = plan else { panic!("{plan:?}") };
         assert!(again > Duration::from_secs(9) && again < Duration::from_secs(11), "{again:?}");
     }

@@ -1,5 +1,4 @@
-//! The provider's part of one Cluster: its finalizer, what it is asked to do, and what the status says of
-//! its answer.
+//! Provisions and removes a Cluster through its provider, and manages the provider's finalizer and status fields.
 
 use std::time::Duration;
 
@@ -10,178 +9,181 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use crate::conditions::{self, Said, put};
+use crate::conditions::{self, DesiredCondition, set};
 use crate::metadata::{add_finalizer, has_finalizer, remove_finalizer, whole_seconds};
 use crate::requests::to_value;
 use crate::write::{Kind, Write, without_nulls, write_status};
 
-/// When to ask again for a cluster that is being made or removed by something that does not tell.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// When to ask again for a cluster elsewhere that is unwell: as long as it has been so, within these bounds.
-const UNWELL_AGAIN: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
+/// Poll interval while a cluster is being created or removed.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum and maximum poll interval for an unhealthy remote cluster. Between them, the interval equals the time that
+/// the cluster has been unhealthy.
+const UNHEALTHY_POLL_INTERVAL: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
 
-/// How a cluster does.
+/// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// It answers.
+    /// The control plane responds.
     Healthy {
-        /// The Kubernetes version that it runs.
+        /// The running Kubernetes version.
         version: String,
     },
-    /// It is being made.
+    /// The cluster is being created.
     Progressing {
-        /// What it waits for.
+        /// A description of the current step.
         message: String,
     },
-    /// It does not answer.
+    /// The cluster is not usable.
     Unhealthy {
-        /// Why, for machines.
+        /// The machine-readable reason.
         reason: ClusterConditionReason,
-        /// For people.
+        /// The human-readable message.
         message: String,
     },
 }
 
-/// How far the removal of a cluster is.
+/// The progress of a cluster's removal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Removal {
-    /// Nothing is left of it.
+    /// Removal is complete.
     Gone,
-    /// Something is left; ask again.
+    /// Removal is in progress. The caller should poll.
     Going,
-    /// It cannot go as things are; ask again.
+    /// Removal is blocked. The caller should retry.
     Waiting {
-        /// Why, for machines.
+        /// The machine-readable reason.
         reason: ClusterConditionReason,
-        /// For people: what it waits for and what to do.
+        /// The cause and the fix.
         message: String,
     },
 }
 
-/// What the provider said in this pass.
+/// The provider's response in the current reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// It was not asked.
+pub enum ProviderResponse {
+    /// The provider has not been called.
     None,
-    /// It brought the cluster nearer to what is ordered.
+    /// The provider reconciled the cluster and reported its health.
     Served(Health),
-    /// It was asked to take the cluster away.
+    /// The provider reported the progress of removal.
     Removed(Removal),
 }
 
-/// What is known when a provider's part of a Cluster is decided.
+/// The observed state for a provisioning decision.
 #[derive(Clone, Debug)]
-pub struct PlaneObserved<'a> {
-    /// The Cluster as it is stored.
+pub struct ProvisioningObserved<'a> {
+    /// The stored Cluster.
     pub cluster: &'a Cluster,
     /// The provider's finalizer.
     pub finalizer: &'a str,
-    /// Whether its profile is published: nothing is begun for one of a profile that is not.
+    /// Whether the Cluster's profile is published. Provisioning does not start without it.
     pub published: bool,
-    /// Whether the cluster is elsewhere, where not all that makes it well again can be seen from here.
+    /// Whether the cluster is remote, so that its recovery can only be detected by polling.
     pub remote: bool,
-    /// What the provider said in this pass.
-    pub answer: &'a Answer,
-    /// The time now.
+    /// The provider's response in this reconcile.
+    pub answer: &'a ProviderResponse,
+    /// The current time.
     pub now: Timestamp,
 }
 
-/// The next step for a provider's part of a Cluster.
+/// The next step in provisioning or removing a Cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub enum PlanePlan {
-    /// Nothing, until something changes or, where given, after that time.
+pub enum ProvisioningPlan {
+    /// No action is needed.
     Done {
-        /// When to ask the provider again.
+        /// The requeue delay. `None` waits for a change.
         again: Option<Duration>,
     },
-    /// Take the Cluster under the provider's finalizer, before anything is made for it.
+    /// Add the provider's finalizer before any resource is created.
     AddFinalizer(Write),
-    /// Ask the provider to bring the cluster nearer to what is ordered, and decide again with its answer.
+    /// Call the provider to ensure the cluster, then decide again with its response.
     Serve,
-    /// Ask the provider to take the cluster away, and decide again with its answer.
+    /// Call the provider to remove the cluster, then decide again with its response.
     Remove,
-    /// Say in the status how the cluster does.
+    /// Report the cluster's health in the status.
     WriteStatus(Write),
-    /// Let the Cluster go: nothing is left of it.
+    /// Remove the provider's finalizer, because removal is complete.
     RemoveFinalizer(Write),
 }
 
-/// The next step for a provider's part of a Cluster.
-pub fn decide_plane(observed: &PlaneObserved<'_>) -> PlanePlan {
+/// Returns the next step in provisioning or removing a Cluster.
+pub fn decide_provisioning(observed: &ProvisioningObserved<'_>) -> ProvisioningPlan {
     let metadata = &observed.cluster.metadata;
-    let going = metadata.deletion_timestamp.is_some();
-    let held = has_finalizer(metadata, observed.finalizer);
-    if !held && (going || !observed.published) {
-        return PlanePlan::Done { again: None };
+    let terminating = metadata.deletion_timestamp.is_some();
+    let finalizer_present = has_finalizer(metadata, observed.finalizer);
+    if !finalizer_present && (terminating || !observed.published) {
+        return ProvisioningPlan::Done { again: None };
     }
-    if going && !has_finalizer(metadata, names::CLUSTER_FINALIZER) {
+    if terminating && !has_finalizer(metadata, names::CLUSTER_FINALIZER) {
         return match observed.answer {
-            Answer::Removed(Removal::Gone) => match remove_finalizer(Kind::Cluster, metadata, observed.finalizer) {
-                Some(write) => PlanePlan::RemoveFinalizer(write),
-                None => PlanePlan::Done { again: None },
-            },
-            Answer::Removed(Removal::Going) => PlanePlan::Done { again: Some(ASK_AGAIN) },
-            Answer::Removed(Removal::Waiting { reason, message }) => {
-                let health = Health::Unhealthy { reason: *reason, message: message.clone() };
-                match report(observed, &health, going) {
-                    PlanePlan::Done { .. } => PlanePlan::Done { again: Some(ASK_AGAIN) },
-                    told => told,
+            ProviderResponse::Removed(Removal::Gone) => {
+                match remove_finalizer(Kind::Cluster, metadata, observed.finalizer) {
+                    Some(write) => ProvisioningPlan::RemoveFinalizer(write),
+                    None => ProvisioningPlan::Done { again: None },
                 }
             }
-            Answer::None | Answer::Served(_) => PlanePlan::Remove,
+            ProviderResponse::Removed(Removal::Going) => ProvisioningPlan::Done { again: Some(POLL_INTERVAL) },
+            ProviderResponse::Removed(Removal::Waiting { reason, message }) => {
+                let health = Health::Unhealthy { reason: *reason, message: message.clone() };
+                match report(observed, &health, terminating) {
+                    ProvisioningPlan::Done { .. } => ProvisioningPlan::Done { again: Some(POLL_INTERVAL) },
+                    plan => plan,
+                }
+            }
+            ProviderResponse::None | ProviderResponse::Served(_) => ProvisioningPlan::Remove,
         };
     }
-    if let Some(write) = add_finalizer(Kind::Cluster, metadata, observed.finalizer).filter(|_| !going) {
-        return PlanePlan::AddFinalizer(write);
+    if let Some(write) = add_finalizer(Kind::Cluster, metadata, observed.finalizer).filter(|_| !terminating) {
+        return ProvisioningPlan::AddFinalizer(write);
     }
-    // One that is being deleted and still in use goes on for whoever uses it.
+    // A terminating Cluster keeps running while it is in use.
     match observed.answer {
-        Answer::Served(health) => report(observed, health, going),
-        Answer::None | Answer::Removed(_) => PlanePlan::Serve,
+        ProviderResponse::Served(health) => report(observed, health, terminating),
+        ProviderResponse::None | ProviderResponse::Removed(_) => ProvisioningPlan::Serve,
     }
 }
 
-fn report(observed: &PlaneObserved<'_>, health: &Health, going: bool) -> PlanePlan {
+fn report(observed: &ProvisioningObserved<'_>, health: &Health, terminating: bool) -> ProvisioningPlan {
     let cluster = observed.cluster;
     let old = cluster.status.clone().unwrap_or_default();
     let mut new = old.clone();
-    let (truth, reason, message, phase) = match health {
+    let (healthy, reason, message, phase) = match health {
         Health::Healthy { version } => {
             new.kubernetes = Some(KubernetesVersion { version: Some(version.clone()) });
-            (true, ClusterConditionReason::AllGood, "the control plane answers", ClusterPhase::Succeeded)
+            (true, ClusterConditionReason::AllGood, "the control plane is healthy", ClusterPhase::Succeeded)
         }
         Health::Progressing { message } => {
             (false, ClusterConditionReason::NotReported, message.as_str(), ClusterPhase::Progressing)
         }
         Health::Unhealthy { reason, message } => (false, *reason, message.as_str(), ClusterPhase::Failed),
     };
-    let said = Said::new(ConditionType::ClusterHealthy, truth, reason.as_str(), message);
-    put(&mut new.conditions, said.written(&old.conditions, cluster.metadata.generation, observed.now));
-    new.phase = Some(if going { ClusterPhase::Deleting } else { phase });
+    let condition = DesiredCondition::new(ConditionType::ClusterHealthy, healthy, reason.as_str(), message);
+    set(&mut new.conditions, condition.to_condition(&old.conditions, cluster.metadata.generation, observed.now));
+    new.phase = Some(if terminating { ClusterPhase::Deleting } else { phase });
     if new == old {
         let again = match health {
-            Health::Progressing { .. } => (!going).then_some(ASK_AGAIN),
-            Health::Unhealthy { .. } => observed.remote.then(|| unwell_again(&old, observed.now)),
+            Health::Progressing { .. } => (!terminating).then_some(POLL_INTERVAL),
+            Health::Unhealthy { .. } => observed.remote.then(|| unhealthy_poll_interval(&old, observed.now)),
             Health::Healthy { .. } => None,
         };
-        return PlanePlan::Done { again };
+        return ProvisioningPlan::Done { again };
     }
     let new = ClusterStatus { last_reconcile_time: Some(Time(whole_seconds(observed.now))), ..new };
-    let own = json!({
+    let owned = json!({
         "phase": new.phase, "kubernetes": new.kubernetes, "lastReconcileTime": new.last_reconcile_time,
         "conditions": [(conditions::find(&new.conditions, ConditionType::ClusterHealthy))],
     });
-    match write_status(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(own)) {
-        Some(write) => PlanePlan::WriteStatus(write),
-        None => PlanePlan::Done { again: None },
+    match write_status(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(owned)) {
+        Some(write) => ProvisioningPlan::WriteStatus(write),
+        None => ProvisioningPlan::Done { again: None },
     }
 }
 
-fn unwell_again(status: &ClusterStatus, now: Timestamp) -> Duration {
+fn unhealthy_poll_interval(status: &ClusterStatus, now: Timestamp) -> Duration {
     let since = conditions::find(&status.conditions, ConditionType::ClusterHealthy)
-        .and_then(|said| Duration::try_from(now.duration_since(said.last_transition_time.0)).ok());
-    let (least, most) = UNWELL_AGAIN;
-    since.unwrap_or(least).clamp(least, most)
+        .and_then(|condition| Duration::try_from(now.duration_since(condition.last_transition_time.0)).ok());
+    let (min, max) = UNHEALTHY_POLL_INTERVAL;
+    since.unwrap_or(min).clamp(min, max)
 }
 
 #[cfg(test)]
@@ -189,49 +191,56 @@ mod tests {
     use super::*;
     use serde_json::Value;
 
-    const OURS: &str = "local.cluster.openmcp.cloud/plane";
+    const FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
     const NOW: Timestamp = Timestamp::constant(1_800_000_000, 5);
 
-    fn cluster(finalizers: &[&str], going: bool, status: Value) -> Cluster {
+    fn cluster(finalizers: &[&str], terminating: bool, status: Value) -> Cluster {
         let mut object = json!({"apiVersion": names::API_VERSION, "kind": "Cluster",
             "metadata": {"name": "c", "namespace": "n", "uid": "u", "resourceVersion": "7", "generation": 3,
                 "finalizers": finalizers},
             "spec": {"clusterProviderRef": {"name": "local", "profile": "local"}, "kubernetes": {}, "purposes": []},
             "status": status});
-        if going {
+        if terminating {
             object["metadata"]["deletionTimestamp"] = json!("2027-01-15T08:00:00Z");
         }
         serde_json::from_value(object).expect("a Cluster")
     }
 
-    fn decide(cluster: &Cluster, answer: &Answer) -> PlanePlan {
-        decide_plane(&PlaneObserved { cluster, finalizer: OURS, published: true, remote: false, answer, now: NOW })
+    fn decide(cluster: &Cluster, answer: &ProviderResponse) -> ProvisioningPlan {
+        decide_provisioning(&ProvisioningObserved {
+            cluster,
+            finalizer: FINALIZER,
+            published: true,
+            remote: false,
+            answer,
+            now: NOW,
+        })
     }
 
     fn waiting() -> Removal {
-        Removal::Waiting { reason: ClusterConditionReason::Unreachable, message: "no answer".into() }
+        Removal::Waiting { reason: ClusterConditionReason::Unreachable, message: "timed out".into() }
     }
 
-    fn word(plan: &PlanePlan) -> &'static str {
+    fn summary(plan: &ProvisioningPlan) -> &'static str {
         match plan {
-            PlanePlan::Done { again: None } => "done",
-            PlanePlan::Done { again: Some(_) } => "again",
-            PlanePlan::AddFinalizer(_) => "hold",
-            PlanePlan::Serve => "serve",
-            PlanePlan::Remove => "remove",
-            PlanePlan::WriteStatus(_) => "report",
-            PlanePlan::RemoveFinalizer(_) => "let go",
+            ProvisioningPlan::Done { again: None } => "done",
+            ProvisioningPlan::Done { again: Some(_) } => "requeue",
+            ProvisioningPlan::AddFinalizer(_) => "add finalizer",
+            ProvisioningPlan::Serve => "serve",
+            ProvisioningPlan::Remove => "remove",
+            ProvisioningPlan::WriteStatus(_) => "report",
+            ProvisioningPlan::RemoveFinalizer(_) => "remove finalizer",
         }
     }
 
     #[test]
-    fn of_a_profile_that_is_not_published_nothing_is_made_and_what_is_there_goes_on() {
+    fn unpublished_profile_blocks_only_new_clusters() {
         let plan = |finalizers: &[&str]| {
             let cluster = cluster(finalizers, false, Value::Null);
-            let answer = &Answer::None;
-            word(&decide_plane(&PlaneObserved {
+            let answer = &ProviderResponse::None;
+            summary(&decide_provisioning(&ProvisioningObserved {
                 cluster: &cluster,
-                finalizer: OURS,
+                finalizer: FINALIZER,
                 published: false,
                 remote: false,
                 answer,
@@ -239,40 +248,40 @@ mod tests {
             }))
         };
         assert_eq!(plan(&[names::CLUSTER_FINALIZER]), "done");
-        assert_eq!(plan(&[names::CLUSTER_FINALIZER, OURS]), "serve");
+        assert_eq!(plan(&[names::CLUSTER_FINALIZER, FINALIZER]), "serve");
     }
 
     #[test]
-    fn a_cluster_is_held_before_it_is_made_and_let_go_after_it_is_gone() {
-        let healthy = Answer::Served(Health::Healthy { version: "1.36.3".into() });
+    fn finalizer_covers_creation_and_removal() {
+        let healthy = ProviderResponse::Served(Health::Healthy { version: "1.36.3".into() });
         let platform = names::CLUSTER_FINALIZER;
-        for (finalizers, going, answer, expect) in [
-            (&[][..], false, Answer::None, "hold"),
-            (&[platform], false, Answer::None, "hold"),
-            (&[OURS], false, Answer::None, "serve"),
-            (&[OURS], false, healthy.clone(), "report"),
-            (&[OURS, platform], true, Answer::None, "serve"),
-            (&[OURS, platform], true, healthy.clone(), "report"),
-            (&[OURS], true, Answer::None, "remove"),
-            (&[OURS], true, healthy, "remove"),
-            (&[OURS], true, Answer::Removed(Removal::Going), "again"),
-            (&[OURS], true, Answer::Removed(waiting()), "report"),
-            (&[OURS], true, Answer::Removed(Removal::Gone), "let go"),
-            (&[platform], true, Answer::None, "done"),
-            (&[], true, Answer::None, "done"),
+        for (finalizers, terminating, answer, expect) in [
+            (&[][..], false, ProviderResponse::None, "add finalizer"),
+            (&[platform], false, ProviderResponse::None, "add finalizer"),
+            (&[FINALIZER], false, ProviderResponse::None, "serve"),
+            (&[FINALIZER], false, healthy.clone(), "report"),
+            (&[FINALIZER, platform], true, ProviderResponse::None, "serve"),
+            (&[FINALIZER, platform], true, healthy.clone(), "report"),
+            (&[FINALIZER], true, ProviderResponse::None, "remove"),
+            (&[FINALIZER], true, healthy, "remove"),
+            (&[FINALIZER], true, ProviderResponse::Removed(Removal::Going), "requeue"),
+            (&[FINALIZER], true, ProviderResponse::Removed(waiting()), "report"),
+            (&[FINALIZER], true, ProviderResponse::Removed(Removal::Gone), "remove finalizer"),
+            (&[platform], true, ProviderResponse::None, "done"),
+            (&[], true, ProviderResponse::None, "done"),
         ] {
-            let plan = decide(&cluster(finalizers, going, Value::Null), &answer);
-            assert_eq!(word(&plan), expect, "{finalizers:?} going {going} {answer:?}");
+            let plan = decide(&cluster(finalizers, terminating, Value::Null), &answer);
+            assert_eq!(summary(&plan), expect, "{finalizers:?} terminating={terminating} {answer:?}");
         }
     }
 
     #[test]
-    fn a_cluster_elsewhere_that_is_unwell_is_asked_for_again_ever_more_rarely() {
-        let taken = Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message: "no answer".into() };
-        let answer = Answer::Served(taken);
-        let mut before = cluster(&[OURS], false, Value::Null);
-        let PlanePlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, &answer) else {
-            panic!("it is told");
+    fn polls_unhealthy_remote_cluster_with_backoff() {
+        let unhealthy = Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message: "timed out".into() };
+        let answer = ProviderResponse::Served(unhealthy);
+        let mut before = cluster(&[FINALIZER], false, Value::Null);
+        let ProvisioningPlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, &answer) else {
+            panic!("expected a status apply");
         };
         let object = object.to_value();
         before.status = serde_json::from_value(object["status"].clone()).expect("a status");
@@ -280,58 +289,73 @@ mod tests {
             [(0, true, Some(5)), (12, true, Some(12)), (3600, true, Some(30)), (12, false, None)]
         {
             let now = Timestamp::from_second(NOW.as_second() + later).expect("a time");
-            let observed =
-                PlaneObserved { cluster: &before, finalizer: OURS, published: true, remote, answer: &answer, now };
+            let observed = ProvisioningObserved {
+                cluster: &before,
+                finalizer: FINALIZER,
+                published: true,
+                remote,
+                answer: &answer,
+                now,
+            };
             let again = expect.map(Duration::from_secs);
-            assert_eq!(decide_plane(&observed), PlanePlan::Done { again }, "{later} s later, remote {remote}");
+            assert_eq!(
+                decide_provisioning(&observed),
+                ProvisioningPlan::Done { again },
+                "{later} s later, remote {remote}"
+            );
         }
     }
 
     #[test]
-    fn a_cluster_that_cannot_be_removed_says_why_once_and_is_asked_for_again() {
-        let mut before = cluster(&[OURS], true, Value::Null);
-        let answer = Answer::Removed(waiting());
-        let PlanePlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, &answer) else {
-            panic!("it is told");
+    fn reports_blocked_removal_once_and_retries() {
+        let mut before = cluster(&[FINALIZER], true, Value::Null);
+        let answer = ProviderResponse::Removed(waiting());
+        let ProvisioningPlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, &answer) else {
+            panic!("expected a status apply");
         };
         let object = object.to_value();
         assert_eq!(object["status"]["phase"], "Deleting");
         assert_eq!(object["status"]["conditions"][0]["reason"], "Unreachable");
         before.status = serde_json::from_value(object["status"].clone()).expect("a status");
-        assert_eq!(word(&decide(&before, &answer)), "again");
+        assert_eq!(summary(&decide(&before, &answer)), "requeue");
     }
 
     #[test]
-    fn the_status_says_what_the_provider_said_once_and_keeps_what_others_said() {
-        let others = json!({"type": "Withdrawn", "status": "False", "reason": "Published", "message": "",
+    fn reports_health_once_and_keeps_other_conditions() {
+        let other_condition = json!({"type": "Withdrawn", "status": "False", "reason": "Published", "message": "",
             "lastTransitionTime": "2027-01-01T00:00:00Z"});
-        let unhealthy = |reason| Health::Unhealthy { reason, message: "no answer".into() };
-        for (health, going, phase, status, reason, again) in [
+        let unhealthy = |reason| Health::Unhealthy { reason, message: "timed out".into() };
+        for (health, terminating, phase, status, reason, again) in [
             (Health::Healthy { version: "1.36.3".into() }, false, "Succeeded", "True", "AllGood", "done"),
             (Health::Healthy { version: "1.36.3".into() }, true, "Deleting", "True", "AllGood", "done"),
-            (Health::Progressing { message: "soon".into() }, false, "Progressing", "False", "NotReported", "again"),
+            (Health::Progressing { message: "soon".into() }, false, "Progressing", "False", "NotReported", "requeue"),
             (Health::Progressing { message: "never".into() }, true, "Deleting", "False", "NotReported", "done"),
             (unhealthy(ClusterConditionReason::NotServed), false, "Failed", "False", "NotServed", "done"),
         ] {
-            let mut before = cluster(&[OURS, names::CLUSTER_FINALIZER], going, json!({"conditions": [others]}));
-            let answer = Answer::Served(health);
-            let PlanePlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, &answer) else {
-                panic!("{answer:?} is told");
+            let mut before =
+                cluster(&[FINALIZER, names::CLUSTER_FINALIZER], terminating, json!({"conditions": [other_condition]}));
+            let answer = ProviderResponse::Served(health);
+            let ProvisioningPlan::WriteStatus(Write::ApplyStatus { object, .. }) = decide(&before, &answer) else {
+                panic!("expected a status apply for {answer:?}");
             };
             let object = object.to_value();
             assert_eq!(object["metadata"]["resourceVersion"], "7");
-            let mut told = object["status"].clone();
-            assert_eq!(told["phase"], phase, "{answer:?}");
-            let said = told["conditions"][0].clone();
-            assert_eq!(told["conditions"].as_array().map(Vec::len), Some(1), "what others say is theirs");
-            told["conditions"] = json!([others, said]);
+            let mut applied = object["status"].clone();
+            assert_eq!(applied["phase"], phase, "{answer:?}");
+            let condition = applied["conditions"][0].clone();
             assert_eq!(
-                (&said["type"], &said["status"], &said["reason"]),
+                applied["conditions"].as_array().map(Vec::len),
+                Some(1),
+                "only the provider's condition is applied"
+            );
+            applied["conditions"] = json!([other_condition, condition]);
+            assert_eq!(
+                (&condition["type"], &condition["status"], &condition["reason"]),
                 (&json!("ClusterHealthy"), &json!(status), &json!(reason))
             );
-            assert_eq!(said["lastTransitionTime"], "2027-01-15T08:00:00Z", "whole seconds");
-            before.status = serde_json::from_value(told).expect("a status");
-            assert_eq!(word(&decide(&before, &answer)), again, "told again, it changes nothing: {answer:?}");
+            assert_eq!(condition["lastTransitionTime"], "2027-01-15T08:00:00Z", "whole seconds");
+            before.status = serde_json::from_value(applied).expect("a status");
+            assert_eq!(summary(&decide(&before, &answer)), again, "reconciling again must not write: {answer:?}");
         }
     }
 }

@@ -1,17 +1,16 @@
-//! Texts of others, such as servers and providers, as they are shown to people.
+//! Sanitizes untrusted text, such as messages from API servers and providers, for display.
 
-/// The text on one line, without control characters and those that change the direction of what stands around them, of so many
-/// bytes at most.
-pub fn one_line(text: &str, most_bytes: usize) -> String {
-    let shown = |c: char| match c {
+/// Collapses text to one line of at most `max_bytes`, without control or bidirectional formatting characters.
+pub fn one_line(text: &str, max_bytes: usize) -> String {
+    let sanitize = |c: char| match c {
         _ if c.is_control() || c.is_whitespace() => Some(' '),
-        // Unicode's marks, embeddings, overrides and isolates (UAX 9), which show a text otherwise than it is.
+        // Bidirectional marks, embeddings, overrides and isolates (UAX 9) can disguise text.
         '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => None,
         _ => Some(c),
     };
-    let line: String = text.chars().filter_map(shown).collect();
+    let line: String = text.chars().filter_map(sanitize).collect();
     let line = line.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-    let mut end = line.len().min(most_bytes);
+    let mut end = line.len().min(max_bytes);
     while !line.is_char_boundary(end) {
         end -= 1;
     }
@@ -23,15 +22,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_of_others_is_one_plain_line_of_bounded_length() {
-        for (text, most, expect) in [
+    fn sanitizes_and_truncates() {
+        for (text, max_bytes, expect) in [
             ("a  b\r\nc\t", 80, "a b c"),
             ("\u{1b}[31mred\u{7}", 80, "[31mred"),
             ("x\u{202e}y\u{2066}z", 80, "xyz"),
             ("\u{e9}\u{e9}\u{e9}", 5, "\u{e9}\u{e9}"),
             ("", 0, ""),
         ] {
-            assert_eq!(one_line(text, most), expect);
+            assert_eq!(one_line(text, max_bytes), expect);
         }
     }
 }

@@ -1,8 +1,8 @@
-//! A request together with its Purposes: what is asked for, each trait once.
+//! Merges a request with its Purposes into one set of requirements.
 //!
-//! Among the entries for one trait the polarity of the first source wins: the request, then its
-//! purposes in order. `optional` is ANDed over the entries of the winning polarity only; a required
-//! entry that loses is reported, never dropped in silence.
+//! If several entries name the same trait, the first source decides whether it is negated: the request, then its
+//! Purposes in order. The result is optional only if all entries with the winning polarity are optional. A required
+//! entry with the losing polarity is always reported.
 
 use std::collections::BTreeSet;
 
@@ -12,80 +12,80 @@ use allotment_api::requests::{
 use allotment_api::traits::TraitEntry;
 use allotment_machinery::duration::Duration;
 
-use super::expressions::{Constancy, Equivalences, Expression, written};
+use super::expressions::{Constancy, Equivalences, Expression, format_entry};
 use super::versions::Version;
 
-/// How long an unused Cluster is kept where no Purpose says.
+/// How long an idle Cluster is kept if no Purpose sets `idleGrace`.
 pub(crate) const DEFAULT_IDLE_GRACE: &str = "5m";
 
-/// What is asked for, the Purposes' part included.
+/// The combined requirements of a request and its Purposes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Aggregated {
-    /// Whether the Cluster is to be the request's own.
+    /// Whether the request needs a dedicated Cluster.
     pub dedicated: bool,
-    /// Demands and wishes, each trait once, then expressions.
-    pub demands: Vec<Demand>,
-    /// The version asked for; `None` for any.
+    /// Required and preferred traits, one entry per trait, followed by expressions.
+    pub demands: Vec<TraitRequirement>,
+    /// The requested version. `None` accepts any version.
     pub version: Option<Version>,
-    /// The version as written.
+    /// The version as written in the request.
     pub version_text: String,
-    /// Required entries that lost: `<trait>: purpose <name> requires it`.
+    /// Required entries that were overridden, as `<trait>: purpose <name> requires it`.
     pub overridden: Vec<String>,
-    /// Optional entries that lost, in the same words.
+    /// Optional entries that were overridden, as `<trait>: purpose <name> prefers it`.
     pub wishes_lost: Vec<String>,
-    /// Namespace of a new Cluster, where a Purpose says.
+    /// The namespace for a new Cluster, if a Purpose sets one.
     pub namespace: Option<String>,
     /// Profiles in order of preference.
     pub profiles: Vec<String>,
-    /// Which of several Clusters is taken.
+    /// The strategy for choosing among eligible Clusters.
     pub strategy: Strategy,
-    /// What happens to a new Cluster when nobody uses it.
+    /// The deletion policy for a new Cluster.
     pub deletion_policy: DeletionPolicy,
-    /// How long it is kept.
+    /// How long a new Cluster is kept while idle.
     pub idle_grace: String,
 }
 
-/// A demand or wish.
+/// A required or preferred trait expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Demand {
-    /// What has to hold, over canonical names.
+pub struct TraitRequirement {
+    /// The expression, using canonical trait names.
     pub expression: Expression,
-    /// The trait or expression as it was written.
+    /// The trait or expression as the user wrote it.
     pub written: String,
-    /// A wish only.
+    /// Whether this is only a preference.
     pub optional: bool,
-    /// How much the wish counts.
+    /// The weight of the preference when ranking candidates.
     pub weight: i32,
-    /// As the Grant keeps it.
+    /// The form that is stored in the Grant.
     pub resolved: ResolvedTrait,
 }
 
-/// Why a request contradicts itself.
+/// A contradiction within a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contradiction {
-    /// Two traits of the request mean the same, and one is wanted, the other not.
+    /// The request both requires and excludes equivalent traits.
     Conflicting {
-        /// As first written.
+        /// The first entry, as written.
         first: String,
-        /// As written again, with the opposite polarity.
+        /// The entry with the opposite polarity, as written.
         second: String,
     },
-    /// A required expression can never hold, by equivalences.
+    /// Trait equivalences make a required expression unsatisfiable.
     Impossible {
         /// The expression as written.
         written: String,
     },
 }
 
-/// One plain entry and where it comes from.
+/// A single-trait entry and its source.
 struct Entry<'a> {
     canonical: &'a str,
     entry: &'a TraitEntry,
-    /// The Purpose; `None` for the request itself.
+    /// The source Purpose, or `None` for the request itself.
     purpose: Option<&'a str>,
 }
 
-/// Aggregates a request with its Purposes, which are given in the request's order.
+/// Merges a request with its Purposes, which must be in the order that the request lists them.
 pub fn aggregate(
     request: &ClusterRequestSpec,
     purposes: &[(&str, &PurposeSpec)],
@@ -94,30 +94,31 @@ pub fn aggregate(
     let dedicated =
         request.dedicated.unwrap_or_else(|| purposes.iter().any(|(_, purpose)| purpose.dedicated == Some(true)));
     let (plain, expressions) = sources(request, purposes, equivalences);
-    contradicts_itself(&plain)?;
+    check_conflicts(&plain)?;
 
     let (mut overridden, mut wishes_lost) = (Vec::new(), Vec::new());
     let mut demands = Vec::new();
     let mut seen = BTreeSet::new();
     for first in plain.iter().filter(|entry| seen.insert(entry.canonical)) {
         let same: Vec<&Entry<'_>> = plain.iter().filter(|entry| entry.canonical == first.canonical).collect();
-        demands.push(settle(first, &same));
+        demands.push(merge_entries(first, &same));
         for loser in same.iter().filter(|entry| entry.entry.is_negated() != first.entry.is_negated()) {
-            let what = if loser.entry.is_negated() { "requires its absence" } else { "requires it" };
+            let requirement = if loser.entry.is_negated() { "requires its absence" } else { "requires it" };
             let key = loser.entry.key().unwrap_or_default();
             let purpose = loser.purpose.unwrap_or_default();
             if loser.entry.is_optional() {
-                wishes_lost.push(format!("{key}: purpose {purpose} {}", what.replace("requires", "prefers")));
+                wishes_lost.push(format!("{key}: purpose {purpose} {}", requirement.replace("requires", "prefers")));
             } else {
-                overridden.push(format!("{key}: purpose {purpose} {what}"));
+                overridden.push(format!("{key}: purpose {purpose} {requirement}"));
             }
         }
     }
     for entry in expressions {
-        demands.push(settle_expression(entry, equivalences)?);
+        demands.push(resolve_expression(entry, equivalences)?);
     }
 
-    let version_text = request.kubernetes.as_ref().and_then(|wanted| wanted.version.clone()).unwrap_or_default();
+    let version_text =
+        request.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone()).unwrap_or_default();
     let specs = || purposes.iter().map(|(_, purpose)| *purpose);
     let (deletion_policy, idle_grace) = retention(specs());
     Ok(Aggregated {
@@ -135,7 +136,7 @@ pub fn aggregate(
     })
 }
 
-/// Plain entries in order of precedence, and expressions.
+/// Returns the single-trait entries in order of precedence, and the expressions.
 fn sources<'a>(
     request: &'a ClusterRequestSpec,
     purposes: &[(&'a str, &'a PurposeSpec)],
@@ -155,27 +156,30 @@ fn sources<'a>(
     (plain, expressions)
 }
 
-fn contradicts_itself(plain: &[Entry<'_>]) -> Result<(), Contradiction> {
+fn check_conflicts(plain: &[Entry<'_>]) -> Result<(), Contradiction> {
     let own = || plain.iter().filter(|entry| entry.purpose.is_none());
     for entry in own() {
         let opposite = own()
             .find(|other| other.canonical == entry.canonical && other.entry.is_negated() != entry.entry.is_negated());
         if let Some(opposite) = opposite {
-            return Err(Contradiction::Conflicting { first: written(entry.entry), second: written(opposite.entry) });
+            return Err(Contradiction::Conflicting {
+                first: format_entry(entry.entry),
+                second: format_entry(opposite.entry),
+            });
         }
     }
     Ok(())
 }
 
-fn settle(first: &Entry<'_>, same: &[&Entry<'_>]) -> Demand {
+fn merge_entries(first: &Entry<'_>, same: &[&Entry<'_>]) -> TraitRequirement {
     let negated = first.entry.is_negated();
     let winners = || same.iter().filter(|entry| entry.entry.is_negated() == negated);
     let optional = winners().all(|entry| entry.entry.is_optional());
     let weight = winners().map(|entry| entry.entry.weight.unwrap_or(1)).max().unwrap_or(1);
     let present = Expression::Trait(first.canonical.to_owned());
-    Demand {
+    TraitRequirement {
         expression: if negated { Expression::Not(Box::new(present)) } else { present },
-        written: written(first.entry),
+        written: format_entry(first.entry),
         optional,
         weight,
         resolved: ResolvedTrait {
@@ -188,16 +192,16 @@ fn settle(first: &Entry<'_>, same: &[&Entry<'_>]) -> Demand {
     }
 }
 
-fn settle_expression(entry: &TraitEntry, equivalences: &Equivalences) -> Result<Demand, Contradiction> {
+fn resolve_expression(entry: &TraitEntry, equivalences: &Equivalences) -> Result<TraitRequirement, Contradiction> {
     let expression = Expression::of(entry, equivalences);
     let optional = entry.is_optional();
     if !optional && expression.constancy() == Constancy::Never {
-        return Err(Contradiction::Impossible { written: written(entry) });
+        return Err(Contradiction::Impossible { written: format_entry(entry) });
     }
     let weight = entry.weight.unwrap_or(1);
-    Ok(Demand {
+    Ok(TraitRequirement {
         expression,
-        written: written(entry),
+        written: format_entry(entry),
         optional,
         weight,
         resolved: ResolvedTrait {
@@ -210,7 +214,7 @@ fn settle_expression(entry: &TraitEntry, equivalences: &Equivalences) -> Result<
     })
 }
 
-/// Retain beats WhenIdle, the longest grace counts.
+/// Merges the Purposes' retention settings: `Retain` overrides `WhenIdle`, and the longest grace period wins.
 pub(crate) fn retention<'a>(purposes: impl Iterator<Item = &'a PurposeSpec>) -> (DeletionPolicy, String) {
     let mut policy = DeletionPolicy::WhenIdle;
     let mut longest: Option<(Duration, &str)> = None;
@@ -220,7 +224,7 @@ pub(crate) fn retention<'a>(purposes: impl Iterator<Item = &'a PurposeSpec>) -> 
         }
         let text = purpose.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE);
         if let Ok(grace) = text.parse::<Duration>()
-            && longest.is_none_or(|(have, _)| grace > have)
+            && longest.is_none_or(|(current, _)| grace > current)
         {
             longest = Some((grace, text));
         }
@@ -229,7 +233,7 @@ pub(crate) fn retention<'a>(purposes: impl Iterator<Item = &'a PurposeSpec>) -> 
 }
 
 impl Aggregated {
-    /// The request as its Grant keeps it.
+    /// Returns the form that is stored in the Grant.
     pub fn resolved(&self, purposes: &[String]) -> ResolvedRequest {
         ResolvedRequest {
             purposes: purposes.to_vec(),
@@ -275,19 +279,19 @@ mod tests {
         };
         let result = aggregate(&spec, &[("A", &a), ("B", &b)], &Equivalences::default()).expect("no contradiction");
         let demand = &result.demands[0].resolved;
-        let word = match (demand.optional, demand.negated) {
+        let summary = match (demand.optional, demand.negated) {
             (false, false) => "required",
             (true, false) => "preferred",
             (false, true) => "required absent",
             (true, true) => "preferred absent",
         };
-        assert_eq!(word, expect);
+        assert_eq!(summary, expect);
         assert_eq!(result.demands.len(), 1);
         assert_eq!(result.overridden, overridden);
     }
 
     #[test]
-    fn entries_for_one_trait_are_settled_by_precedence_and_optional_is_anded_among_winners() {
+    fn merges_entries_by_precedence() {
         check(&["w optional"], &["w"], &[], "required", &[]);
         check(&["w"], &["not w optional"], &[], "required", &[]);
         check(&["w optional"], &["not w"], &[], "preferred", &["w: purpose B requires its absence"]);
@@ -297,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn equivalent_traits_are_one_and_contradict_each_other_within_a_request() {
+    fn equivalent_traits_merge_or_conflict() {
         let lists = [["v".to_owned(), "w".to_owned()]];
         let same = Equivalences::of(lists.iter().map(<[String; 2]>::as_slice));
         let spec = |entries: &[&str]| ClusterRequestSpec {
@@ -314,28 +318,29 @@ mod tests {
         let never = TraitEntry { xor: Some(vec![entry("v"), entry("w")]), ..TraitEntry::default() };
         let spec = ClusterRequestSpec { traits: vec![never.clone()], ..ClusterRequestSpec::default() };
         assert_eq!(aggregate(&spec, &[], &same), Err(Contradiction::Impossible { written: "xor(v, w)".into() }));
-        let wish = TraitEntry { optional: Some(true), ..never };
-        let spec = ClusterRequestSpec { traits: vec![wish], ..ClusterRequestSpec::default() };
-        assert!(aggregate(&spec, &[], &same).is_ok(), "a wish that never holds denies nothing");
+        let preference = TraitEntry { optional: Some(true), ..never };
+        let spec = ClusterRequestSpec { traits: vec![preference], ..ClusterRequestSpec::default() };
+        assert!(aggregate(&spec, &[], &same).is_ok(), "an unsatisfiable preference is not an error");
     }
 
     #[test]
-    fn dedicated_is_the_requests_word_or_any_purposes() {
-        let (shared, own) = (PurposeSpec::default(), PurposeSpec { dedicated: Some(true), ..PurposeSpec::default() });
-        for (word, purposes, expect) in [
+    fn request_overrides_dedicated_setting_of_purposes() {
+        let (shared, dedicated_purpose) =
+            (PurposeSpec::default(), PurposeSpec { dedicated: Some(true), ..PurposeSpec::default() });
+        for (requested, purposes, expect) in [
             (None, vec![("s", &shared)], false),
-            (None, vec![("s", &shared), ("d", &own)], true),
-            (Some(false), vec![("d", &own)], false),
+            (None, vec![("s", &shared), ("d", &dedicated_purpose)], true),
+            (Some(false), vec![("d", &dedicated_purpose)], false),
             (Some(true), vec![("s", &shared)], true),
         ] {
-            let spec = ClusterRequestSpec { dedicated: word, ..ClusterRequestSpec::default() };
+            let spec = ClusterRequestSpec { dedicated: requested, ..ClusterRequestSpec::default() };
             let result = aggregate(&spec, &purposes, &Equivalences::default()).expect("no contradiction");
-            assert_eq!(result.dedicated, expect, "{word:?} {purposes:?}");
+            assert_eq!(result.dedicated, expect, "{requested:?} {purposes:?}");
         }
     }
 
     #[test]
-    fn retain_beats_when_idle_and_the_longest_grace_counts() {
+    fn retain_and_longest_grace_win() {
         let with = |policy, grace: Option<&str>| PurposeSpec {
             deletion_policy: policy,
             idle_grace: grace.map(str::to_owned),

@@ -1,5 +1,6 @@
-//! What a request is bound to, by its Grant, by the tenants of Clusters and by what the platform noted in it. What is
-//! decided for one request, for several at once and in dry runs all begins here, so that they say the same.
+//! Determines a request's binding from its Grant, the Clusters' tenants and its annotations.
+//!
+//! Single decisions, batches and dry runs all start here, so they agree.
 
 use allotment_api::names;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
@@ -10,30 +11,27 @@ use super::snapshot::Snapshot;
 use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
-/// How long the Cluster of a young Grant may be unseen before it counts as gone.
-const UNSEEN_CLUSTER_SECS: i64 = 60;
+/// How long the Cluster of a new Grant can be missing from the cache before it is considered deleted.
+const CLUSTER_CACHE_TIMEOUT_SECS: i64 = 60;
 
-/// What a request is bound to.
+/// The binding state of a request.
 pub(crate) enum Binding<'a> {
-    /// Nothing: a Cluster is chosen for it.
+    /// The request needs scheduling.
     None,
-    /// It has room on this Cluster and no Grant yet.
-    Room { cluster: &'a ObjectKey },
-    /// It has a Grant of this Cluster, which has it among its tenants.
+    /// The request is a tenant of this Cluster but has no Grant yet.
+    Reserved { cluster: &'a ObjectKey },
+    /// The request has a Grant and is a tenant of the Grant's Cluster.
     Granted { grant: &'a ClusterRequestGrant, bound: ObjectKey, cluster: &'a Cluster },
-    /// The Cluster of its young Grant was not seen yet; until then it may be.
+    /// The Grant is new and its Cluster is not cached yet. `until` is the deadline in Unix seconds.
     Unseen { bound: ObjectKey, until: i64 },
-    /// The Cluster that it was on is gone, and its Grant tells of it.
+    /// The request has a Grant, but its Cluster was deleted.
     Lost { grant: &'a ClusterRequestGrant, bound: ObjectKey },
-    /// No Cluster is chosen for it while this is in the way.
-    Blocked {
-        /// For people.
-        message: String,
-    },
+    /// The request cannot be scheduled, for the reason in `message`.
+    Blocked { message: String },
 }
 
 impl<'a> Binding<'a> {
-    /// What that request is bound to. One without a UID, or without a name, is not there yet.
+    /// Returns the request's binding. A request without a UID or name is treated as not yet created.
     pub(crate) fn of(snapshot: &'a Snapshot, request: &ClusterRequest, now: Timestamp) -> Binding<'a> {
         let uid = request.metadata.uid.as_deref();
         let grant = request.metadata.name.as_ref().and_then(|_| snapshot.grants.get(&ObjectKey::of(&request.metadata)));
@@ -41,18 +39,21 @@ impl<'a> Binding<'a> {
             return match uid.filter(|uid| grant.spec.request_uid == *uid) {
                 Some(uid) => granted(snapshot, request, uid, grant, now),
                 None => Binding::Blocked {
-                    message: "a ClusterRequestGrant of this name belongs to another request and has to go first"
-                        .to_owned(),
+                    message:
+                        "a ClusterRequestGrant with the same name belongs to another request; scheduling continues \
+                     after that Grant is deleted"
+                            .to_owned(),
                 },
             };
         }
         let tenancy = uid.and_then(|uid| snapshot.tenancies.get(uid)).and_then(|clusters| clusters.first());
         match tenancy {
-            Some(cluster) => Binding::Room { cluster },
+            Some(cluster) => Binding::Reserved { cluster },
             None if annotation(&request.metadata, names::LOST_CLUSTER).is_some() => {
                 let bound = bound_to(request).unwrap_or_default();
                 let message = format!(
-                    "Cluster {bound} is gone, and so is the Grant of it; delete and re-create the request to get another"
+                    "Cluster {bound} and the ClusterRequestGrant were deleted; delete and re-create the request \
+                     to get a new Cluster"
                 );
                 Binding::Blocked { message }
             }
@@ -70,25 +71,27 @@ fn granted<'a>(
 ) -> Binding<'a> {
     let reference = &grant.spec.cluster_ref;
     let bound = ObjectKey::new(reference.namespace.clone(), reference.name.clone());
-    let there = snapshot.clusters.get(&bound);
-    if let Some(cluster) = there.filter(|cluster| cluster.metadata.uid.as_deref() == Some(reference.uid.as_str())) {
+    let cached = snapshot.clusters.get(&bound);
+    if let Some(cluster) = cached.filter(|cluster| cluster.metadata.uid.as_deref() == Some(reference.uid.as_str())) {
         if tenant_of(cluster, uid).is_some() {
             return Binding::Granted { grant, bound, cluster };
         }
-        let message = format!("the ClusterRequestGrant names Cluster {bound}, which has no record of this request");
+        let message = format!("the ClusterRequestGrant refers to Cluster {bound}, which has no record of this request");
         return Binding::Blocked { message };
     }
-    // A Grant by itself proves nothing, and the record went with the Cluster: what the platform noted in the request
-    // tells whether the request ever was there.
+    // A Grant can be forged, and the tenant record was deleted with the Cluster. Only the platform's annotation on the
+    // request proves that the request was bound to it.
     if bound_to(request).as_ref() != Some(&bound) {
         let message = format!(
-            "the ClusterRequestGrant names Cluster {bound}, which is gone and never had this request; delete the Grant"
+            "the ClusterRequestGrant refers to Cluster {bound}, which does not exist and was never assigned to \
+             this request; delete the Grant"
         );
         return Binding::Blocked { message };
     }
-    let young = grant.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second() + UNSEEN_CLUSTER_SECS);
-    let unseen = !snapshot.is_gone(&reference.uid);
-    match young.filter(|until| unseen && now.as_second() < *until) {
+    let deadline =
+        grant.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second() + CLUSTER_CACHE_TIMEOUT_SECS);
+    let unseen = !snapshot.is_deleted(&reference.uid);
+    match deadline.filter(|until| unseen && now.as_second() < *until) {
         Some(until) => Binding::Unseen { bound, until },
         None => Binding::Lost { grant, bound },
     }

@@ -1,4 +1,4 @@
-//! One Cluster: what it follows its Purposes in, when it goes, and what its status says.
+//! The lifecycle of a Cluster: settings inherited from its Purposes, idle cleanup, deletion and status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +13,11 @@ use serde_json::json;
 use super::aggregate::{DEFAULT_IDLE_GRACE, retention};
 use super::new_cluster::ceilings;
 use super::plan::{ClusterPlan, ConfirmAbsent};
-use super::request::{note_lost, release_write, room, tenant_of, to_value};
+use super::request::{mark_lost, patch_tenants, release_write, tenant_of, to_value};
 use super::snapshot::{Snapshot, is_provisioned, tenant_key};
 use super::spares;
-use crate::access::{standing_by_provider, strike_leftovers};
-use crate::conditions::{Said, find, is_true, put};
+use crate::access::{provider_leftovers, prune_leftovers};
+use crate::conditions::{DesiredCondition, find, is_true, set};
 use crate::metadata::{
     add_finalizer, annotate, annotation, has_finalizer, is_forced, remove_finalizer, remove_finalizers, whole_seconds,
 };
@@ -25,52 +25,54 @@ use crate::write::{
     Body, Kind, ObjectKey, Write, merge_diff, preconditions, without_nulls, write_status as write_status_of,
 };
 
-/// How many users a message names before it counts the rest.
-const MOST_NAMED: usize = 10;
-/// How often it is told of a Cluster that a newer generation of it was seen, where that is all there is to tell.
-const SEEN_EVERY_SECS: i64 = 1;
+/// Maximum number of objects that a message lists by name.
+const MAX_LISTED_NAMES: usize = 10;
+/// Minimum interval between status writes that change only `observedGeneration`.
+const GENERATION_UPDATE_INTERVAL_SECS: i64 = 1;
 
-/// The next write for a Cluster.
+/// Returns the next write for a Cluster.
 pub fn decide_cluster(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> ClusterPlan {
     let Some(cluster) = snapshot.clusters.get(key) else { return ClusterPlan::Done { again: None } };
     if let Some(plan) = release_orphan(snapshot, key, cluster) {
         return plan;
     }
     if cluster.metadata.deletion_timestamp.is_some() {
-        return decide_deletion(snapshot, cluster, &users(snapshot, cluster), now);
+        return decide_deletion(snapshot, cluster, &dependents(snapshot, cluster), now);
     }
     if let Some(write) = add_finalizer(Kind::Cluster, &cluster.metadata, names::CLUSTER_FINALIZER) {
         return ClusterPlan::AddFinalizer(write);
     }
-    if let Some(write) = follow_purposes(snapshot, cluster) {
+    if let Some(write) = inherit_from_purposes(snapshot, cluster) {
         return ClusterPlan::FollowPurposes(write);
     }
     match decide_idle(snapshot, cluster, !is_used(snapshot, cluster), now) {
-        // Who uses it is told only while it is being deleted.
-        ClusterPlan::Done { again } => tell(snapshot, cluster, &BTreeSet::new(), now, again),
+        // The status lists dependents only while the Cluster is terminating.
+        ClusterPlan::Done { again } => decide_status(snapshot, cluster, &BTreeSet::new(), now, again),
         plan => plan,
     }
 }
 
-/// What the status says: of what is left over first, as far as that is the provider's to remove.
-fn tell(
+/// Plans the status update. Provider-managed leftovers that have ended are pruned first.
+fn decide_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
-    users: &BTreeSet<String>,
+    dependents: &BTreeSet<String>,
     now: Timestamp,
     again: Option<Timestamp>,
 ) -> ClusterPlan {
-    let Some((standing, ends)) = standing_by_provider(snapshot, cluster, now) else {
-        return write_status(snapshot, cluster, users, now, again);
+    let Some((remaining, deadline)) = provider_leftovers(snapshot, cluster, now) else {
+        return write_status(snapshot, cluster, dependents, now, again);
     };
-    match strike_leftovers(cluster, &standing) {
+    match prune_leftovers(cluster, &remaining) {
         Some(write) => ClusterPlan::WriteStatus(write),
-        None => write_status(snapshot, cluster, users, now, again.into_iter().chain(ends).min()),
+        None => write_status(snapshot, cluster, dependents, now, again.into_iter().chain(deadline).min()),
     }
 }
 
-/// Drops the entries of released tenants whose prefixes no name begins with any more. `free` holds the
-/// prefixes of which this was observed inside the Cluster. A dedicated Cluster keeps its entry for ever.
+/// Returns a write that drops released tenants whose prefixes are no longer in use.
+///
+/// `free` holds the prefixes that no object in the target cluster uses. A dedicated Cluster keeps its tenant record
+/// permanently.
 pub fn end_quarantine(cluster: &Cluster, free: &BTreeSet<String>) -> Option<Write> {
     let kept: Vec<_> = cluster
         .spec
@@ -78,25 +80,25 @@ pub fn end_quarantine(cluster: &Cluster, free: &BTreeSet<String>) -> Option<Writ
         .iter()
         .filter(|tenant| !tenant.released || cluster.spec.dedicated != Some(false) || !free.contains(&tenant.prefix))
         .collect();
-    (kept.len() < cluster.spec.tenants.len()).then(|| room(&cluster.metadata, &kept, None))
+    (kept.len() < cluster.spec.tenants.len()).then(|| patch_tenants(&cluster.metadata, &kept, None))
 }
 
-/// Notes that no name of the Cluster's own begins with the prefix of that request, as was observed inside: accounts are kept to
-/// it from now on. Nothing where that is noted.
-pub(crate) fn note_seen(cluster: &Cluster, request_uid: &str) -> Option<Write> {
+/// Returns a write that records that no foreign object in the target cluster uses the tenant's prefix. The prefix is
+/// enforced from then on. Returns `None` if this is already recorded.
+pub(crate) fn mark_prefix_verified(cluster: &Cluster, request_uid: &str) -> Option<Write> {
     let mut tenants = cluster.spec.tenants.clone();
     let tenant = tenants.iter_mut().find(|tenant| tenant.request_uid == request_uid && tenant.unseen)?;
     tenant.unseen = false;
-    Some(room(&cluster.metadata, &tenants.iter().collect::<Vec<_>>(), None))
+    Some(patch_tenants(&cluster.metadata, &tenants.iter().collect::<Vec<_>>(), None))
 }
 
-/// The prefixes of released tenants, to be looked for inside the Cluster.
+/// Returns the prefixes of released tenants, which the caller should scan the target cluster for.
 pub fn quarantined(cluster: &Cluster) -> BTreeSet<String> {
     let released = cluster.spec.tenants.iter().filter(|tenant| tenant.released);
     released.filter(|_| cluster.spec.dedicated == Some(false)).map(|tenant| tenant.prefix.clone()).collect()
 }
 
-/// A tenant whose request and Grant are both gone gives its room back.
+/// Releases a tenant whose request and Grant were both deleted.
 fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Option<ClusterPlan> {
     let uid = snapshot.orphans.get(key)?.first()?;
     let orphan = tenant_of(cluster, uid)?;
@@ -106,14 +108,14 @@ fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Op
     })
 }
 
-/// Whether anybody uses a Cluster: has room on it, or lives in it.
+/// Returns whether the Cluster has an active tenant or AccessRequest.
 fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     snapshot.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
 
-/// Who uses a Cluster: `namespace/name` of each tenant and of each live access.
-fn users(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<String> {
+/// Returns the Cluster's active tenants and AccessRequests, as `Kind namespace/name`.
+fn dependents(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<String> {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
     let tenants = tenants.map(|tenant| format!("ClusterRequest {}", tenant_key(tenant)));
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
@@ -121,85 +123,103 @@ fn users(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<String> {
     tenants.chain(access.map(|key| format!("AccessRequest {key}"))).collect()
 }
 
-fn decide_deletion(snapshot: &Snapshot, cluster: &Cluster, users: &BTreeSet<String>, now: Timestamp) -> ClusterPlan {
+fn decide_deletion(
+    snapshot: &Snapshot,
+    cluster: &Cluster,
+    dependents: &BTreeSet<String>,
+    now: Timestamp,
+) -> ClusterPlan {
     if is_forced(&cluster.metadata)
-        && let Some(write) = note_losers(snapshot, cluster)
+        && let Some(write) = mark_next_tenant_lost(snapshot, cluster)
     {
         return ClusterPlan::NoteLost(write);
     }
     let metadata = &cluster.metadata;
     if is_forced(metadata) {
-        let silent = silent_holders(snapshot, cluster);
-        let finalizers: Vec<&str> =
-            [names::CLUSTER_FINALIZER].into_iter().chain(silent.iter().map(|held| held.0)).collect();
+        let unavailable = unavailable_providers(snapshot, cluster);
+        let finalizers: Vec<&str> = [names::CLUSTER_FINALIZER]
+            .into_iter()
+            .chain(unavailable.iter().map(|(finalizer, ..)| *finalizer))
+            .collect();
         if let Some(write) = remove_finalizers(Kind::Cluster, metadata, &finalizers) {
-            let held = has_finalizer(metadata, names::CLUSTER_FINALIZER);
-            return ClusterPlan::RemoveFinalizer { write, told: lost_by_force(cluster, users, held, &silent) };
+            let has_platform_finalizer = has_finalizer(metadata, names::CLUSTER_FINALIZER);
+            return ClusterPlan::RemoveFinalizer {
+                write,
+                told: force_deletion_message(cluster, dependents, has_platform_finalizer, &unavailable),
+            };
         }
-    } else if users.is_empty()
+    } else if dependents.is_empty()
         && let Some(write) = remove_finalizer(Kind::Cluster, metadata, names::CLUSTER_FINALIZER)
     {
         return ClusterPlan::RemoveFinalizer { write, told: None };
     }
-    tell(snapshot, cluster, users, now, None)
+    decide_status(snapshot, cluster, dependents, now, None)
 }
 
-/// The finalizers of providers of other processes that are not there to act, each with the provider and why it is not.
-/// One that lives takes away what it made, by force too, and lets go itself.
-fn silent_holders<'a>(snapshot: &Snapshot, cluster: &'a Cluster) -> Vec<(&'a str, &'a str, String)> {
-    let held = cluster.metadata.finalizers.iter().flatten();
-    let held = held.filter_map(|held| Some((held.as_str(), held.strip_prefix(names::OUTSIDE_FINALIZER_PREFIX)?)));
-    held.filter_map(|(held, name)| Some((held, name, why_silent(snapshot, name)?))).collect()
+/// Returns `(finalizer, provider, cause)` for each unavailable external provider with a finalizer on the Cluster.
+///
+/// An available provider cleans up and removes its own finalizer, even during a forced deletion.
+fn unavailable_providers<'a>(snapshot: &Snapshot, cluster: &'a Cluster) -> Vec<(&'a str, &'a str, String)> {
+    let finalizers = cluster.metadata.finalizers.iter().flatten();
+    let external =
+        finalizers.filter_map(|name| Some((name.as_str(), name.strip_prefix(names::OUTSIDE_FINALIZER_PREFIX)?)));
+    external.filter_map(|(finalizer, name)| Some((finalizer, name, unavailability(snapshot, name)?))).collect()
 }
 
-/// Why a provider is not there to act; `None` where it is, be it to its end.
-fn why_silent(snapshot: &Snapshot, provider: &str) -> Option<String> {
-    let Some(provider) = snapshot.providers.get(provider) else { return Some("is gone".to_owned()) };
+/// Describes why a provider is unavailable. Returns `None` if it is running, even while it terminates.
+fn unavailability(snapshot: &Snapshot, provider: &str) -> Option<String> {
+    let Some(provider) = snapshot.providers.get(provider) else { return Some("does not exist".to_owned()) };
     let status = provider.status.as_ref()?;
-    let acts = status.ready || status.reason == ProviderReason::Deleting.as_str();
-    (!acts).then(|| format!("is not ready ({})", status.reason))
+    let running = status.ready || status.reason == ProviderReason::Deleting.as_str();
+    (!running).then(|| format!("is not ready ({})", status.reason))
 }
 
-/// What an Event says of a Cluster that goes by force: who loses it, as long as the platform `held` it, and what may be left.
-fn lost_by_force(
+/// Builds the Event message for a forced deletion: the dependents that lose the Cluster and the resources that may
+/// remain.
+fn force_deletion_message(
     cluster: &Cluster,
-    users: &BTreeSet<String>,
-    held: bool,
-    silent: &[(&str, &str, String)],
+    dependents: &BTreeSet<String>,
+    has_platform_finalizer: bool,
+    unavailable: &[(&str, &str, String)],
 ) -> Option<String> {
-    let lost = (held && !users.is_empty())
-        .then(|| format!("{} lost it; credentials may work until it is gone", named(users.iter().cloned())));
-    let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let left = silent.iter().map(|(_, name, why)| {
+    let lost = (has_platform_finalizer && !dependents.is_empty()).then(|| {
         format!(
-            "what ClusterProvider {name:?} made for it, profile {:?}, UID {uid}, may be left, as that {why}: look there \
-             and remove it by hand",
+            "it was still in use by {}; credentials may keep working until the cluster is removed",
+            list_names(dependents.iter().cloned())
+        )
+    });
+    let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
+    let leftovers = unavailable.iter().map(|(_, name, cause)| {
+        format!(
+            "ClusterProvider {name:?} {cause}, so its resources for this Cluster (profile {:?}, UID {uid}) may be \
+             left behind; remove them manually",
             cluster.spec.cluster_provider_ref.profile
         )
     });
-    let told: Vec<String> = lost.into_iter().chain(left).collect();
-    (!told.is_empty()).then(|| format!("deleted by force: {}", told.join("; ")))
+    let parts: Vec<String> = lost.into_iter().chain(leftovers).collect();
+    (!parts.is_empty()).then(|| format!("force-deleted: {}", parts.join("; ")))
 }
 
-/// The next tenant that has to know that it loses the Cluster: what else tells of it, the Grant, may go before the
-/// request does.
-fn note_losers(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
+/// Returns a write that marks the next tenant's request as having lost this Cluster. The Grant is not enough, because
+/// it can be deleted before the request.
+fn mark_next_tenant_lost(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let live = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
     let requests = live.filter_map(|tenant| {
         let request = snapshot.requests.get(&tenant_key(tenant))?;
         (request.metadata.uid.as_deref() == Some(tenant.request_uid.as_str())).then_some(request)
     });
-    requests.filter_map(|request| note_lost(request, uid)).next()
+    requests.filter_map(|request| mark_lost(request, uid)).next()
 }
 
-/// `deletionPolicy`, `idleGrace` and `ceilings` follow the Purposes. Of a Cluster written by hand only
-/// the ceilings do: it has no policy and never goes by itself. While a Purpose is missing, the policy
-/// stays as it was, since nobody knows what that Purpose said.
-fn follow_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
+/// Copies `deletionPolicy`, `idleGrace` and `ceilings` from the Purposes.
+///
+/// A manually created Cluster inherits only the ceilings and is never deleted automatically. While a Purpose is
+/// missing, its settings are unknown and the deletion policy is left unchanged.
+fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
     let spec = &cluster.spec;
     let purposes: Option<Vec<&PurposeSpec>> = spec.purposes.iter().map(|name| snapshot.purpose(name)).collect();
-    // What follows, without the tenants, who are many.
+    // Compare only the inherited fields, to avoid cloning the long tenant list.
     let old = ClusterSpec {
         deletion_policy: spec.deletion_policy,
         idle_grace: spec.idle_grace.clone(),
@@ -219,8 +239,9 @@ fn follow_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
     })
 }
 
-/// Idle, then draining, then deleted; a spare that `warm` does not keep goes whatever the policy. Each step
-/// is a compare-and-swap of the Cluster, as taking room is, so that nobody gets room on one that goes.
+/// Moves an unused Cluster from idle to draining to deleted. Surplus spares are deleted regardless of the policy.
+///
+/// Each step is a conditional write, like adding a tenant, so no request can join a Cluster that is being removed.
 fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timestamp) -> ClusterPlan {
     let metadata = &cluster.metadata;
     let marks = [names::IDLE_SINCE, names::DRAINING];
@@ -232,10 +253,10 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
         let removed: BTreeMap<&str, Option<String>> =
             marks.into_iter().filter(|mark| annotation(metadata, mark).is_some()).map(|mark| (mark, None)).collect();
         return match removed.is_empty() {
-            // A spare that is never healthy is no use any more then.
-            true => {
-                ClusterPlan::Done { again: snapshot.becomes_overdue(cluster).filter(|_| spares::is_spare(cluster)) }
-            }
+            // Requeue at the provisioning deadline, when a spare that never became healthy stops counting.
+            true => ClusterPlan::Done {
+                again: snapshot.provisioning_deadline(cluster).filter(|_| spares::is_spare(cluster)),
+            },
             false => ClusterPlan::MarkUsed(annotate(Kind::Cluster, metadata, &removed)),
         };
     }
@@ -245,9 +266,9 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
     let Some(since) = since else { return ClusterPlan::MarkIdle(mark(names::IDLE_SINCE)) };
     let grace = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE).parse::<Duration>();
     let grace = grace.unwrap_or(Duration::from_secs(300)).as_nanos().max(0);
-    let ends = since.saturating_add(SignedDuration::from_nanos(grace)).unwrap_or(Timestamp::MAX);
-    if now < ends {
-        return ClusterPlan::Done { again: Some(ends) };
+    let deadline = since.saturating_add(SignedDuration::from_nanos(grace)).unwrap_or(Timestamp::MAX);
+    if now < deadline {
+        return ClusterPlan::Done { again: Some(deadline) };
     }
     if annotation(metadata, names::DRAINING).is_none() {
         return ClusterPlan::MarkDraining(mark(names::DRAINING));
@@ -263,123 +284,131 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
 fn write_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
-    users: &BTreeSet<String>,
+    dependents: &BTreeSet<String>,
     now: Timestamp,
     again: Option<Timestamp>,
 ) -> ClusterPlan {
     let old = cluster.status.clone().unwrap_or_default();
-    let mut new = desired_status(snapshot, cluster, &old, users, now);
+    let mut new = desired_status(snapshot, cluster, &old, dependents, now);
     if new == old {
         return ClusterPlan::Done { again };
     }
-    if let Some(due) = seen_lately(&old, &new).filter(|due| now < *due) {
-        return ClusterPlan::Done { again: Some(again.map_or(due, |again| again.min(due))) };
+    if let Some(next_write) = throttled_until(&old, &new).filter(|next_write| now < *next_write) {
+        return ClusterPlan::Done { again: Some(again.map_or(next_write, |again| again.min(next_write))) };
     }
     new.last_reconcile_time = Some(Time(whole_seconds(now)));
-    let ours: Vec<_> = OURS.iter().filter_map(|kind| find(&new.conditions, *kind)).collect();
-    let own = json!({
+    let platform_conditions: Vec<_> =
+        PLATFORM_CONDITIONS.iter().filter_map(|kind| find(&new.conditions, *kind)).collect();
+    let owned = json!({
         "observedGeneration": new.observed_generation, "lastReconcileTime": new.last_reconcile_time,
-        "conditions": ours,
+        "conditions": platform_conditions,
     });
-    match write_status_of(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(own)) {
+    match write_status_of(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(owned)) {
         Some(write) => ClusterPlan::WriteStatus(write),
         None => ClusterPlan::Done { again },
     }
 }
 
-/// When it is told that a newer generation was seen, where nothing else is to be told: tenants come by the hundred, and
-/// a write for each would cost more than they do.
-fn seen_lately(old: &ClusterStatus, new: &ClusterStatus) -> Option<Timestamp> {
-    let mut same = new.clone();
-    same.observed_generation = old.observed_generation;
-    for (condition, was) in same.conditions.iter_mut().zip(&old.conditions) {
-        condition.observed_generation = was.observed_generation;
+/// Returns the earliest time to write a status that changes only `observedGeneration`, or `None` for other changes.
+///
+/// Every new tenant bumps the generation, and a status write for each would cost more than scheduling it.
+fn throttled_until(old: &ClusterStatus, new: &ClusterStatus) -> Option<Timestamp> {
+    let mut normalized = new.clone();
+    normalized.observed_generation = old.observed_generation;
+    for (condition, previous) in normalized.conditions.iter_mut().zip(&old.conditions) {
+        condition.observed_generation = previous.observed_generation;
     }
-    let told = old.last_reconcile_time.as_ref().filter(|_| same == *old)?;
-    told.0.checked_add(SignedDuration::from_secs(SEEN_EVERY_SECS)).ok()
+    let last_write = old.last_reconcile_time.as_ref().filter(|_| normalized == *old)?;
+    last_write.0.checked_add(SignedDuration::from_secs(GENERATION_UPDATE_INTERVAL_SECS)).ok()
 }
 
-/// The conditions that the platform sets; others are the provider's.
-const OURS: [ConditionType; 4] =
+/// The conditions that the platform owns. The provider owns all others.
+const PLATFORM_CONDITIONS: [ConditionType; 4] =
     [ConditionType::Provisioned, ConditionType::Withdrawn, ConditionType::DeletionBlocked, ConditionType::Ready];
 
-/// The platform's part of the status; the provider's is kept as it is.
+/// Computes the platform's part of the status and preserves the provider's part.
 fn desired_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
     old: &ClusterStatus,
-    users: &BTreeSet<String>,
+    dependents: &BTreeSet<String>,
     now: Timestamp,
 ) -> ClusterStatus {
-    let said = [
+    let desired = [
         provisioned(cluster),
         withdrawn(snapshot, cluster),
-        deletion_blocked(snapshot, cluster, users),
+        deletion_blocked(snapshot, cluster, dependents),
         ready(cluster, old),
     ];
     let generation = cluster.metadata.generation;
-    // Each in its place: where that is, the server decides, which merges what two controllers apply.
+    // Keep the stored order, which the API server determines when it merges both controllers' applies.
     let mut conditions = old.conditions.clone();
-    for said in &said {
-        put(&mut conditions, said.written(&old.conditions, generation, now));
+    for condition in &desired {
+        set(&mut conditions, condition.to_condition(&old.conditions, generation, now));
     }
     ClusterStatus { observed_generation: generation, conditions, ..old.clone() }
 }
 
-fn provisioned(cluster: &Cluster) -> Said {
+fn provisioned(cluster: &Cluster) -> DesiredCondition {
     match is_provisioned(cluster) {
         true => {
             let reason = ClusterConditionReason::WasHealthy.as_str();
-            Said::new(ConditionType::Provisioned, true, reason, "the Cluster was healthy at least once")
+            DesiredCondition::new(
+                ConditionType::Provisioned,
+                true,
+                reason,
+                "the Cluster has been healthy at least once",
+            )
         }
         false => {
             let reason = ClusterConditionReason::NotReported.as_str();
-            Said::new(ConditionType::Provisioned, false, reason, "the Cluster was never healthy yet")
+            DesiredCondition::new(ConditionType::Provisioned, false, reason, "the Cluster has not become healthy yet")
         }
     }
 }
 
-fn withdrawn(snapshot: &Snapshot, cluster: &Cluster) -> Said {
+fn withdrawn(snapshot: &Snapshot, cluster: &Cluster) -> DesiredCondition {
     let reference = &cluster.spec.cluster_provider_ref;
     let (name, profile) = (&reference.name, &reference.profile);
     let (status, reason, message) = if snapshot.profile_of(cluster).is_some() {
         (false, ClusterConditionReason::Published, format!("ClusterProvider {name:?} publishes profile {profile:?}"))
     } else if snapshot.providers.contains_key(name) {
-        let message =
-            format!("ClusterProvider {name:?} does not publish profile {profile:?}; nothing new is placed here");
+        let message = format!(
+            "ClusterProvider {name:?} does not publish profile {profile:?}; the Cluster accepts no new requests"
+        );
         (true, ClusterConditionReason::ProfileNotPublished, message)
     } else {
-        let message = format!("there is no ClusterProvider {name:?}; nothing new is placed here");
+        let message = format!("ClusterProvider {name:?} does not exist; the Cluster accepts no new requests");
         (true, ClusterConditionReason::ProviderNotFound, message)
     };
-    Said::new(ConditionType::Withdrawn, status, reason.as_str(), message)
+    DesiredCondition::new(ConditionType::Withdrawn, status, reason.as_str(), message)
 }
 
-fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, users: &BTreeSet<String>) -> Said {
-    let said = |status, reason: ClusterConditionReason, message: String| {
-        Said::new(ConditionType::DeletionBlocked, status, reason.as_str(), message)
+fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet<String>) -> DesiredCondition {
+    let condition = |status, reason: ClusterConditionReason, message: String| {
+        DesiredCondition::new(ConditionType::DeletionBlocked, status, reason.as_str(), message)
     };
     if cluster.metadata.deletion_timestamp.is_none() {
-        return said(false, ClusterConditionReason::NotDeleting, "the Cluster is not being deleted".to_owned());
+        return condition(false, ClusterConditionReason::NotDeleting, "the Cluster is not being deleted".to_owned());
     }
-    if users.is_empty() {
-        let message = match silent_holders(snapshot, cluster).first() {
-            None => "nothing keeps the Cluster from being deleted".to_owned(),
-            Some((_, name, why)) => format!(
-                "nobody uses the Cluster; it waits for ClusterProvider {name:?}, which {why}. Annotation {}: \"true\" lets \
-                 it go without",
+    if dependents.is_empty() {
+        let message = match unavailable_providers(snapshot, cluster).first() {
+            None => "the Cluster is not in use".to_owned(),
+            Some((_, name, cause)) => format!(
+                "the Cluster is not in use, but deletion is waiting for ClusterProvider {name:?}, which {cause}; \
+                 to skip the provider's cleanup, set the annotation {}=true",
                 names::FORCE_DELETE
             ),
         };
-        return said(false, ClusterConditionReason::NotInUse, message);
+        return condition(false, ClusterConditionReason::NotInUse, message);
     }
-    said(true, ClusterConditionReason::InUse, format!("in use by {}", named(users.iter().cloned())))
+    condition(true, ClusterConditionReason::InUse, format!("in use by {}", list_names(dependents.iter().cloned())))
 }
 
-/// Ten of them by name, then a count.
-pub(crate) fn named(all: impl Iterator<Item = String>) -> String {
+/// Joins up to [`MAX_LISTED_NAMES`] names and appends a count of the rest.
+pub(crate) fn list_names(all: impl Iterator<Item = String>) -> String {
     let mut all = all;
-    let mut text = all.by_ref().take(MOST_NAMED).collect::<Vec<_>>().join(", ");
+    let mut text = all.by_ref().take(MAX_LISTED_NAMES).collect::<Vec<_>>().join(", ");
     let more = all.count();
     if more > 0 {
         text.push_str(&format!(" and {more} more"));
@@ -387,17 +416,21 @@ pub(crate) fn named(all: impl Iterator<Item = String>) -> String {
     text
 }
 
-fn ready(cluster: &Cluster, old: &ClusterStatus) -> Said {
+fn ready(cluster: &Cluster, old: &ClusterStatus) -> DesiredCondition {
     let healthy = find(&old.conditions, ConditionType::ClusterHealthy);
     let (status, reason, message) = match healthy {
         _ if cluster.metadata.deletion_timestamp.is_some() => {
             (Some(false), ClusterConditionReason::Deleting, "the Cluster is being deleted".to_owned())
         }
         Some(_) if is_true(cluster, ConditionType::ClusterHealthy) => {
-            (Some(true), ClusterConditionReason::AllGood, "the Cluster is usable".to_owned())
+            (Some(true), ClusterConditionReason::AllGood, "the Cluster is ready".to_owned())
         }
         Some(condition) => (Some(false), ClusterConditionReason::NotHealthy, condition.message.clone()),
-        None => (None, ClusterConditionReason::NotReported, "the provider has not reported yet".to_owned()),
+        None => (
+            None,
+            ClusterConditionReason::NotReported,
+            "the provider has not reported the Cluster's health yet".to_owned(),
+        ),
     };
-    Said { kind: ConditionType::Ready, status, reason: reason.as_str(), message }
+    DesiredCondition { kind: ConditionType::Ready, status, reason: reason.as_str(), message }
 }

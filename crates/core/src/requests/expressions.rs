@@ -1,17 +1,17 @@
-//! Traits that mean the same, and expressions over traits.
+//! Trait equivalences and boolean expressions over traits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::traits::TraitEntry;
 
-/// Classes of traits that mean the same. Every trait has one canonical name: the least of its class.
+/// Equivalence classes of traits. The lexicographically smallest name of a class is its canonical name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Equivalences {
     canonical: BTreeMap<String, String>,
 }
 
 impl Equivalences {
-    /// Joins lists of traits that mean the same; lists that share a trait are one class.
+    /// Builds the classes from lists of equivalent traits. Lists that share a trait are merged.
     pub fn of<'a>(lists: impl IntoIterator<Item = &'a [String]>) -> Self {
         let mut parent: BTreeMap<&str, &str> = BTreeMap::new();
         fn root<'a>(parent: &BTreeMap<&'a str, &'a str>, mut name: &'a str) -> &'a str {
@@ -23,7 +23,7 @@ impl Equivalences {
         for list in lists {
             for pair in list.windows(2) {
                 let (left, right) = (root(&parent, &pair[0]), root(&parent, &pair[1]));
-                // The lesser name stays the root, so that the canonical name does not depend on order.
+                // The smaller name becomes the root, so the canonical name does not depend on input order.
                 match left.cmp(right) {
                     std::cmp::Ordering::Less => _ = parent.insert(right, left),
                     std::cmp::Ordering::Greater => _ = parent.insert(left, right),
@@ -35,7 +35,7 @@ impl Equivalences {
         Equivalences { canonical }
     }
 
-    /// The canonical name of a trait.
+    /// Returns the canonical name of a trait.
     pub fn canonical<'a>(&'a self, name: &'a str) -> &'a str {
         self.canonical.get(name).map_or(name, String::as_str)
     }
@@ -46,30 +46,29 @@ impl Equivalences {
 pub enum Expression {
     /// A trait is present.
     Trait(String),
-    /// At least one holds.
+    /// At least one operand is true.
     Or(Vec<Expression>),
-    /// All hold.
+    /// All operands are true.
     And(Vec<Expression>),
-    /// Exactly one holds.
+    /// Exactly one operand is true.
     Xor(Vec<Expression>),
-    /// It does not hold.
+    /// The operand is false.
     Not(Box<Expression>),
 }
 
-/// Whether an expression depends on anything.
+/// Whether an expression has a constant value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Constancy {
-    /// It can hold and can fail.
+    /// The value depends on the traits.
     Depends,
-    /// It can never hold.
+    /// The expression is always false.
     Never,
-    /// It always holds.
+    /// The expression is always true.
     Always,
 }
 
 impl Expression {
-    /// The expression that an entry stands for, over canonical names; an entry that is nothing at all
-    /// never holds.
+    /// Converts an entry to an expression over canonical names. An empty entry is always false.
     pub fn of(entry: &TraitEntry, equivalences: &Equivalences) -> Self {
         let list = |entries: &[TraitEntry]| entries.iter().map(|entry| Expression::of(entry, equivalences)).collect();
         if let Some(entries) = &entry.or {
@@ -89,7 +88,7 @@ impl Expression {
         }
     }
 
-    /// Whether it holds where exactly these traits are present.
+    /// Evaluates the expression for a set of traits.
     pub fn holds(&self, present: &BTreeSet<String>) -> bool {
         match self {
             Expression::Trait(name) => present.contains(name),
@@ -100,10 +99,10 @@ impl Expression {
         }
     }
 
-    /// Whether it can hold, and whether it can fail.
+    /// Determines whether the expression is constant.
     ///
-    /// Traits that occur once are independent, so what a part can be follows from its parts; only
-    /// those that occur more often are tried both ways: with at most 32 leaves, at most 16 of them.
+    /// Traits that occur once are independent, so their possible values propagate up the tree. Only repeated traits are
+    /// enumerated. With at most 32 leaves, there are at most 16 of them.
     pub fn constancy(&self) -> Constancy {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         self.count(&mut counts);
@@ -158,7 +157,7 @@ impl Expression {
             }
             Expression::Xor(items) => {
                 let items = all(items);
-                // Which numbers of true items can be reached: none, one, more.
+                // Track which counts of true operands are reachable: none, one or more.
                 let start = (true, false, false);
                 let (none, one, more) = items.iter().fold(start, |(none, one, more), item| {
                     (
@@ -179,10 +178,10 @@ struct Possible {
     fail: bool,
 }
 
-/// An entry as people write it: `x`, `not x`, `or(x, not y)`.
-pub fn written(entry: &TraitEntry) -> String {
+/// Formats an entry for messages: `x`, `not x`, `or(x, not y)`.
+pub fn format_entry(entry: &TraitEntry) -> String {
     let list = |operator: &str, entries: &[TraitEntry]| {
-        let items: Vec<String> = entries.iter().map(written).collect();
+        let items: Vec<String> = entries.iter().map(format_entry).collect();
         format!("{operator}({})", items.join(", "))
     };
     if let Some(entries) = &entry.or {
@@ -192,7 +191,7 @@ pub fn written(entry: &TraitEntry) -> String {
     } else if let Some(entries) = &entry.xor {
         list("xor", entries)
     } else if let Some(inner) = &entry.not {
-        format!("not({})", written(inner))
+        format!("not({})", format_entry(inner))
     } else {
         let key = entry.key().unwrap_or_default();
         if entry.is_negated() { format!("not {key}") } else { key.to_owned() }
@@ -209,22 +208,22 @@ mod tests {
     }
 
     #[test]
-    fn equivalences_that_share_a_trait_are_one_class_whatever_the_order() {
+    fn overlapping_equivalences_merge_in_any_order() {
         let lists = [
             vec!["b".to_owned(), "c".to_owned()],
             vec!["d".to_owned(), "a".to_owned()],
             vec!["c".to_owned(), "d".to_owned()],
         ];
-        let forth = Equivalences::of(lists.iter().map(Vec::as_slice));
-        let back = Equivalences::of(lists.iter().rev().map(Vec::as_slice));
+        let forward = Equivalences::of(lists.iter().map(Vec::as_slice));
+        let backward = Equivalences::of(lists.iter().rev().map(Vec::as_slice));
         for name in ["a", "b", "c", "d"] {
-            assert_eq!((forth.canonical(name), back.canonical(name)), ("a", "a"), "{name}");
+            assert_eq!((forward.canonical(name), backward.canonical(name)), ("a", "a"), "{name}");
         }
-        assert_eq!(forth.canonical("e"), "e");
+        assert_eq!(forward.canonical("e"), "e");
     }
 
     #[test]
-    fn constant_expressions_are_told() {
+    fn detects_constant_expressions() {
         let not = |inner: Expression| Expression::Not(Box::new(inner));
         for (expression, expect) in [
             (Expression::Xor(vec![a("a"), a("a")]), Constancy::Never),
@@ -254,7 +253,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn constancy_is_what_trying_every_assignment_gives(expression in expressions()) {
+        fn constancy_matches_brute_force(expression in expressions()) {
             let names = ["a", "b", "c", "d", "e"];
             let results: BTreeSet<bool> = (0u32..32)
                 .map(|bits| {

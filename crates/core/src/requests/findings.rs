@@ -1,4 +1,6 @@
-//! What each candidate lacks, for people: fewest unmet first, then by name, bounded.
+//! Collects the unmet requirements of scheduling candidates for a request's status.
+//!
+//! Candidates are sorted by their number of unmet requirements, then by name. The list is truncated.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,30 +11,30 @@ use allotment_machinery::json::write_string;
 
 use crate::write::ObjectKey;
 
-/// Most findings in a status: enough to see what would help, small enough for an object.
+/// Maximum number of findings in a status. It shows the closest candidates and keeps the object small.
 pub const MAX_FINDINGS: usize = 32;
 
-/// One unmet requirement: why, and the trait, version or purpose as it was written.
+/// The reason and detail of an unmet requirement, such as the trait, version or Purpose as written.
 pub(crate) type Unmet = (FindingReason, String);
 
-/// Clusters by the text that names them, which findings share with it.
+/// Clusters by `namespace/name`. Findings share these strings instead of copying them.
 pub(crate) type Members = BTreeMap<Arc<str>, ObjectKey>;
 
-/// Candidates that lack the same: a profile by itself, or Clusters of it.
+/// Candidates with the same unmet requirements: either a profile or some of its Clusters.
 #[derive(Debug)]
 struct Group<'a, S> {
-    /// How much each lacks.
+    /// The number of unmet requirements per candidate.
     count: usize,
     provider: &'a str,
     profile: &'a str,
     clusters: Clusters<'a>,
-    /// What tells what it is.
+    /// The input from which the unmet requirements are computed.
     source: S,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Clusters<'a> {
-    /// None: it is the profile by itself.
+    /// The candidate is the profile itself.
     None,
     One(&'a Arc<str>),
     All(&'a Members),
@@ -46,7 +48,7 @@ impl<'a, S> Group<'a, S> {
         }
     }
 
-    /// Its candidates, sorted.
+    /// Returns the candidates in sorted order.
     fn candidates(&self, group: usize) -> impl Iterator<Item = Candidate<'a>> {
         let (profile_itself, one, all) = match self.clusters {
             Clusters::None => (Some(None), None, None),
@@ -59,30 +61,29 @@ impl<'a, S> Group<'a, S> {
     }
 }
 
-/// Of those that lack as much, candidates are sorted as findings are.
+/// A candidate. The field order breaks ties between candidates with equally many unmet requirements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate<'a> {
     provider: &'a str,
     profile: &'a str,
     cluster: Option<&'a Arc<str>>,
-    /// Its place among the groups.
+    /// The index of the candidate's group.
     group: usize,
 }
 
-/// Candidates being collected, with how much they lack. What that is, is found out only of those that are listed: `S`
-/// tells it.
+/// A builder for [`Findings`]. It only counts unmet requirements, and computes them from `S` for the candidates that
+/// are listed.
 #[derive(Debug)]
 pub(crate) struct Candidates<'a, S> {
     groups: Vec<Group<'a, S>>,
 }
 
 impl<'a, S> Candidates<'a, S> {
-    /// None yet, and room for so many groups.
     pub(crate) fn with_capacity(groups: usize) -> Self {
         Candidates { groups: Vec::with_capacity(groups) }
     }
 
-    /// Adds a profile by itself; one that lacks nothing is not listed.
+    /// Adds a profile. Candidates that meet all requirements are skipped.
     pub(crate) fn add_profile(&mut self, provider: &'a str, profile: &'a str, count: usize, source: S) {
         self.add_group(provider, profile, Clusters::None, count, source);
     }
@@ -92,7 +93,7 @@ impl<'a, S> Candidates<'a, S> {
         self.add_group(provider, profile, Clusters::One(cluster), count, source);
     }
 
-    /// Adds Clusters that lack the same.
+    /// Adds Clusters with the same unmet requirements.
     pub(crate) fn add_all(
         &mut self,
         provider: &'a str,
@@ -110,86 +111,86 @@ impl<'a, S> Candidates<'a, S> {
         }
     }
 
-    /// The findings to list. `unmet` tells what the candidates of a group lack, as much as was said when they were added.
+    /// Builds the truncated findings. `unmet` must return as many requirements as the group was added with.
     pub(crate) fn bounded(self, unmet: impl Fn(&S) -> Vec<Unmet>) -> Findings {
         let mut findings = Findings::default();
-        // The group that was listed last, and where what it lacks stands.
+        // The most recently listed group and its index in `findings.mismatches`.
         let mut last: Option<(usize, usize)> = None;
         let mut count = self.groups.iter().map(|group| group.count).min();
-        while let Some(lacking) = count.filter(|_| findings.listed.len() < MAX_FINDINGS) {
-            for candidate in self.first(lacking, MAX_FINDINGS - findings.listed.len()) {
-                let at = match last.filter(|(group, _)| *group == candidate.group) {
-                    Some((_, at)) => at,
+        while let Some(unmet_count) = count.filter(|_| findings.listed.len() < MAX_FINDINGS) {
+            for candidate in self.first(unmet_count, MAX_FINDINGS - findings.listed.len()) {
+                let index = match last.filter(|(group, _)| *group == candidate.group) {
+                    Some((_, index)) => index,
                     None => {
                         let group = &self.groups[candidate.group];
                         let mut unmet = unmet(&group.source);
                         unmet.sort_by(|left, right| (left.0.as_str(), &left.1).cmp(&(right.0.as_str(), &right.1)));
                         let (provider, profile) = (group.provider.to_owned(), group.profile.to_owned());
-                        findings.lacks.push(Lack { provider, profile, unmet });
-                        findings.lacks.len() - 1
+                        findings.mismatches.push(Mismatch { provider, profile, unmet });
+                        findings.mismatches.len() - 1
                     }
                 };
-                last = Some((candidate.group, at));
-                findings.listed.push((at, candidate.cluster.cloned()));
+                last = Some((candidate.group, index));
+                findings.listed.push((index, candidate.cluster.cloned()));
             }
-            count = self.groups.iter().map(|group| group.count).filter(|count| *count > lacking).min();
+            count = self.groups.iter().map(|group| group.count).filter(|count| *count > unmet_count).min();
         }
         let total: usize = self.groups.iter().map(|group| group.len() * group.count).sum();
-        let found: usize = findings.candidates().map(|(lack, _)| lack.unmet.len()).sum();
+        let found: usize = findings.candidates().map(|(mismatch, _)| mismatch.unmet.len()).sum();
         findings.omitted = total - found.min(MAX_FINDINGS);
         findings
     }
 
-    /// The first candidates of those that lack so much, so many at most.
-    fn first(&self, lacking: usize, most: usize) -> Vec<Candidate<'a>> {
-        let mut first: Vec<Candidate<'a>> = Vec::with_capacity(most);
-        for (index, group) in self.groups.iter().enumerate().filter(|(_, group)| group.count == lacking) {
-            // Each group is sorted: the first that comes too late ends it, and who follows the last of all does so to the end.
-            let mut last_of_all = false;
+    /// Returns the first `limit` candidates that have exactly `unmet_count` unmet requirements.
+    fn first(&self, unmet_count: usize, limit: usize) -> Vec<Candidate<'a>> {
+        let mut first: Vec<Candidate<'a>> = Vec::with_capacity(limit);
+        for (index, group) in self.groups.iter().enumerate().filter(|(_, group)| group.count == unmet_count) {
+            // Groups are sorted. Once a candidate sorts after all selected ones, the rest of its group does too.
+            let mut sorts_last = false;
             for candidate in group.candidates(index) {
-                last_of_all = last_of_all || first.last().is_none_or(|last| *last < candidate);
-                if last_of_all {
-                    if first.len() == most {
+                sorts_last = sorts_last || first.last().is_none_or(|last| *last < candidate);
+                if sorts_last {
+                    if first.len() == limit {
                         break;
                     }
                     first.push(candidate);
                     continue;
                 }
-                if first.len() == most {
+                if first.len() == limit {
                     first.pop();
                 }
-                let place = first.partition_point(|earlier| *earlier < candidate);
-                first.insert(place, candidate);
+                let position = first.partition_point(|earlier| *earlier < candidate);
+                first.insert(position, candidate);
             }
         }
         first
     }
 }
 
-/// What one or more candidates of a profile lack.
+/// The unmet requirements shared by one or more candidates of a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Lack {
+struct Mismatch {
     provider: String,
     profile: String,
     unmet: Vec<Unmet>,
 }
 
-/// What is the same in the findings of all candidates that lack the same, as text: all but the name of the Cluster.
-struct Parts<'a> {
-    lack: &'a Lack,
-    /// The members before it.
+/// The serialized JSON that all findings of a [`Mismatch`] share: everything except the Cluster name.
+struct JsonFragments<'a> {
+    mismatch: &'a Mismatch,
+    /// The fields before the Cluster name.
     begin: Vec<u8>,
-    /// By requirement: the members after it, and what ends the finding.
+    /// Per requirement: the fields after the Cluster name, and the closing brace.
     ends: Vec<Vec<u8>>,
 }
 
-impl Lack {
-    fn parts(&self) -> Parts<'_> {
+impl Mismatch {
+    fn fragments(&self) -> JsonFragments<'_> {
         let mut begin = Vec::new();
-        for (name, member) in [("\"provider\":", &self.provider), ("\"profile\":", &self.profile)] {
-            if !member.is_empty() {
+        for (name, value) in [("\"provider\":", &self.provider), ("\"profile\":", &self.profile)] {
+            if !value.is_empty() {
                 begin.extend_from_slice(name.as_bytes());
-                write_string(member, &mut begin);
+                write_string(value, &mut begin);
                 begin.push(b',');
             }
         }
@@ -203,21 +204,21 @@ impl Lack {
             end.push(b'}');
             end
         };
-        Parts { lack: self, begin, ends: self.unmet.iter().map(end).collect() }
+        JsonFragments { mismatch: self, begin, ends: self.unmet.iter().map(end).collect() }
     }
 }
 
-/// Findings, as a status lists them.
+/// The sorted and truncated findings of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    lacks: Vec<Lack>,
-    /// What it lacks, and the Cluster; none for the profile by itself.
+    mismatches: Vec<Mismatch>,
+    /// Per candidate: an index into `mismatches` and the Cluster name, which is `None` for a profile.
     listed: Vec<(usize, Option<Arc<str>>)>,
     omitted: usize,
 }
 
-/// One finding.
-struct Listed<'a> {
+/// A borrowed finding.
+struct FindingRef<'a> {
     provider: &'a str,
     profile: &'a str,
     cluster: &'a str,
@@ -226,48 +227,48 @@ struct Listed<'a> {
 }
 
 impl Findings {
-    /// Of no provider: these requirements are unmet whoever would meet them.
-    pub(crate) fn of_nobody(unmet: Vec<Unmet>) -> Self {
+    /// Creates findings for requirements that fail regardless of the provider.
+    pub(crate) fn without_candidate(unmet: Vec<Unmet>) -> Self {
         let mut candidates = Candidates::with_capacity(1);
         candidates.add_profile("", "", unmet.len(), unmet);
         candidates.bounded(Clone::clone)
     }
 
-    /// As objects have them.
+    /// Returns the findings as API types.
     pub fn listed(&self) -> Vec<Finding> {
-        let each = self.iter().map(|listed| Finding {
+        let findings = self.iter().map(|listed| Finding {
             provider: listed.provider.to_owned(),
             profile: listed.profile.to_owned(),
             cluster: listed.cluster.to_owned(),
             reason: listed.reason.as_str().to_owned(),
             detail: listed.detail.to_owned(),
         });
-        each.collect()
+        findings.collect()
     }
 
-    /// How many there are beyond these.
+    /// Returns the number of findings that were cut off.
     pub fn omitted(&self) -> usize {
         self.omitted
     }
 
-    /// Whether nothing is listed.
+    /// Returns whether there are no findings.
     pub fn is_empty(&self) -> bool {
         self.listed.is_empty()
     }
 
-    /// Whether those are the ones that are listed.
-    pub(crate) fn are(&self, told: &[Finding]) -> bool {
-        if told.len() > MAX_FINDINGS {
+    /// Returns whether `stored` equals [`Findings::listed`], without allocating.
+    pub(crate) fn matches(&self, stored: &[Finding]) -> bool {
+        if stored.len() > MAX_FINDINGS {
             return false;
         }
-        let mut rest = told.iter();
-        for (lack, cluster) in self.candidates() {
-            for (reason, detail) in &lack.unmet {
-                let Some(told) = rest.next() else { return told.len() == MAX_FINDINGS };
-                let same = told.cluster == cluster
-                    && told.detail == *detail
-                    && told.reason == reason.as_str()
-                    && (&told.provider, &told.profile) == (&lack.provider, &lack.profile);
+        let mut rest = stored.iter();
+        for (mismatch, cluster) in self.candidates() {
+            for (reason, detail) in &mismatch.unmet {
+                let Some(stored) = rest.next() else { return stored.len() == MAX_FINDINGS };
+                let same = stored.cluster == cluster
+                    && stored.detail == *detail
+                    && stored.reason == reason.as_str()
+                    && (&stored.provider, &stored.profile) == (&mismatch.provider, &mismatch.profile);
                 if !same {
                     return false;
                 }
@@ -276,20 +277,21 @@ impl Findings {
         rest.next().is_none()
     }
 
-    /// Appends them as JSON, as [`Findings::listed`] would be written.
+    /// Appends the JSON serialization of [`Findings::listed`], without building the list.
     pub(crate) fn write(&self, text: &mut Vec<u8>) {
-        let mut left = MAX_FINDINGS;
-        let mut parts: Option<Parts<'_>> = None;
-        let separator = |left: usize| if left == MAX_FINDINGS { &b"{"[..] } else { &b",{"[..] };
+        let mut remaining = MAX_FINDINGS;
+        let mut fragments: Option<JsonFragments<'_>> = None;
+        let separator = |remaining: usize| if remaining == MAX_FINDINGS { &b"{"[..] } else { &b",{"[..] };
         text.push(b'[');
-        for (lack, cluster) in self.candidates() {
-            let Parts { begin, ends, .. } = match parts.take().filter(|parts| std::ptr::eq(parts.lack, lack)) {
-                Some(known) => parts.insert(known),
-                None => parts.insert(lack.parts()),
-            };
-            for end in ends.iter().take(left) {
-                text.extend_from_slice(separator(left));
-                left -= 1;
+        for (mismatch, cluster) in self.candidates() {
+            let JsonFragments { begin, ends, .. } =
+                match fragments.take().filter(|fragments| std::ptr::eq(fragments.mismatch, mismatch)) {
+                    Some(known) => fragments.insert(known),
+                    None => fragments.insert(mismatch.fragments()),
+                };
+            for end in ends.iter().take(remaining) {
+                text.extend_from_slice(separator(remaining));
+                remaining -= 1;
                 text.extend_from_slice(begin);
                 if !cluster.is_empty() {
                     text.extend_from_slice(b"\"cluster\":");
@@ -302,18 +304,19 @@ impl Findings {
         text.push(b']');
     }
 
-    /// What each of them lacks, and its name; empty for a profile by itself.
-    fn candidates(&self) -> impl Iterator<Item = (&Lack, &str)> {
+    /// Returns each candidate's mismatch and Cluster name. The name is empty for a profile.
+    fn candidates(&self) -> impl Iterator<Item = (&Mismatch, &str)> {
         let listed = self.listed.iter();
-        listed.filter_map(|(at, cluster)| Some((self.lacks.get(*at)?, cluster.as_deref().unwrap_or_default())))
+        listed
+            .filter_map(|(index, cluster)| Some((self.mismatches.get(*index)?, cluster.as_deref().unwrap_or_default())))
     }
 
-    fn iter(&self) -> impl Iterator<Item = Listed<'_>> {
-        let each = self.candidates().flat_map(|(lack, cluster)| {
-            let Lack { provider, profile, unmet } = lack;
-            unmet.iter().map(move |(reason, detail)| Listed { provider, profile, cluster, reason: *reason, detail })
+    fn iter(&self) -> impl Iterator<Item = FindingRef<'_>> {
+        let findings = self.candidates().flat_map(|(mismatch, cluster)| {
+            let Mismatch { provider, profile, unmet } = mismatch;
+            unmet.iter().map(move |(reason, detail)| FindingRef { provider, profile, cluster, reason: *reason, detail })
         });
-        each.take(MAX_FINDINGS)
+        findings.take(MAX_FINDINGS)
     }
 }
 
@@ -323,7 +326,7 @@ mod tests {
 
     use super::*;
 
-    /// Findings of candidates, each with what it lacks: `(provider, profile, cluster, unmet)`.
+    /// Builds findings from `(provider, profile, cluster, unmet)` tuples.
     fn bounded(candidates: &[(&str, &str, &str, Vec<Unmet>)]) -> Findings {
         let names: Vec<Arc<str>> = candidates.iter().map(|(_, _, cluster, _)| Arc::from(*cluster)).collect();
         let mut collected = Candidates::with_capacity(0);
@@ -337,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn fewest_unmet_come_first_then_names_and_the_rest_is_counted() {
+    fn sorts_and_truncates_findings() {
         let version = || (FindingReason::VersionNotOffered, "1.99".to_owned());
         let names: Vec<String> = (0..40).map(|index| format!("profile-{index:02}")).collect();
         let mut candidates: Vec<_> = names.iter().rev().map(|name| ("p", name.as_str(), "", vec![version()])).collect();
@@ -352,16 +355,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn those_listed_are_the_first_of_all_and_are_written_as_objects_have_them(
-            lacks in prop::collection::vec((0..3usize, 0..3usize, 0..4usize), 0..90),
+        fn matches_naive_sorting_and_serialization(
+            mismatches in prop::collection::vec((0..3usize, 0..3usize, 0..4usize), 0..90),
         ) {
-            let names: Vec<String> = (0..lacks.len()).map(|index| format!("n/\"{}", index * 37 % 90)).collect();
+            let names: Vec<String> = (0..mismatches.len()).map(|index| format!("n/\"{}", index * 37 % 90)).collect();
             let unmet = |count: usize| (0..count).map(move |index| (FindingReason::ALL[index * 5], format!("d{}", count - index)));
-            let of = |(place, (provider, profile, count)): (usize, &(usize, usize, usize))| {
-                let cluster = if place % 7 == 0 { "" } else { names[place].as_str() };
+            let candidate = |(position, (provider, profile, count)): (usize, &(usize, usize, usize))| {
+                let cluster = if position % 7 == 0 { "" } else { names[position].as_str() };
                 (["p", "q", "r"][*provider], ["a", "b", ""][*profile], cluster, unmet(*count).collect::<Vec<_>>())
             };
-            let mut candidates: Vec<_> = lacks.iter().enumerate().map(of).collect();
+            let mut candidates: Vec<_> = mismatches.iter().enumerate().map(candidate).collect();
             let findings = bounded(&candidates);
 
             candidates.sort_by_key(|(provider, profile, cluster, unmet)| (unmet.len(), *provider, *profile, *cluster));
@@ -375,15 +378,15 @@ mod tests {
                 }));
             }
             let omitted = expect.len().saturating_sub(MAX_FINDINGS);
-            prop_assert!(omitted == 0 || !findings.are(&expect), "more than are listed");
+            prop_assert!(omitted == 0 || !findings.matches(&expect), "a longer list must not match");
             expect.truncate(MAX_FINDINGS);
             prop_assert_eq!((findings.listed(), findings.omitted()), (expect.clone(), omitted));
-            prop_assert!(findings.are(&expect));
+            prop_assert!(findings.matches(&expect));
             let mut text = Vec::new();
             findings.write(&mut text);
-            prop_assert_eq!(String::from_utf8(text).expect("a text"), serde_json::to_string(&expect).expect("a text"));
+            prop_assert_eq!(String::from_utf8(text).expect("a string"), serde_json::to_string(&expect).expect("a string"));
             if expect.pop().is_some() {
-                prop_assert!(!findings.are(&expect), "fewer than are listed");
+                prop_assert!(!findings.matches(&expect), "a shorter list must not match");
             }
         }
     }

@@ -1,7 +1,6 @@
-//! What would become of a request, as things are: the answer of dry runs and of `allot explain request --dry-run`.
+//! Predicts the scheduler's decision for dry runs and `allot explain request --dry-run`.
 //!
-//! It is the scheduler's own: [`Binding::of`] tells what a request is bound to, and [`destination`] where one goes that is
-//! bound to nothing, for both.
+//! The forecast and the scheduler share [`Binding::of`] and [`destination`], so they agree.
 
 use std::fmt;
 
@@ -17,46 +16,47 @@ use super::select::{Placement, Refusal};
 use super::snapshot::Snapshot;
 use crate::write::ObjectKey;
 
-/// What would become of a request.
+/// The predicted outcome of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Forecast {
-    /// Nothing new: it is bound to this Cluster and stays there.
+    /// The request is already bound and stays on its Cluster.
     Kept {
-        /// Which.
+        /// The bound Cluster.
         cluster: ObjectKey,
     },
-    /// Nothing new: it was bound to this Cluster, which is gone, and gets no other one.
+    /// The request's Cluster was deleted and is not replaced.
     Lost {
-        /// Which.
+        /// The deleted Cluster.
         cluster: ObjectKey,
     },
-    /// It would be bound to a Cluster that is there.
+    /// The request would be bound to an existing Cluster.
     Granted {
-        /// Which.
+        /// The selected Cluster.
         cluster: ObjectKey,
-        /// Why it would not get the prefix that it proposes, where that is so.
+        /// The reason why the proposed prefix would not be honored, if any.
         prefix: Option<PrefixReason>,
     },
-    /// A Cluster would be made for it.
+    /// A Cluster would be created for the request.
     NewCluster {
-        /// Of this ClusterProvider.
+        /// The selected ClusterProvider.
         provider: String,
-        /// From this profile.
+        /// The selected profile.
         profile: String,
-        /// Of this version.
+        /// The selected Kubernetes version.
         version: String,
-        /// Why it would not get the prefix that it proposes, where that is so.
+        /// The reason why the proposed prefix would not be honored, if any.
         prefix: Option<PrefixReason>,
     },
-    /// Denied, or Pending.
+    /// No candidate fits, so the request would be `Denied` or `Pending`.
     Refused(Refusal),
-    /// Pending, and this is in the way.
+    /// The request would be `Pending` because scheduling is blocked.
     Waiting {
-        /// For people.
+        /// The human-readable cause.
         message: String,
     },
 }
 
+/// The CLI parses these strings from dry-run warnings, so they must not change.
 impl fmt::Display for Forecast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -75,12 +75,13 @@ impl fmt::Display for Forecast {
     }
 }
 
-/// What would become of a request if it were there now, made anew or changed; its status is not looked at. One that
-/// has a UID is known by it, one without a name hinders no other.
+/// Predicts the outcome of creating or updating a request now. Its status is ignored.
+///
+/// An existing request is identified by its UID. A request without a name conflicts with no other.
 pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Forecast {
     match Binding::of(snapshot, request, now) {
         Binding::None => {}
-        Binding::Room { cluster } => return Forecast::Kept { cluster: cluster.clone() },
+        Binding::Reserved { cluster } => return Forecast::Kept { cluster: cluster.clone() },
         Binding::Granted { bound, .. } | Binding::Unseen { bound, .. } => return Forecast::Kept { cluster: bound },
         Binding::Lost { bound, .. } => return Forecast::Lost { cluster: bound },
         Binding::Blocked { message } => return Forecast::Waiting { message },
@@ -88,76 +89,74 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
     match destination(snapshot, request, now) {
         Destination::Refused(refusal) => Forecast::Refused(refusal),
         Destination::NoNamespace { message } => Forecast::Waiting { message },
-        Destination::Existing { cluster, asked } => {
+        Destination::Existing { cluster, requirements } => {
             let tenants = snapshot.clusters.get(&cluster).map_or(&[][..], |cluster| &cluster.spec.tenants);
-            let prefix = not_honored(request, &asked, tenants);
+            let prefix = not_honored(request, &requirements, tenants);
             Forecast::Granted { cluster, prefix }
         }
-        Destination::New { provider, profile, version, asked, .. } => {
-            let prefix = not_honored(request, &asked, &[]);
+        Destination::New { provider, profile, version, requirements, .. } => {
+            let prefix = not_honored(request, &requirements, &[]);
             Forecast::NewCluster { provider, profile, version, prefix }
         }
     }
 }
 
-/// Why a request does not get the prefix that it proposes; `None` also where it proposes none.
+/// Returns why the proposed prefix is not honored, or `None` if it is or none is proposed.
 fn not_honored(
     request: &ClusterRequest,
-    asked: &Aggregated,
+    requirements: &Aggregated,
     tenants: &[allotment_api::requests::Tenant],
 ) -> Option<PrefixReason> {
     let proposed = request.spec.prefix.as_deref().filter(|prefix| !prefix.is_empty())?;
-    match asked.dedicated {
+    match requirements.dedicated {
         true => Some(PrefixReason::Dedicated),
-        false => prefixes::obstacle(proposed, tenants.iter()),
+        false => prefixes::rejection_reason(proposed, tenants.iter()),
     }
 }
 
-/// Where a request goes that is bound to nothing.
+/// The scheduling result for an unbound request.
 pub(crate) enum Destination {
-    /// To a Cluster that is there.
     Existing {
         cluster: ObjectKey,
-        asked: Box<Aggregated>,
+        requirements: Box<Aggregated>,
     },
-    /// To one that is made for it, in that namespace.
     New {
         provider: String,
         profile: String,
         version: String,
         namespace: String,
-        asked: Box<Aggregated>,
+        requirements: Box<Aggregated>,
     },
     Refused(Refusal),
-    /// A Cluster would be made, and the namespace for it is not there.
+    /// A new Cluster is needed, but its namespace does not exist.
     NoNamespace {
         message: String,
     },
 }
 
-/// Decides where a request goes that is bound to nothing; whether it has a name does not matter.
+/// Schedules an unbound request. The request does not need a name.
 pub(crate) fn destination(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Destination {
-    let asked = match snapshot.resolve(request) {
-        Ok(asked) => Box::new(asked),
+    let requirements = match snapshot.resolve(request) {
+        Ok(requirements) => Box::new(requirements),
         Err(refusal) => return Destination::Refused(refusal),
     };
-    match snapshot.place(request, &asked, now) {
+    match snapshot.place(request, &requirements, now) {
         Placement::None(refusal) => Destination::Refused(refusal),
-        Placement::Existing { cluster } => Destination::Existing { cluster, asked },
+        Placement::Existing { cluster } => Destination::Existing { cluster, requirements },
         Placement::New { provider, profile, version } => {
-            let namespace = match &asked.namespace {
+            let namespace = match &requirements.namespace {
                 Some(namespace) if !snapshot.namespaces.contains_key(namespace) => {
                     let message = format!(
-                        "a new Cluster would go to namespace {namespace:?}, as its Purpose says, and there is none; \
-                         make the namespace or change spec.namespace of the Purpose"
+                        "cannot create a Cluster: the Purpose's namespace {namespace:?} does not exist; create \
+                         the namespace or change the Purpose's spec.namespace"
                     );
                     return Destination::NoNamespace { message };
                 }
                 Some(namespace) => namespace.clone(),
-                None if asked.dedicated => request.metadata.namespace.clone().unwrap_or_default(),
+                None if requirements.dedicated => request.metadata.namespace.clone().unwrap_or_default(),
                 None => names::CLUSTERS_NAMESPACE.to_owned(),
             };
-            Destination::New { provider, profile, version, namespace, asked }
+            Destination::New { provider, profile, version, namespace, requirements }
         }
     }
 }

@@ -1,20 +1,21 @@
-//! Which Cluster a ClusterRequest gets, and what becomes of Clusters.
+//! Scheduling of ClusterRequests and the lifecycle of Clusters.
 //!
 //! # Flow
-//! [`Snapshot`] is fed every object seen (`apply`, `delete`, `reset`) and says what is due. Per
-//! ClusterRequest, [`decide_request`] gives one [`Plan`]: the next write. Once it is applied and its
-//! result fed back, the next call gives the write after it, until [`Plan::Done`]; [`choose_together`] gives the writes
-//! that choose Clusters for several requests at once. [`decide_cluster`] does the same per Cluster, [`decide_purpose`] per Purpose, for its spare Clusters.
+//! The caller feeds watch events into a [`Snapshot`], which tracks the objects that need reconciling.
+//! [`decide_request`] returns the next write for a ClusterRequest as a [`Plan`]. The caller applies it, feeds the
+//! result back and repeats until [`Plan::Done`]. [`decide_cluster`] and [`decide_purpose`] work the same way for
+//! Clusters and for a Purpose's spares. [`schedule_batch`] schedules several requests at once.
 //!
 //! # Guarantees
-//! A crash between any two writes heals: each decision rests on what is stored only. Room is taken by
-//! one compare-and-swap of the Cluster, a request's one Cluster is settled by creating its Grant, so
-//! any number of schedulers never exceed room and never bind a request twice.
+//! Decisions depend only on stored state, so a crash between any two writes is safe. One conditional update of the
+//! Cluster reserves capacity, and creating the Grant commits the binding. Concurrent schedulers therefore never exceed
+//! a Cluster's capacity or bind a request twice.
 
 mod aggregate;
 mod batch;
 mod binding;
 mod cluster;
+mod deprecated;
 mod expressions;
 mod findings;
 mod forecast;
@@ -31,11 +32,12 @@ mod status;
 mod versions;
 mod what_if;
 
-pub use aggregate::{Aggregated, Contradiction, Demand, aggregate};
-pub use batch::{Step, choose_together};
-pub(crate) use cluster::note_seen;
+pub use aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
+pub use batch::{Step, schedule_batch};
+pub(crate) use cluster::mark_prefix_verified;
 pub use cluster::{decide_cluster, end_quarantine, quarantined};
-pub use expressions::{Constancy, Equivalences, Expression, written};
+pub use deprecated::*;
+pub use expressions::{Constancy, Equivalences, Expression, format_entry};
 pub use findings::{Findings, MAX_FINDINGS};
 pub use forecast::{Forecast, forecast};
 pub use namespaces::selects;
@@ -45,25 +47,25 @@ pub use queue::{QueueOrder, Rank};
 pub use request::{decide_request, tenant_of};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
-    DEFAULT_PROVISIONING_DEADLINE_SECS, Due, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, is_provisioned,
+    DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, is_provisioned,
     live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
-pub use versions::{Chosen, Offer, Version};
-pub use what_if::{Fate, NotCarriedOut, Trial, Unending};
+pub use versions::{ChosenVersion, SupportedVersions, Version};
+pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};
 
-pub(crate) use cluster::named;
+pub(crate) use cluster::list_names;
 pub(crate) use new_cluster::ceilings;
 pub(crate) use request::to_value;
 
 #[doc(hidden)]
-pub use crate::conditions::{Said, find as find_condition};
+pub use crate::conditions::{DesiredCondition, find as find_condition};
 #[doc(hidden)]
 pub use crate::metadata::is_forced;
 
 use allotment_machinery::seams::Entropy;
 
-/// Random texts for [`decide_request`], without end.
+/// Returns an endless sequence of random strings for [`decide_request`].
 pub fn proposals(entropy: &dyn Entropy) -> impl Iterator<Item = String> {
     std::iter::repeat_with(|| {
         let text = entropy.suffix(10);

@@ -1,29 +1,29 @@
-//! Which namespaces a label selector selects.
+//! Evaluates and formats namespace label selectors.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-/// Whether the selector selects these labels. An operator that there is not selects nothing; admission
-/// refuses it.
+/// Returns whether the selector matches the labels. An unknown operator, which admission rejects, matches nothing.
 pub fn selects(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool {
     let equal = selector.match_labels.iter().flatten().all(|(key, value)| labels.get(key) == Some(value));
     equal
         && selector.match_expressions.iter().flatten().all(|requirement| {
-            let have = labels.get(&requirement.key);
-            let listed = || have.is_some_and(|have| requirement.values.iter().flatten().any(|value| value == have));
+            let actual = labels.get(&requirement.key);
+            let listed =
+                || actual.is_some_and(|actual| requirement.values.iter().flatten().any(|value| value == actual));
             match requirement.operator.as_str() {
                 "In" => listed(),
                 "NotIn" => !listed(),
-                "Exists" => have.is_some(),
-                "DoesNotExist" => have.is_none(),
+                "Exists" => actual.is_some(),
+                "DoesNotExist" => actual.is_none(),
                 _ => false,
             }
         })
 }
 
-/// The selector as kubectl writes selectors: `a=1,b in (x,y),!c`.
-pub(crate) fn shown(selector: &LabelSelector) -> String {
+/// Formats the selector in kubectl syntax: `a=1,b in (x,y),!c`.
+pub(crate) fn format_selector(selector: &LabelSelector) -> String {
     let equal = selector.match_labels.iter().flatten().map(|(key, value)| format!("{key}={value}"));
     let others = selector.match_expressions.iter().flatten().map(|requirement| {
         let (key, values) = (&requirement.key, requirement.values.iter().flatten().cloned().collect::<Vec<_>>());
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requirements_are_all_to_hold() {
+    fn all_requirements_must_match() {
         let labels = BTreeMap::from([("a".to_owned(), "1".to_owned()), ("b".to_owned(), "2".to_owned())]);
         for (text, expect) in [
             (r"{}", true),
@@ -61,11 +61,11 @@ mod tests {
     }
 
     #[test]
-    fn selectors_are_shown_as_kubectl_writes_them() {
+    fn formats_selectors_like_kubectl() {
         let text = r#"{"matchLabels":{"a":"1"},"matchExpressions":[{"key":"b","operator":"In","values":["x","y"]},
             {"key":"c","operator":"NotIn","values":["z"]},{"key":"d","operator":"Exists"},
             {"key":"e","operator":"DoesNotExist"}]}"#;
         let selector: LabelSelector = serde_json::from_str(text).expect(text);
-        assert_eq!(shown(&selector), "a=1,b in (x,y),c notin (z),d,!e");
+        assert_eq!(format_selector(&selector), "a=1,b in (x,y),c notin (z),d,!e");
     }
 }

@@ -1,5 +1,4 @@
-//! New Clusters: what one is made of, and what it is called. Whether one is made is decided by `request` and
-//! `spares`.
+//! Builds and names new Clusters. The `request` and `spares` modules decide when to create one.
 
 use allotment_api::names;
 use allotment_api::requests::{Cluster, ClusterCeiling, ClusterProviderRef, ClusterSpec, KubernetesVersion, Tenant};
@@ -8,16 +7,16 @@ use super::aggregate::Aggregated;
 use super::snapshot::Snapshot;
 use crate::write::ObjectKey;
 
-/// Most characters of a Purpose's name in the name of a Cluster.
-const MOST_PURPOSE_IN_NAME: usize = 40;
-/// Random characters in the name of a Cluster.
-const NAME_SUFFIX: usize = 8;
+/// Maximum number of characters that a Cluster name takes from the Purpose name.
+const MAX_NAME_STEM_CHARS: usize = 40;
+/// Number of random characters in a Cluster name.
+const NAME_SUFFIX_CHARS: usize = 8;
 
-/// A Cluster for these purposes, as it is created.
+/// Builds a Cluster for the given Purposes.
 pub(crate) fn new_cluster(
     snapshot: &Snapshot,
     purposes: &[String],
-    asked: &Aggregated,
+    requirements: &Aggregated,
     key: &ObjectKey,
     profile: ClusterProviderRef,
     version: String,
@@ -30,10 +29,10 @@ pub(crate) fn new_cluster(
             cluster_config_ref: None,
             kubernetes: KubernetesVersion { version: Some(version) },
             purposes: purposes.to_vec(),
-            dedicated: Some(asked.dedicated),
+            dedicated: Some(requirements.dedicated),
             tenants,
-            deletion_policy: Some(asked.deletion_policy),
-            idle_grace: Some(asked.idle_grace.clone()),
+            deletion_policy: Some(requirements.deletion_policy),
+            idle_grace: Some(requirements.idle_grace.clone()),
             ceilings: ceilings(snapshot, purposes, &[]),
         },
     );
@@ -42,29 +41,29 @@ pub(crate) fn new_cluster(
     cluster
 }
 
-/// A name that no Cluster of that namespace has; `None` if chance gave none.
+/// Generates a Cluster name that is unused in the namespace. Returns `None` if all attempts collide.
 pub(crate) fn free_name(
     snapshot: &Snapshot,
     namespace: &str,
     purpose: &str,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Option<ObjectKey> {
-    let stem: String = purpose.chars().take(MOST_PURPOSE_IN_NAME).collect();
+    let stem: String = purpose.chars().take(MAX_NAME_STEM_CHARS).collect();
     let stem = stem.trim_end_matches(['-', '.']);
-    proposals.take(NAME_SUFFIX).find_map(|text| {
-        let key = ObjectKey::new(namespace, format!("{stem}-{}", text.get(..NAME_SUFFIX)?));
+    proposals.take(NAME_SUFFIX_CHARS).find_map(|text| {
+        let key = ObjectKey::new(namespace, format!("{stem}-{}", text.get(..NAME_SUFFIX_CHARS)?));
         (!snapshot.clusters.contains_key(&key)).then_some(key)
     })
 }
 
-/// The ceilings of these purposes: a Purpose's own while it exists, the one kept after.
-pub(crate) fn ceilings(snapshot: &Snapshot, purposes: &[String], kept: &[ClusterCeiling]) -> Vec<ClusterCeiling> {
-    let of = |name: &String| match snapshot.purpose(name) {
+/// Returns the Purposes' permission ceilings. For a deleted Purpose, uses the copy in `stored`.
+pub(crate) fn ceilings(snapshot: &Snapshot, purposes: &[String], stored: &[ClusterCeiling]) -> Vec<ClusterCeiling> {
+    let ceiling_of = |name: &String| match snapshot.purpose(name) {
         Some(purpose) => {
             let rules = purpose.permission_ceiling.clone()?;
             Some(ClusterCeiling { purpose: name.clone(), rules })
         }
-        None => kept.iter().find(|ceiling| ceiling.purpose == *name).cloned(),
+        None => stored.iter().find(|ceiling| ceiling.purpose == *name).cloned(),
     };
-    purposes.iter().filter_map(of).collect()
+    purposes.iter().filter_map(ceiling_of).collect()
 }

@@ -1,4 +1,4 @@
-//! What is to be written next for a ClusterRequest or a Cluster.
+//! The planned writes for ClusterRequests, Purposes and Clusters.
 
 use allotment_api::requests::{Cluster, ClusterRequestGrant};
 use k8s_openapi::jiff::Timestamp;
@@ -8,59 +8,59 @@ use crate::write::{ObjectKey, Write};
 /// The next write for one ClusterRequest.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Plan {
-    /// Nothing to write, until an input changes or, where given, until then.
+    /// No write is needed.
     Done {
-        /// When to decide again though nothing changed.
+        /// When to requeue. `None` waits for a change.
         again: Option<Timestamp>,
     },
-    /// Take the request under the platform's finalizer, before anything is bound to it.
+    /// Add the platform's finalizer before the request is bound.
     AddFinalizer(Write),
-    /// Note in the request which Cluster is about to be made for it.
+    /// Record the name of the Cluster that is about to be created for the request.
     RecordClusterName(Write),
-    /// Make the Cluster, with the request as its tenant.
+    /// Create the Cluster, with the request as its tenant.
     CreateCluster {
         /// The write.
         write: Write,
-        /// What it creates.
+        /// The Cluster that the write creates.
         cluster: Box<Cluster>,
     },
-    /// Enter the request in the `spec.tenants` of a Cluster: room and prefix at once.
+    /// Add the request to a Cluster's `spec.tenants`, which reserves capacity and a prefix atomically.
     TakeRoom {
         /// The Cluster.
         cluster: ObjectKey,
-        /// The compare-and-swap.
+        /// The conditional update of the Cluster.
         write: Write,
     },
-    /// Bind the request to the Cluster in whose `spec.tenants` it stands.
+    /// Bind the request to the Cluster that lists it in `spec.tenants`.
     CreateGrant {
         /// The write.
         write: Write,
-        /// What it creates.
+        /// The Grant that the write creates.
         grant: Box<ClusterRequestGrant>,
     },
-    /// Note in the request to which Cluster it is bound: the one evidence that outlives that Cluster.
+    /// Record the bound Cluster on the request. This is the only proof of the binding that outlives the Cluster.
     RecordBinding(Write),
-    /// Take away the Grant of a request that is being deleted, or one that is not this request's.
+    /// Delete the Grant of a terminating request.
     DeleteGrant(Write),
-    /// Give the room back: the Grant is gone, or names another Cluster.
+    /// Release the reserved capacity, because the Grant was deleted or refers to another Cluster.
     ReleaseRoom {
         /// The Cluster.
         cluster: ObjectKey,
-        /// The compare-and-swap.
+        /// The conditional update of the Cluster.
         write: Write,
     },
-    /// Let a request go that is being deleted.
+    /// Remove the finalizer from a terminating request.
     RemoveFinalizer(Write),
-    /// Say in the Grant's status what became of its Cluster.
+    /// Update the Grant's status.
     WriteGrantStatus(Write),
-    /// Say in the request's status what was decided.
+    /// Update the request's status.
     WriteStatus(Write),
 }
 
 impl Plan {
-    /// Whether the write chooses or makes a Cluster, or prepares that: each such choice has to see what came of the one
-    /// before it.
-    pub fn chooses(&self) -> bool {
+    /// Returns whether the write selects or creates a Cluster, or prepares to. Each such decision must see the result
+    /// of the previous one.
+    pub fn is_scheduling(&self) -> bool {
         match self {
             Plan::AddFinalizer(_) | Plan::RecordClusterName(_) | Plan::CreateCluster { .. } | Plan::TakeRoom { .. } => {
                 true
@@ -76,7 +76,7 @@ impl Plan {
         }
     }
 
-    /// The write, if there is one.
+    /// Returns the planned write, if any.
     pub fn write(&self) -> Option<&Write> {
         match self {
             Plan::Done { .. } => None,
@@ -95,33 +95,33 @@ impl Plan {
     }
 }
 
-/// An object that must be absent, by a read that no cache answers, before a write is made.
+/// A ClusterRequest whose absence must be confirmed with an uncached read before a write is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfirmAbsent {
     /// Namespace and name of the ClusterRequest.
     pub request: ObjectKey,
-    /// Its UID; one of this name with another UID counts as absent.
+    /// The request's UID. A request with the same name and another UID counts as absent.
     pub uid: String,
 }
 
-/// The next write for one Purpose: what its `warm` asks for, and what its status says.
+/// The next write for a Purpose's spares or status.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PurposePlan {
-    /// Nothing to write, until an input changes or, where given, until then.
+    /// No write is needed.
     Done {
-        /// When to decide again though nothing changed.
+        /// When to requeue. `None` waits for a change.
         again: Option<Timestamp>,
     },
-    /// Note in the Purpose which spare Cluster is about to be made for it.
+    /// Record the name of the spare Cluster that is about to be created.
     RecordSpareName(Write),
-    /// Make a spare Cluster.
+    /// Create a spare Cluster.
     CreateSpare(Write),
-    /// Say in the status what there is, and why a spare is missing.
+    /// Update the Purpose's status.
     WriteStatus(Write),
 }
 
 impl PurposePlan {
-    /// The write, if there is one.
+    /// Returns the planned write, if any.
     pub fn write(&self) -> Option<&Write> {
         match self {
             PurposePlan::Done { .. } => None,
@@ -135,45 +135,45 @@ impl PurposePlan {
 /// The next write for one Cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClusterPlan {
-    /// Nothing to write, until an input changes or, where given, until then.
+    /// No write is needed.
     Done {
-        /// When to decide again though nothing changed.
+        /// When to requeue. `None` waits for a change.
         again: Option<Timestamp>,
     },
-    /// Take the Cluster under the platform's finalizer.
+    /// Add the platform's finalizer.
     AddFinalizer(Write),
-    /// Follow the Purposes: `deletionPolicy`, `idleGrace`, `ceilings`.
+    /// Copy `deletionPolicy`, `idleGrace` and `ceilings` from the Purposes.
     FollowPurposes(Write),
-    /// Give back the room of a request that is no more.
+    /// Release the capacity of a deleted request.
     ReleaseOrphan {
-        /// What has to be confirmed first.
+        /// The check to perform before the write.
         confirm: ConfirmAbsent,
-        /// The compare-and-swap.
+        /// The conditional update of the Cluster.
         write: Write,
     },
-    /// Note since when nobody uses the Cluster.
+    /// Record when the Cluster became idle.
     MarkIdle(Write),
-    /// Somebody uses the Cluster again: forget since when nobody did.
+    /// Clear the idle and draining annotations.
     MarkUsed(Write),
-    /// Take nothing new; a compare-and-swap, so that nobody takes room at the same time.
+    /// Stop accepting requests. The write is conditional, so it cannot race with a new tenant.
     MarkDraining(Write),
-    /// Delete the Cluster that nobody uses.
+    /// Delete the idle Cluster.
     Delete(Write),
-    /// Note in a request that its Cluster goes by force, before it does.
+    /// Mark a tenant's request as having lost the Cluster, before a forced deletion completes.
     NoteLost(Write),
-    /// Let the Cluster go: nobody uses it, or it is deleted by force.
+    /// Remove finalizers from a terminating Cluster that is unused or force-deleted.
     RemoveFinalizer {
         /// The write.
         write: Write,
-        /// What an Event says first: who loses the Cluster, and what may be left of it.
+        /// An Event message to emit first. It lists the affected dependents and the resources that may remain.
         told: Option<String>,
     },
-    /// Say in the status what was found.
+    /// Update the Cluster's status.
     WriteStatus(Write),
 }
 
 impl ClusterPlan {
-    /// The write, if there is one.
+    /// Returns the planned write, if any.
     pub fn write(&self) -> Option<&Write> {
         match self {
             ClusterPlan::Done { .. } => None,

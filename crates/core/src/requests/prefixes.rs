@@ -1,34 +1,34 @@
-//! Prefixes of cluster-scoped names on shared Clusters.
+//! Name prefixes for the cluster-scoped objects of tenants on shared Clusters.
 //!
-//! Canonical: a letter, 2 to 18 letters and digits, one hyphen at the end. Then no prefix begins
-//! another, so that being unique is being different, and one compare-and-swap of the Cluster checks it.
+//! A canonical prefix is a letter, 2 to 18 letters or digits, and a trailing hyphen. No such prefix can start with
+//! another, so distinct prefixes never overlap. One conditional update of the Cluster keeps them distinct.
 
 use allotment_api::reasons::PrefixReason;
 use allotment_api::requests::Tenant;
 
-/// How many random prefixes are tried. One that is taken is a chance in billions; the bound is there
-/// for a source of proposals that repeats itself.
-const MOST_PROPOSALS: usize = 16;
+/// Maximum number of random prefixes to try. Collisions are very rare; the limit guards against a source that repeats.
+const MAX_ATTEMPTS: usize = 16;
 
-/// What names that belong to Kubernetes and to the platform begin with: `kube-system`, `system-node-critical`,
-/// `allot-access`, in which the identities of all tenants lie, `access-…`, the roles of each of them, and the policy
-/// `allotment-prefixes`. And those that Kubernetes makes for everybody, whatever is there when a tenant comes: PersistentVolumes
-/// (`pvc-…`, external-provisioner), VolumeSnapshotContents (`snapcontent-…`, external-snapshotter), and the
-/// CertificateSigningRequests of kubelets (`csr-…`, `node-csr-…`).
+/// Prefixes that are never assigned to a tenant:
+///
+/// - Kubernetes objects, such as `kube-system` and `system-node-critical`.
+/// - The platform's namespace `allot-access`, its `access-…` roles and its policy `allotment-prefixes`.
+/// - Objects that Kubernetes can create at any time: PersistentVolumes (`pvc-…`, external-provisioner),
+///   VolumeSnapshotContents (`snapcontent-…`, external-snapshotter) and kubelet CertificateSigningRequests (`csr-…`,
+///   `node-csr-…`).
 const RESERVED: [&str; 9] =
     ["access-", "allot-", "allotment-", "csr-", "kube-", "node-", "pvc-", "snapcontent-", "system-"];
 
-/// Whether a prefix is never a tenant's, since names that belong to the cluster itself begin with it.
 pub(crate) fn is_reserved(prefix: &str) -> bool {
     RESERVED.contains(&prefix)
 }
 
-/// Whether a name is one of the tenant that was given that prefix. Who was given a reserved one owns nothing by it.
+/// Returns whether the tenant with this prefix owns the name. An empty or reserved prefix owns nothing.
 pub fn owns(prefix: &str, name: &str) -> bool {
     !prefix.is_empty() && !is_reserved(prefix) && name.starts_with(prefix)
 }
 
-/// Whether a text may be proposed at all: `[a-z][a-z0-9]{0,18}-`.
+/// Returns whether a request can propose the prefix: `[a-z][a-z0-9]{0,18}-`.
 pub fn is_well_formed(prefix: &str) -> bool {
     let Some(name) = prefix.strip_suffix('-') else { return false };
     let mut bytes = name.bytes();
@@ -37,13 +37,16 @@ pub fn is_well_formed(prefix: &str) -> bool {
         && bytes.all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
 }
 
-/// Whether a well-formed prefix is long enough to be given: `[a-z][a-z0-9]{2,18}-`.
+/// Returns whether the prefix is well formed and long enough to assign: `[a-z][a-z0-9]{2,18}-`.
 pub fn is_canonical(prefix: &str) -> bool {
     is_well_formed(prefix) && prefix.len() >= 4
 }
 
-/// Why a proposed prefix is not given on a shared Cluster with these tenants; `None` if it is.
-pub(crate) fn obstacle<'a>(proposed: &str, mut tenants: impl Iterator<Item = &'a Tenant>) -> Option<PrefixReason> {
+/// Returns why the prefix cannot be assigned on a Cluster with these tenants, or `None` if it can.
+pub(crate) fn rejection_reason<'a>(
+    proposed: &str,
+    mut tenants: impl Iterator<Item = &'a Tenant>,
+) -> Option<PrefixReason> {
     if !is_canonical(proposed) {
         return Some(PrefixReason::TooShort);
     }
@@ -56,19 +59,19 @@ pub(crate) fn obstacle<'a>(proposed: &str, mut tenants: impl Iterator<Item = &'a
     })
 }
 
-/// The prefix for a new tenant of a shared Cluster: the one proposed, or a random one; `None` where
-/// the proposals give none that is free.
+/// Chooses a new tenant's prefix: the proposed one if available, otherwise a random one. Returns `None` if all attempts
+/// collide.
 pub(crate) fn choose(
     proposed: Option<&str>,
     tenants: &[Tenant],
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Option<String> {
     match proposed {
-        Some(proposed) if obstacle(proposed, tenants.iter()).is_none() => Some(proposed.to_owned()),
+        Some(proposed) if rejection_reason(proposed, tenants.iter()).is_none() => Some(proposed.to_owned()),
         _ => proposals
-            .take(MOST_PROPOSALS)
+            .take(MAX_ATTEMPTS)
             .map(|text| format!("{text}-"))
-            .find(|prefix| obstacle(prefix, tenants.iter()).is_none()),
+            .find(|prefix| rejection_reason(prefix, tenants.iter()).is_none()),
     }
 }
 
@@ -77,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_is_a_letter_then_letters_and_digits_and_one_hyphen_at_the_end() {
+    fn validates_prefix_syntax() {
         for (prefix, well_formed, canonical) in [
             ("foo-", true, true),
             ("f00-", true, true),
@@ -99,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_owns_what_belongs_to_the_cluster_itself() {
+    fn reserved_prefixes_own_nothing() {
         for (prefix, name, expect) in [
             ("foo-", "foo-a", true),
             ("foo-", "food", false),
@@ -119,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_quarantined_or_too_short_is_replaced_by_a_random_one() {
+    fn replaces_unavailable_prefixes() {
         let tenant = |prefix: &str, released| Tenant { prefix: prefix.into(), released, ..Tenant::default() };
         let tenants = [tenant("foo-", false), tenant("bar-", true), tenant("bcdfghjklm-", false)];
         for (proposed, expect, reason) in [
@@ -137,9 +140,9 @@ mod tests {
         ] {
             let mut proposals = ["bcdfghjklm", "bcdfghjkln"].map(str::to_owned).into_iter();
             assert_eq!(choose(proposed, &tenants, &mut proposals).as_deref(), Some(expect), "{proposed:?}");
-            assert_eq!(proposed.and_then(|text| obstacle(text, tenants.iter())), reason);
+            assert_eq!(proposed.and_then(|text| rejection_reason(text, tenants.iter())), reason);
         }
         let mut same = std::iter::repeat("bcdfghjklm".to_owned());
-        assert_eq!(choose(None, &tenants, &mut same), None, "bounded, and never a prefix that is taken");
+        assert_eq!(choose(None, &tenants, &mut same), None, "must give up instead of reusing a prefix");
     }
 }

@@ -1,79 +1,86 @@
-//! The order in which waiting requests are decided.
+//! The order of the scheduling queue.
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::ClusterRequest;
 
 use crate::write::ObjectKey;
 
-/// Seconds of waiting that count as much as one step of priority.
-const SECONDS_PER_STEP: i64 = 60;
+/// Waiting time that is worth one priority level.
+const SECONDS_PER_PRIORITY: i64 = 60;
 
-/// Higher priority first, and a waiting request gains one per minute, so nobody starves; then older,
-/// then by name.
+/// A request's position in the scheduling queue: by priority, then age, then name.
 ///
-/// Since all gain alike, the order of two requests never changes: it is fixed by priority and age.
+/// A waiting request gains one priority level per minute, which prevents starvation. All requests age at the same rate,
+/// so their relative order never changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueueOrder {
-    /// Creation, moved back by a minute per step of priority.
-    turn: i64,
+    /// The creation time, minus one minute per priority level.
+    effective_time: i64,
     created: i64,
     key: ObjectKey,
 }
 
 impl QueueOrder {
-    /// Where that request stands.
+    /// Returns the request's position.
     pub fn of(request: &ClusterRequest) -> Self {
         let created = request.metadata.creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
         let priority = i64::from(request.spec.priority.unwrap_or(0));
-        QueueOrder { turn: created - priority * SECONDS_PER_STEP, created, key: ObjectKey::of(&request.metadata) }
+        QueueOrder {
+            effective_time: created - priority * SECONDS_PER_PRIORITY,
+            created,
+            key: ObjectKey::of(&request.metadata),
+        }
     }
 
-    /// Whose place it is.
+    /// Returns the request's key.
     pub fn key(&self) -> &ObjectKey {
         &self.key
     }
 }
 
-/// When a request is looked at: those that were told nothing yet of what they ask now, then those that wait, of which there may
-/// be very many, then those that are bound; each in their order. Who gets room is not decided by this: whoever
-/// is chosen for first sees to it that those that wait and come before it in the order are chosen for as well.
+/// The order in which requests are reconciled: undecided ones, then the possibly many waiting ones, then bound ones.
+/// [`QueueOrder`] applies within each class.
+///
+/// This order does not decide which request gets capacity. A scheduling batch also includes the waiting requests that
+/// come earlier in the queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
-    standing: Standing,
+    class: Class,
     order: QueueOrder,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
+enum Class {
     New,
-    Waits,
+    Waiting,
     Bound,
 }
 
 impl Rank {
-    /// Of that request.
+    /// Returns the request's rank.
     pub fn of(request: &ClusterRequest) -> Self {
-        let told = request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation);
-        let standing = match told.and_then(|status| status.status) {
-            None => Standing::New,
-            Some(Verdict::Granted) => Standing::Bound,
-            Some(_) => Standing::Waits,
+        let current_status =
+            request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation);
+        let class = match current_status.and_then(|status| status.status) {
+            None => Class::New,
+            Some(Verdict::Granted) => Class::Bound,
+            Some(_) => Class::Waiting,
         };
-        Rank { standing, order: QueueOrder::of(request) }
+        Rank { class, order: QueueOrder::of(request) }
     }
 
-    /// The ranks of those that wait and come before that place in the order.
+    /// Returns the ranks of waiting requests that precede `order`.
     pub fn waiting_before(order: &QueueOrder) -> std::ops::Range<Self> {
-        Rank::first(Standing::Waits)..Rank { standing: Standing::Waits, order: order.clone() }
+        Rank::first(Class::Waiting)..Rank { class: Class::Waiting, order: order.clone() }
     }
 
-    /// The ranks of those that were told nothing yet of what they ask now.
-    pub fn new_ones() -> std::ops::Range<Self> {
-        Rank::first(Standing::New)..Rank::first(Standing::Waits)
+    /// Returns the ranks of requests with no decision for their current generation.
+    pub fn undecided() -> std::ops::Range<Self> {
+        Rank::first(Class::New)..Rank::first(Class::Waiting)
     }
 
-    fn first(standing: Standing) -> Self {
-        let order = QueueOrder { turn: i64::MIN, created: i64::MIN, key: ObjectKey::new("", "") };
-        Rank { standing, order }
+    fn first(class: Class) -> Self {
+        let order = QueueOrder { effective_time: i64::MIN, created: i64::MIN, key: ObjectKey::new("", "") };
+        Rank { class, order }
     }
 }

@@ -1,9 +1,8 @@
-//! Everything that decisions read, indexed and kept up to date object by object.
+//! An incrementally updated index of the objects that decisions read.
 //!
-//! Clusters that a shared request may join are grouped by [`Shape`], all that eligibility depends on;
-//! inside a group they are ordered by how many tenants they have. So a decision looks at a few dozen
-//! groups, however many Clusters there are. All of them are grouped once more by [`Alike`], for those whose
-//! request is refused. What a decision makes of it is left to `select`.
+//! Shared Clusters that accept requests are grouped by [`Shape`] and ordered by tenant count within a group. A decision
+//! therefore examines a few dozen groups, regardless of the number of Clusters. All Clusters are also grouped by
+//! [`ClusterClass`], to compute findings. The `select` module queries these indexes.
 
 mod change;
 mod cluster_classes;
@@ -21,42 +20,41 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Profile, Purpose,
     PurposeSpec, Tenant,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::expressions::Equivalences;
 use super::findings::Members;
 use super::namespaces::selects;
 use super::queue::{QueueOrder, Rank};
-use super::versions::{Offer, Version};
+use super::versions::{SupportedVersions, Version};
 use crate::conditions::is_true;
 use crate::write::ObjectKey;
 
-pub(crate) use cluster_classes::{Alike, Origin};
+pub(crate) use cluster_classes::{ClusterClass, Origin};
 pub use clusters::same_for_provider;
-pub(crate) use key_map::Keyed;
+pub(crate) use key_map::KeyMap;
 pub use object::{Object, ObjectKind};
 pub(crate) use open::Shape;
 use open::Slot;
 use waiting::Waiting;
 
-/// Most tenants of one Cluster, released ones included: the record is one object.
+/// Maximum number of tenants per Cluster, including released ones. They must all fit in one object.
 pub const MAX_TENANT_RECORDS: usize = 1000;
-/// How many Clusters that are gone are remembered: more than go within the minute for which that matters.
-const MOST_GONE: usize = 1000;
-/// How long a new Cluster may take before it counts as unhealthy, unless configured.
+/// Number of deleted Cluster UIDs to remember. Each is needed for only a minute.
+const MAX_DELETED_CLUSTERS: usize = 1000;
+/// Default time that a new Cluster has to become healthy.
 pub const DEFAULT_PROVISIONING_DEADLINE_SECS: i64 = 30 * 60;
 
-/// How many requests that wait for the same, with the same answer, are looked at for all of them, unless configured: more
-/// than are worked on at once, so that those who find room follow each other without a pause.
-const STAND_FOR_ALL: usize = 32;
+/// Default number of requests that are reconciled on behalf of a group of equivalent waiting requests. It exceeds the
+/// worker count, so workers stay busy when capacity becomes available.
+const DEFAULT_REPRESENTATIVES: usize = 32;
 
-/// How many requests are told a second that their findings, and nothing else, are not as they were.
-const MOST_FINDINGS_A_SECOND: usize = 100;
+/// Rate limit for status writes that change only the findings.
+const MAX_FINDING_UPDATES_PER_SEC: usize = 100;
 
-/// What has to be decided, since something that bears on it changed.
+/// The objects that need reconciling because one of their inputs changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Due {
-    /// ClusterRequests, in the order in which they are to be decided.
+pub struct DirtyKeys {
+    /// ClusterRequests, in queue order.
     pub requests: Vec<ObjectKey>,
     /// Clusters.
     pub clusters: Vec<ObjectKey>,
@@ -66,16 +64,16 @@ pub struct Due {
     pub purposes: Vec<ObjectKey>,
 }
 
-/// A profile, ready to be asked.
+/// A profile with parsed versions and canonical trait names.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ProfileEntry {
     pub(crate) ready: bool,
     pub(crate) traits: BTreeSet<String>,
-    pub(crate) offer: Offer,
+    pub(crate) versions: SupportedVersions,
     pub(crate) profile: Profile,
 }
 
-/// Everything that decisions read.
+/// The indexed objects that decisions read.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub(crate) providers: BTreeMap<String, ClusterProvider>,
@@ -83,56 +81,56 @@ pub struct Snapshot {
     equivalence_lists: BTreeMap<String, Vec<String>>,
     pub(crate) equivalences: Equivalences,
     pub(crate) namespaces: BTreeMap<String, BTreeMap<String, String>>,
-    pub(crate) clusters: Keyed<ObjectKey, Arc<Cluster>>,
-    pub(crate) requests: Keyed<ObjectKey, Arc<ClusterRequest>>,
-    pub(crate) grants: Keyed<ObjectKey, Arc<ClusterRequestGrant>>,
+    pub(crate) clusters: KeyMap<ObjectKey, Arc<Cluster>>,
+    pub(crate) requests: KeyMap<ObjectKey, Arc<ClusterRequest>>,
+    pub(crate) grants: KeyMap<ObjectKey, Arc<ClusterRequestGrant>>,
     pub(crate) access: BTreeMap<ObjectKey, Arc<AccessRequest>>,
     pub(crate) policies: BTreeMap<ObjectKey, Arc<AccessPolicy>>,
     /// By provider, then profile.
     pub(crate) profiles: BTreeMap<String, BTreeMap<String, ProfileEntry>>,
-    /// Open shared Clusters with room.
+    /// Shared Clusters that accept requests and have capacity.
     pub(crate) shared: BTreeMap<Shape, BTreeSet<(usize, ObjectKey)>>,
-    /// Open dedicated Clusters that never had a tenant, by exactly their purposes.
+    /// Dedicated Clusters that accept requests and never had a tenant, by their exact set of Purposes.
     pub(crate) spares: BTreeMap<BTreeSet<String>, BTreeSet<ObjectKey>>,
-    slots: Keyed<ObjectKey, Slot>,
-    /// All Clusters, by what requests miss in them.
-    pub(crate) alike: BTreeMap<Origin, BTreeMap<Alike, Members>>,
-    alike_of: Keyed<ObjectKey, (Origin, Alike)>,
-    /// By Purpose: Clusters made for no request, of which none came yet.
+    slots: KeyMap<ObjectKey, Slot>,
+    /// All Clusters, by equivalence class.
+    pub(crate) classes: BTreeMap<Origin, BTreeMap<ClusterClass, Members>>,
+    class_of: KeyMap<ObjectKey, (Origin, ClusterClass)>,
+    /// Spare Clusters without a tenant, by Purpose.
     pub(crate) unused_spares: BTreeMap<String, BTreeSet<ObjectKey>>,
     pub(crate) by_purpose: BTreeMap<String, BTreeSet<ObjectKey>>,
     pub(crate) by_provider: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// By provider, then profile, those that are being deleted included.
+    /// Clusters by provider and profile, including terminating ones.
     by_profile: BTreeMap<(String, String), BTreeSet<ObjectKey>>,
-    /// By Purpose: Clusters that were written by hand.
-    pub(crate) by_hand: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// By provider, then profile: how many tenants have room on its Clusters.
+    /// Manually created Clusters, by Purpose.
+    pub(crate) manually_created: BTreeMap<String, BTreeSet<ObjectKey>>,
+    /// Active tenant counts, by provider and profile.
     pub(crate) tenants_of_profile: BTreeMap<(String, String), usize>,
-    /// By UID of the request: the Clusters that have it as a tenant.
-    pub(crate) tenancies: Keyed<String, BTreeSet<ObjectKey>>,
-    /// By Cluster: the UIDs of tenants whose request and Grant are both not there.
+    /// The Clusters that list a request as a tenant, by request UID.
+    pub(crate) tenancies: KeyMap<String, BTreeSet<ObjectKey>>,
+    /// The UIDs of tenants that have neither a request nor a Grant, by Cluster.
     pub(crate) orphans: BTreeMap<ObjectKey, BTreeSet<String>>,
-    /// By UID of the Cluster: the AccessRequests that live in it.
+    /// Active AccessRequests, by Cluster UID.
     pub(crate) live_access: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// By ClusterRequest: the AccessRequests that refer to it.
+    /// AccessRequests, by the ClusterRequest that they refer to.
     pub(crate) access_to_request: BTreeMap<ObjectKey, BTreeSet<ObjectKey>>,
-    /// By Cluster: the AccessRequests that refer to it.
+    /// AccessRequests, by the Cluster that they refer to.
     access_to_cluster: BTreeMap<ObjectKey, BTreeSet<ObjectKey>>,
-    /// Requests that are no tenant of any Cluster.
+    /// Requests that are not a tenant of any Cluster.
     waiting: Waiting,
-    /// Requests of which a write was refused, since they changed last.
-    refused: BTreeSet<ObjectKey>,
-    due_requests: BTreeSet<ObjectKey>,
-    /// Whether all that wait are due; they are told apart when somebody asks, however often that was noted.
-    all_waiting_are_due: bool,
-    /// Purposes of which all that wait are due.
-    due_waiting_for: BTreeSet<String>,
-    due_clusters: BTreeSet<ObjectKey>,
-    due_access: BTreeSet<ObjectKey>,
-    due_purposes: BTreeSet<String>,
-    /// UIDs of Clusters that were seen and are gone, the oldest first.
-    gone: VecDeque<String>,
-    /// Purposes that ask for spares.
+    /// Requests for which the API server has rejected a write since they last changed.
+    rejected: BTreeSet<ObjectKey>,
+    dirty_requests: BTreeSet<ObjectKey>,
+    /// Whether all waiting requests need reconciling. [`Snapshot::take_dirty`] expands this to keys once.
+    all_waiting_dirty: bool,
+    /// Purposes whose waiting requests need reconciling.
+    dirty_waiting_for: BTreeSet<String>,
+    dirty_clusters: BTreeSet<ObjectKey>,
+    dirty_access: BTreeSet<ObjectKey>,
+    dirty_purposes: BTreeSet<String>,
+    /// The UIDs of recently deleted Clusters, oldest first.
+    deleted_clusters: VecDeque<String>,
+    /// Purposes with a positive `spec.warm`.
     warm: BTreeSet<String>,
     pub(crate) provisioning_deadline_secs: i64,
 }
@@ -144,12 +142,12 @@ impl Default for Snapshot {
 }
 
 impl Snapshot {
-    /// A snapshot of nothing.
+    /// Creates an empty snapshot.
     pub fn new() -> Self {
         Snapshot::default()
     }
 
-    /// A snapshot of nothing, with how long a new Cluster may take before it counts as unhealthy.
+    /// Creates an empty snapshot in which a new Cluster has `seconds` to become healthy.
     pub fn with_provisioning_deadline(seconds: i64) -> Self {
         Snapshot {
             providers: BTreeMap::new(),
@@ -157,50 +155,50 @@ impl Snapshot {
             equivalence_lists: BTreeMap::new(),
             equivalences: Equivalences::default(),
             namespaces: BTreeMap::new(),
-            clusters: Keyed::new(),
-            requests: Keyed::new(),
-            grants: Keyed::new(),
+            clusters: KeyMap::new(),
+            requests: KeyMap::new(),
+            grants: KeyMap::new(),
             access: BTreeMap::new(),
             policies: BTreeMap::new(),
             profiles: BTreeMap::new(),
             shared: BTreeMap::new(),
             spares: BTreeMap::new(),
-            slots: Keyed::new(),
-            alike: BTreeMap::new(),
-            alike_of: Keyed::new(),
+            slots: KeyMap::new(),
+            classes: BTreeMap::new(),
+            class_of: KeyMap::new(),
             unused_spares: BTreeMap::new(),
             by_purpose: BTreeMap::new(),
             by_provider: BTreeMap::new(),
             by_profile: BTreeMap::new(),
-            by_hand: BTreeMap::new(),
+            manually_created: BTreeMap::new(),
             tenants_of_profile: BTreeMap::new(),
-            tenancies: Keyed::new(),
+            tenancies: KeyMap::new(),
             orphans: BTreeMap::new(),
             live_access: BTreeMap::new(),
             access_to_request: BTreeMap::new(),
             access_to_cluster: BTreeMap::new(),
-            waiting: Waiting::new(STAND_FOR_ALL),
-            refused: BTreeSet::new(),
-            due_requests: BTreeSet::new(),
-            all_waiting_are_due: false,
-            due_waiting_for: BTreeSet::new(),
-            due_clusters: BTreeSet::new(),
-            due_access: BTreeSet::new(),
-            due_purposes: BTreeSet::new(),
-            gone: VecDeque::new(),
+            waiting: Waiting::new(DEFAULT_REPRESENTATIVES),
+            rejected: BTreeSet::new(),
+            dirty_requests: BTreeSet::new(),
+            all_waiting_dirty: false,
+            dirty_waiting_for: BTreeSet::new(),
+            dirty_clusters: BTreeSet::new(),
+            dirty_access: BTreeSet::new(),
+            dirty_purposes: BTreeSet::new(),
+            deleted_clusters: VecDeque::new(),
             warm: BTreeSet::new(),
             provisioning_deadline_secs: seconds,
         }
     }
 
-    /// Of requests that wait for the same, with the same answer, so many are due for all of them; for a snapshot of
-    /// nothing.
-    pub fn with_standing_for_all(mut self, count: usize) -> Self {
+    /// Sets how many requests are reconciled on behalf of a group of equivalent waiting requests. The snapshot must be
+    /// empty.
+    pub fn with_representatives(mut self, count: usize) -> Self {
         self.waiting = Waiting::new(count);
         self
     }
 
-    /// The object is as given now.
+    /// Adds or updates an object.
     pub fn apply(&mut self, object: Object) {
         match object {
             Object::Provider(provider) => {
@@ -222,7 +220,7 @@ impl Snapshot {
         }
     }
 
-    /// The object is gone.
+    /// Removes an object.
     pub fn delete(&mut self, kind: ObjectKind, key: &ObjectKey) {
         match kind {
             ObjectKind::Provider => self.set_provider(key.name.clone(), None),
@@ -237,8 +235,7 @@ impl Snapshot {
         }
     }
 
-    /// These, and no others, are the objects of the kind. An object of another kind is taken as a plain
-    /// [`Snapshot::apply`].
+    /// Replaces all objects of a kind. Objects of other kinds are passed to [`Snapshot::apply`].
     pub fn reset(&mut self, kind: ObjectKind, objects: Vec<Object>) {
         let kept: BTreeSet<ObjectKey> = objects.iter().map(Object::key).collect();
         for key in self.keys(kind).into_iter().filter(|key| !kept.contains(key)) {
@@ -249,123 +246,123 @@ impl Snapshot {
         }
     }
 
-    /// What became due since the last call.
-    pub fn take_due(&mut self) -> Due {
-        let purposes = std::mem::take(&mut self.due_waiting_for);
-        if std::mem::take(&mut self.all_waiting_are_due) {
-            self.due_requests.extend(self.waiting.first().cloned());
+    /// Returns and clears the set of objects that need reconciling.
+    pub fn take_dirty(&mut self) -> DirtyKeys {
+        let purposes = std::mem::take(&mut self.dirty_waiting_for);
+        if std::mem::take(&mut self.all_waiting_dirty) {
+            self.dirty_requests.extend(self.waiting.representatives().cloned());
         } else {
-            let concerned = purposes.iter().flat_map(|purpose| self.waiting.first_for(purpose));
-            self.due_requests.extend(concerned.cloned());
+            let affected = purposes.iter().flat_map(|purpose| self.waiting.representatives_for(purpose));
+            self.dirty_requests.extend(affected.cloned());
         }
-        let mut requests: Vec<ObjectKey> = std::mem::take(&mut self.due_requests).into_iter().collect();
+        let mut requests: Vec<ObjectKey> = std::mem::take(&mut self.dirty_requests).into_iter().collect();
         requests.sort_by_cached_key(|key| self.requests.get(key).map(|request| QueueOrder::of(request)));
-        Due {
+        DirtyKeys {
             requests,
-            clusters: std::mem::take(&mut self.due_clusters).into_iter().collect(),
-            access: std::mem::take(&mut self.due_access).into_iter().collect(),
-            purposes: std::mem::take(&mut self.due_purposes).into_iter().map(ObjectKey::cluster_wide).collect(),
+            clusters: std::mem::take(&mut self.dirty_clusters).into_iter().collect(),
+            access: std::mem::take(&mut self.dirty_access).into_iter().collect(),
+            purposes: std::mem::take(&mut self.dirty_purposes).into_iter().map(ObjectKey::cluster_wide).collect(),
         }
     }
 
-    /// From now on those are due that are bound to nothing, and no others: for a copy of what was decided elsewhere.
-    pub(crate) fn only_unbound_are_due(&mut self) {
-        self.take_due();
-        self.due_requests.extend(self.requests.keys().filter(|key| !self.grants.contains_key(key)).cloned());
-        self.due_purposes.extend(self.warm.iter().cloned());
+    /// Resets the dirty set to unbound requests and Purposes with spares. Used on a copy for what-if simulation.
+    pub(crate) fn enqueue_only_unbound(&mut self) {
+        self.take_dirty();
+        self.dirty_requests.extend(self.requests.keys().filter(|key| !self.grants.contains_key(key)).cloned());
+        self.dirty_purposes.extend(self.warm.iter().cloned());
     }
 
-    /// The ClusterRequests that are no tenant of any Cluster.
+    /// Returns the ClusterRequests that are not a tenant of any Cluster.
     pub fn waiting(&self) -> impl Iterator<Item = &ObjectKey> {
         self.waiting.all()
     }
 
-    /// How long the findings of a request that waits may stay as they are although they would be others now, in
-    /// seconds. They are words for people, so few are written a second however many wait.
-    pub(crate) fn findings_last_secs(&self) -> i64 {
-        i64::try_from(self.waiting.len() / MOST_FINDINGS_A_SECOND).unwrap_or(i64::MAX)
+    /// Returns how long a waiting request's findings can stay stale. Findings are informational, so the period grows
+    /// with the number of waiting requests to keep the write rate constant.
+    pub(crate) fn findings_ttl_secs(&self) -> i64 {
+        i64::try_from(self.waiting.len() / MAX_FINDING_UPDATES_PER_SEC).unwrap_or(i64::MAX)
     }
 
-    /// Where a ClusterRequest stands among those that are to be decided, if it is there.
-    pub fn turn(&self, key: &ObjectKey) -> Option<QueueOrder> {
+    /// Returns a ClusterRequest's position in the scheduling queue.
+    pub fn queue_order(&self, key: &ObjectKey) -> Option<QueueOrder> {
         self.requests.get(key).map(|request| QueueOrder::of(request))
     }
 
-    /// When a ClusterRequest is looked at, if it is there.
+    /// Returns a ClusterRequest's position in the reconcile order.
     pub fn rank(&self, key: &ObjectKey) -> Option<Rank> {
         self.requests.get(key).map(|request| Rank::of(request))
     }
 
-    /// The Cluster, if it is there.
+    /// Returns the Cluster with this key.
     pub fn cluster(&self, key: &ObjectKey) -> Option<&Cluster> {
         self.clusters.get(key).map(Arc::as_ref)
     }
 
-    /// Whether a Cluster that is not there was seen, and so is gone rather than not seen yet.
-    pub(crate) fn is_gone(&self, cluster_uid: &str) -> bool {
-        self.gone.iter().any(|gone| gone == cluster_uid)
+    /// Returns whether a Cluster is known to be deleted, as opposed to not cached yet.
+    pub(crate) fn is_deleted(&self, cluster_uid: &str) -> bool {
+        self.deleted_clusters.iter().any(|uid| uid == cluster_uid)
     }
 
-    /// The ClusterRequest, if it is there.
+    /// Returns the ClusterRequest with this key.
     pub fn request(&self, key: &ObjectKey) -> Option<&ClusterRequest> {
         self.requests.get(key).map(Arc::as_ref)
     }
 
-    /// The Grant, if it is there.
+    /// Returns the Grant with this key.
     pub fn grant(&self, key: &ObjectKey) -> Option<&ClusterRequestGrant> {
         self.grants.get(key).map(Arc::as_ref)
     }
 
-    /// Whether a namespace of the platform is there.
+    /// Returns whether the namespace exists on the platform.
     pub fn has_namespace(&self, name: &str) -> bool {
         self.namespaces.contains_key(name)
     }
 
-    /// The ClusterProvider, if it is there.
+    /// Returns the ClusterProvider with this name.
     pub fn provider(&self, name: &str) -> Option<&ClusterProvider> {
         self.providers.get(name)
     }
 
-    /// The Purpose's spec, if it is there.
+    /// Returns the spec of the Purpose with this name.
     pub fn purpose(&self, name: &str) -> Option<&PurposeSpec> {
         self.purposes.get(name).map(|purpose| &purpose.spec)
     }
 
-    /// How the traits that mean the same are told.
+    /// Returns the trait equivalence classes.
     pub fn equivalences(&self) -> &Equivalences {
         &self.equivalences
     }
 
-    /// Whether any profile publishes the trait, under whichever of its names.
+    /// Returns whether any profile publishes the trait or an equivalent one.
     pub fn publishes(&self, name: &str) -> bool {
         let canonical = self.equivalences.canonical(name);
         self.profiles.values().flat_map(BTreeMap::values).any(|profile| profile.traits.contains(canonical))
     }
 
-    /// Whether a profile offers this version and calls it deprecated.
+    /// Returns whether any profile marks this version as deprecated.
     pub fn offers_deprecated(&self, version: &Version) -> bool {
-        self.profiles.values().flat_map(BTreeMap::values).any(|profile| profile.offer.is_deprecated(version))
+        self.profiles.values().flat_map(BTreeMap::values).any(|profile| profile.versions.is_deprecated(version))
     }
 
-    /// The Clusters of a provider.
+    /// Returns a provider's Clusters.
     pub fn clusters_of_provider(&self, provider: &str) -> impl Iterator<Item = &ObjectKey> {
         self.by_provider.get(provider).into_iter().flatten()
     }
 
-    /// How many Clusters come from a profile, those that are being deleted included.
+    /// Counts a profile's Clusters, including terminating ones.
     pub(crate) fn clusters_of_profile(&self, provider: &str, profile: &str) -> usize {
         self.by_profile.get(&(provider.to_owned(), profile.to_owned())).map_or(0, BTreeSet::len)
     }
 
     fn keys(&self, kind: ObjectKind) -> Vec<ObjectKey> {
-        fn wide<T>(map: &BTreeMap<String, T>) -> Vec<ObjectKey> {
+        fn cluster_scoped<T>(map: &BTreeMap<String, T>) -> Vec<ObjectKey> {
             map.keys().map(ObjectKey::cluster_wide).collect()
         }
         match kind {
-            ObjectKind::Provider => wide(&self.providers),
-            ObjectKind::Purpose => wide(&self.purposes),
-            ObjectKind::Equivalence => wide(&self.equivalence_lists),
-            ObjectKind::Namespace => wide(&self.namespaces),
+            ObjectKind::Provider => cluster_scoped(&self.providers),
+            ObjectKind::Purpose => cluster_scoped(&self.purposes),
+            ObjectKind::Equivalence => cluster_scoped(&self.equivalence_lists),
+            ObjectKind::Namespace => cluster_scoped(&self.namespaces),
             ObjectKind::Cluster => self.clusters.keys().cloned().collect(),
             ObjectKind::Request => self.requests.keys().cloned().collect(),
             ObjectKind::Grant => self.grants.keys().cloned().collect(),
@@ -374,60 +371,59 @@ impl Snapshot {
         }
     }
 
-    /// The profile of a Cluster, while it is published.
+    /// Returns a Cluster's profile, if it is published.
     pub(crate) fn profile_of(&self, cluster: &Cluster) -> Option<&ProfileEntry> {
         let reference = &cluster.spec.cluster_provider_ref;
         self.profiles.get(&reference.name)?.get(&reference.profile)
     }
 
-    /// Whether the profile of a Cluster is published.
+    /// Returns whether a Cluster's profile is published.
     pub fn publishes_profile_of(&self, cluster: &Cluster) -> bool {
         self.profile_of(cluster).is_some()
     }
 
-    /// Whether namespaces of this name, with the labels it has, are selected.
+    /// Returns whether the Purpose allows requests from the namespace.
     pub(crate) fn namespace_allowed(&self, namespace: &str, purpose: &PurposeSpec) -> bool {
-        let none = BTreeMap::new();
-        let labels = self.namespaces.get(namespace).unwrap_or(&none);
+        let no_labels = BTreeMap::new();
+        let labels = self.namespaces.get(namespace).unwrap_or(&no_labels);
         purpose.allowed_namespaces.as_ref().is_none_or(|selector| selects(selector, labels))
     }
 }
 
-/// How many tenants have room on a Cluster.
+/// Counts a Cluster's tenants that are not released.
 pub fn live_tenants(cluster: &Cluster) -> usize {
     cluster.spec.tenants.iter().filter(|tenant| !tenant.released).count()
 }
 
-/// Whether a Cluster has, or once had, a tenant that was given all of it: such a tenant has no prefix.
-/// Whatever the Cluster's spec says now, it is shared with nobody.
+/// Returns whether a Cluster ever had a dedicated tenant, which is one without a prefix. Such a Cluster is never
+/// shared, regardless of its current spec.
 pub(crate) fn once_dedicated(cluster: &Cluster) -> bool {
     cluster.spec.tenants.iter().any(|tenant| tenant.prefix.is_empty())
 }
 
-/// The ClusterRequest of a tenant.
+/// Returns the key of a tenant's ClusterRequest.
 pub(crate) fn tenant_key(tenant: &Tenant) -> ObjectKey {
     ObjectKey::new(tenant.namespace.clone(), tenant.name.clone())
 }
 
-/// The version that a Cluster runs, or will run.
+/// Returns the version that a Cluster runs, or the requested version if none is reported yet.
 pub(crate) fn running_version(cluster: &Cluster) -> &str {
-    let runs = cluster.status.as_ref().and_then(|status| status.kubernetes.as_ref()?.version.as_deref());
-    runs.or(cluster.spec.kubernetes.version.as_deref()).unwrap_or_default()
+    let reported = cluster.status.as_ref().and_then(|status| status.kubernetes.as_ref()?.version.as_deref());
+    reported.or(cluster.spec.kubernetes.version.as_deref()).unwrap_or_default()
 }
 
-/// Whether a Cluster was healthy at least once.
+/// Returns whether a Cluster has been healthy at least once.
 pub fn is_provisioned(cluster: &Cluster) -> bool {
     is_true(cluster, ConditionType::Provisioned) || is_true(cluster, ConditionType::ClusterHealthy)
 }
 
-/// Those of a set that are in a namespace.
 fn in_namespace<'a>(keys: &'a BTreeSet<ObjectKey>, namespace: &'a str) -> impl Iterator<Item = &'a ObjectKey> {
     keys.range(ObjectKey::new(namespace, "")..).take_while(move |key| key.namespace == namespace)
 }
 
-/// Puts a member into, or takes it out of, the set under a key; empty sets go.
-fn set_member<K: Ord, V: Ord + Clone>(map: &mut BTreeMap<K, BTreeSet<V>>, key: K, member: &V, enters: bool) {
-    if enters {
+/// Adds a member to, or removes it from, the set under `key`. Empty sets are dropped.
+fn set_member<K: Ord, V: Ord + Clone>(map: &mut BTreeMap<K, BTreeSet<V>>, key: K, member: &V, present: bool) {
+    if present {
         map.entry(key).or_default().insert(member.clone());
     } else if let Some(set) = map.get_mut(&key) {
         set.remove(member);

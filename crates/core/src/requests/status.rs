@@ -1,4 +1,4 @@
-//! What the status of a ClusterRequest says.
+//! Computes the status of a ClusterRequest.
 
 use allotment_api::reasons::{ConditionType, PrefixReason, RequestReadyReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ObjectRef};
@@ -12,54 +12,54 @@ use super::prefixes;
 use super::request::to_value;
 use super::select::Refusal;
 use super::snapshot::{Snapshot, is_provisioned};
-use crate::conditions::{Said, find, is_true};
+use crate::conditions::{DesiredCondition, find, is_true};
 use crate::metadata::whole_seconds;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
 
-/// How often the findings of a request that waits are looked at, at most, where nothing tells of a change.
-const LOOK_AGAIN_SECS: i64 = 10;
+/// Minimum interval between periodic refreshes of a waiting request's findings.
+const FINDINGS_REFRESH_INTERVAL_SECS: i64 = 10;
 
-/// What was decided.
+/// The scheduling outcome to report.
 pub(crate) enum Outcome<'a> {
-    /// Nothing yet, and this is in the way.
+    /// Scheduling is blocked.
     Waiting { message: String },
-    /// Denied or Pending. Of the same answer the findings may stay as they are for so many seconds.
-    Refused { refusal: Refusal, findings_last_secs: i64 },
-    /// Bound to a Cluster that is there.
+    /// The request is `Denied` or `Pending`. If only the findings change, the write can wait `findings_ttl_secs`.
+    Refused { refusal: Refusal, findings_ttl_secs: i64 },
+    /// The request is bound to an existing Cluster.
     Bound {
         snapshot: &'a Snapshot,
         grant: &'a ClusterRequestGrant,
         bound: ObjectKey,
         cluster: &'a Cluster,
-        asked: Option<Box<Aggregated>>,
+        requirements: Option<Box<Aggregated>>,
     },
-    /// Bound to a Cluster that is gone.
+    /// The request's Cluster was deleted.
     Lost { grant: &'a ClusterRequestGrant, bound: ObjectKey },
 }
 
-/// The write of the status, if it says anything new.
+/// Plans a status write if the status changed.
 pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestamp) -> Plan {
-    let none = ClusterRequestStatus::default();
-    let old = request.status.as_ref().unwrap_or(&none);
+    let empty = ClusterRequestStatus::default();
+    let old = request.status.as_ref().unwrap_or(&empty);
     let mut new = desired_status(request, outcome, now);
     let no_findings = Findings::default();
     let findings = match outcome {
         Outcome::Refused { refusal, .. } => &refusal.findings,
         Outcome::Waiting { .. } | Outcome::Bound { .. } | Outcome::Lost { .. } => &no_findings,
     };
-    if says_the_same(old, &new) {
-        let same = old.findings_omitted == new.findings_omitted && findings.are(&old.findings);
-        match findings_due(outcome, old, same, now) {
-            Some(due) if same || now < due => return Plan::Done { again: Some(due) },
+    if equal_except_findings(old, &new) {
+        let same = old.findings_omitted == new.findings_omitted && findings.matches(&old.findings);
+        match next_findings_refresh(outcome, old, same, now) {
+            Some(refresh_at) if same || now < refresh_at => return Plan::Done { again: Some(refresh_at) },
             None if same => return Plan::Done { again: None },
             Some(_) | None => {}
         }
     }
     new.last_reconcile_time = Some(Time(whole_seconds(now)));
-    if keeps_all(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
+    if keeps_all_fields(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
         return Plan::WriteStatus(apply_status(Kind::ClusterRequest, &request.metadata, |text| {
             write_json(&new, text);
-            // There are many, so they are written as they were found, as the last of the members.
+            // Append the findings directly as the last field, to avoid building the long list.
             if !findings.is_empty() && text.pop().is_some() {
                 text.extend_from_slice(b",\"findings\":");
                 findings.write(text);
@@ -75,19 +75,26 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
     }
 }
 
-/// When the findings of a refusal that stays are looked at again: if they are the same, with time, for whoever stands behind
-/// others that wait alike hears of no change; if not, once they lasted as long as they may.
-fn findings_due(outcome: &Outcome<'_>, old: &ClusterRequestStatus, same: bool, now: Timestamp) -> Option<Timestamp> {
-    let Outcome::Refused { findings_last_secs, .. } = outcome else { return None };
-    let (from, secs) = match (&old.last_reconcile_time, same) {
-        (Some(told), false) => (told.0, *findings_last_secs),
-        _ => (now, LOOK_AGAIN_SECS.max(*findings_last_secs)),
+/// Returns when to refresh the findings of an otherwise unchanged refusal.
+///
+/// Current findings are rechecked periodically, because changes enqueue only a group's representatives. Stale findings
+/// are rewritten when their TTL ends.
+fn next_findings_refresh(
+    outcome: &Outcome<'_>,
+    old: &ClusterRequestStatus,
+    up_to_date: bool,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    let Outcome::Refused { findings_ttl_secs, .. } = outcome else { return None };
+    let (from, secs) = match (&old.last_reconcile_time, up_to_date) {
+        (Some(last_write), false) => (last_write.0, *findings_ttl_secs),
+        _ => (now, FINDINGS_REFRESH_INTERVAL_SECS.max(*findings_ttl_secs)),
     };
     from.checked_add(SignedDuration::from_secs(secs)).ok()
 }
 
-/// Whether two statuses say the same, but for their findings and when they were written.
-fn says_the_same(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool {
+/// Compares two statuses, ignoring the findings and `lastReconcileTime`.
+fn equal_except_findings(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool {
     let ClusterRequestStatus {
         observed_generation,
         last_reconcile_time: _,
@@ -104,8 +111,8 @@ fn says_the_same(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool
         && *conditions == new.conditions
 }
 
-/// Whether `new` has all members that `old` has, but for its findings: then nothing has to be taken away.
-fn keeps_all(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool {
+/// Returns whether `new` has every field of `old`, ignoring the findings. If so, an apply is enough.
+fn keeps_all_fields(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool {
     fn kept<T>(old: &Option<T>, new: &Option<T>) -> bool {
         old.is_none() || new.is_some()
     }
@@ -122,11 +129,11 @@ fn keeps_all(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool {
         && old.conditions.iter().all(condition)
 }
 
-/// What the status says, but for its findings.
+/// Computes the status without the findings.
 fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestamp) -> ClusterRequestStatus {
     let mut status =
         ClusterRequestStatus { observed_generation: request.metadata.generation, ..ClusterRequestStatus::default() };
-    let (reason, said) = match outcome {
+    let (reason, conditions) = match outcome {
         Outcome::Waiting { message } => {
             status.message = message.clone();
             (RequestReason::Scheduling, Vec::new())
@@ -137,30 +144,33 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             status.findings_omitted = (omitted > 0).then_some(omitted);
             (refusal.reason, Vec::new())
         }
-        Outcome::Bound { snapshot, grant, bound, cluster, asked } => {
+        Outcome::Bound { snapshot, grant, bound, cluster, requirements } => {
             let (ready, reason, message) = readiness(cluster, bound);
             status.message = message.clone();
             status.cluster_ref = Some(reference(bound));
-            let mut said = vec![Said::new(ConditionType::Ready, ready, reason.as_str(), message)];
-            said.extend(prefix_condition(request, grant, Some(cluster)));
-            said.extend(asked.as_ref().and_then(|asked| version_condition(snapshot, cluster, asked)));
-            said.extend(asked.as_ref().and_then(|asked| overridden_condition(asked)));
-            (RequestReason::Success, said)
+            let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, ready, reason.as_str(), message)];
+            conditions.extend(prefix_condition(request, grant, Some(cluster)));
+            conditions.extend(
+                requirements.as_ref().and_then(|requirements| version_condition(snapshot, cluster, requirements)),
+            );
+            conditions.extend(requirements.as_ref().and_then(|requirements| overridden_condition(requirements)));
+            (RequestReason::Success, conditions)
         }
         Outcome::Lost { grant, bound } => {
-            let message = format!("Cluster {bound} is gone; delete and re-create the request to get another");
+            let message = format!("Cluster {bound} was deleted; delete and re-create the request to get a new Cluster");
             status.message = message.clone();
             status.cluster_ref = Some(reference(bound));
             let lost = RequestReadyReason::ClusterLost.as_str();
-            let mut said = vec![Said::new(ConditionType::Ready, false, lost, message)];
-            said.extend(prefix_condition(request, grant, None));
-            (RequestReason::Success, said)
+            let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, false, lost, message)];
+            conditions.extend(prefix_condition(request, grant, None));
+            (RequestReason::Success, conditions)
         }
     };
     status.status = Some(reason.verdict());
     status.reason = reason.as_str().to_owned();
     let old = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    status.conditions = said.iter().map(|said| said.written(old, request.metadata.generation, now)).collect();
+    status.conditions =
+        conditions.iter().map(|condition| condition.to_condition(old, request.metadata.generation, now)).collect();
     status
 }
 
@@ -168,12 +178,12 @@ fn reference(key: &ObjectKey) -> ObjectRef {
     ObjectRef { name: key.name.clone(), namespace: Some(key.namespace.clone()) }
 }
 
-/// Whether the Cluster can be used now, and words for it.
+/// Returns the status, reason and message of the `Ready` condition.
 fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason, String) {
     if cluster.metadata.deletion_timestamp.is_some() {
         let message = format!(
-            "Cluster {bound} is being deleted: it goes on until nobody uses it, and gives no new access; delete and \
-             re-create the request to get another"
+            "Cluster {bound} is being deleted: it keeps running while in use but grants no new access; delete \
+             and re-create the request to get a new Cluster"
         );
         (false, RequestReadyReason::ClusterDeleting, message)
     } else if is_true(cluster, ConditionType::ClusterHealthy) {
@@ -185,53 +195,59 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
     }
 }
 
-/// Whether the proposed prefix was given; nothing where none was proposed.
-fn prefix_condition(request: &ClusterRequest, grant: &ClusterRequestGrant, cluster: Option<&Cluster>) -> Option<Said> {
+/// Returns the `PrefixHonored` condition, or `None` if the request proposes no prefix.
+fn prefix_condition(
+    request: &ClusterRequest,
+    grant: &ClusterRequestGrant,
+    cluster: Option<&Cluster>,
+) -> Option<DesiredCondition> {
     let proposed = request.spec.prefix.as_deref().filter(|prefix| !prefix.is_empty())?;
-    let given = &grant.spec.prefix;
+    let assigned = &grant.spec.prefix;
     let others = cluster.into_iter().flat_map(|cluster| &cluster.spec.tenants);
     let others = others.filter(|tenant| tenant.request_uid != grant.spec.request_uid);
-    let (honored, reason) = if given == proposed {
+    let (honored, reason) = if assigned == proposed {
         (true, PrefixReason::Honored)
     } else if grant.spec.resolved.dedicated {
         (false, PrefixReason::Dedicated)
     } else {
-        // What was told stays true, whoever else comes and goes; and who had it may be gone by now.
-        let reason = told_before(request).or_else(|| prefixes::obstacle(proposed, others));
+        // Keep the original reason. The tenant that had the prefix may have left since.
+        let reason = reported_prefix_reason(request).or_else(|| prefixes::rejection_reason(proposed, others));
         (false, reason.unwrap_or(PrefixReason::Taken))
     };
     let message = match reason {
-        PrefixReason::Honored => format!("the prefix is {given:?}, as proposed"),
-        PrefixReason::TooShort => format!("{proposed:?} is too short; the prefix is {given:?}"),
+        PrefixReason::Honored => format!("assigned the requested prefix {assigned:?}"),
+        PrefixReason::TooShort => {
+            format!("prefix {proposed:?} needs at least 3 characters before the hyphen; assigned {assigned:?} instead")
+        }
         PrefixReason::Taken if prefixes::is_reserved(proposed) => {
-            format!("names of the cluster itself begin with {proposed:?}; the prefix is {given:?}")
+            format!("prefix {proposed:?} is reserved for system objects; assigned {assigned:?} instead")
         }
         PrefixReason::Taken => {
-            format!("{proposed:?} belongs to another tenant of the Cluster; the prefix is {given:?}")
+            format!("prefix {proposed:?} belongs to another tenant of the Cluster; assigned {assigned:?} instead")
         }
         PrefixReason::Quarantined => {
-            format!("objects of a former tenant may begin with {proposed:?}; the prefix is {given:?}")
+            format!("objects of a former tenant may still use prefix {proposed:?}; assigned {assigned:?} instead")
         }
-        PrefixReason::Dedicated => "a dedicated Cluster has no prefixes".to_owned(),
+        PrefixReason::Dedicated => "the prefix is ignored because the Cluster is dedicated".to_owned(),
     };
-    Some(Said::new(ConditionType::PrefixHonored, honored, reason.as_str(), message))
+    Some(DesiredCondition::new(ConditionType::PrefixHonored, honored, reason.as_str(), message))
 }
 
-/// Why the prefix was not given, as the status tells already of this generation of the request.
-fn told_before(request: &ClusterRequest) -> Option<PrefixReason> {
-    let told = find(&request.status.as_ref()?.conditions, ConditionType::PrefixHonored)?;
-    let current = told.status == "False" && told.observed_generation == request.metadata.generation;
-    current.then(|| PrefixReason::from_text(&told.reason)).flatten()
+/// Returns the reason already reported for not honoring the prefix in the current generation.
+fn reported_prefix_reason(request: &ClusterRequest) -> Option<PrefixReason> {
+    let condition = find(&request.status.as_ref()?.conditions, ConditionType::PrefixHonored)?;
+    let current = condition.status == "False" && condition.observed_generation == request.metadata.generation;
+    current.then(|| PrefixReason::from_text(&condition.reason)).flatten()
 }
 
-fn version_condition(snapshot: &Snapshot, cluster: &Cluster, asked: &Aggregated) -> Option<Said> {
-    let version = asked.version.as_ref().filter(|version| version.is_full())?;
-    let deprecated = snapshot.profile_of(cluster)?.offer.is_deprecated(version);
-    let message = format!("version {} is deprecated", asked.version_text);
-    deprecated.then(|| Said::new(ConditionType::VersionDeprecated, true, "VersionDeprecated", message))
+fn version_condition(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated) -> Option<DesiredCondition> {
+    let version = requirements.version.as_ref().filter(|version| version.is_full())?;
+    let deprecated = snapshot.profile_of(cluster)?.versions.is_deprecated(version);
+    let message = format!("version {} is deprecated", requirements.version_text);
+    deprecated.then(|| DesiredCondition::new(ConditionType::VersionDeprecated, true, "VersionDeprecated", message))
 }
 
-fn overridden_condition(asked: &Aggregated) -> Option<Said> {
-    let list = asked.overridden.join("; ");
-    (!list.is_empty()).then(|| Said::new(ConditionType::TraitsOverridden, true, "TraitsOverridden", list))
+fn overridden_condition(requirements: &Aggregated) -> Option<DesiredCondition> {
+    let list = requirements.overridden.join("; ");
+    (!list.is_empty()).then(|| DesiredCondition::new(ConditionType::TraitsOverridden, true, "TraitsOverridden", list))
 }

@@ -1,20 +1,20 @@
-//! Kubernetes versions: which one a request gets, and whether one that runs fits.
+//! Parses, matches and selects Kubernetes versions.
 
 use std::cmp::{Ordering, Reverse};
 
 use allotment_api::reasons::FindingReason;
 use allotment_api::requests::SupportedVersion;
 
-/// A version by its numeric components; "1.3" and "1.30" have nothing in common but the first.
+/// A full or partial version. Components are compared as numbers, so "1.3" does not match "1.30".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     components: Vec<u64>,
-    /// What follows the components, `-rc.1` or `+vendor.2`; empty for a plain release.
+    /// The pre-release or build suffix, such as `-rc.1` or `+vendor.2`. Empty for a plain release.
     suffix: String,
 }
 
 impl Version {
-    /// Reads "1", "1.30", "1.30.2", "v1.30.2-rc.1"; `None` where a component is no number.
+    /// Parses versions such as "1", "1.30" and "v1.30.2-rc.1". Returns `None` if a component is not a number.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.strip_prefix('v').unwrap_or(text);
         let split = text.find(['-', '+']).unwrap_or(text.len());
@@ -23,22 +23,22 @@ impl Version {
         Some(Version { components: components?, suffix: suffix.to_owned() })
     }
 
-    /// Whether it names one version and not a family.
+    /// Returns whether the version has major, minor and patch components.
     pub fn is_full(&self) -> bool {
         self.components.len() >= 3
     }
 
-    /// How many numeric components there are.
+    /// Returns the number of numeric components.
     pub fn components(&self) -> usize {
         self.components.len()
     }
 
-    /// Whether anything follows the components.
+    /// Returns whether the version has a pre-release or build suffix.
     pub fn has_suffix(&self) -> bool {
         !self.suffix.is_empty()
     }
 
-    /// Whether `other` is this version or, where this is partial, of its family.
+    /// Returns whether `other` equals this full version or starts with this partial version.
     pub fn matches(&self, other: &Version) -> bool {
         if self.is_full() { self == other } else { other.components.starts_with(&self.components) }
     }
@@ -65,25 +65,25 @@ impl PartialOrd for Version {
     }
 }
 
-/// What a profile offers, newest first.
+/// The versions that a profile supports, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Offer {
+pub struct SupportedVersions {
     versions: Vec<(Version, String, bool)>,
 }
 
-/// The version that a new Cluster gets.
+/// The version selected for a new Cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chosen {
-    /// As the provider spells it, without a leading `v`.
+pub struct ChosenVersion {
+    /// The version as the provider wrote it, without a leading `v`.
     pub text: String,
-    /// Parsed.
+    /// The parsed version.
     pub version: Version,
-    /// Whether the provider calls it deprecated.
+    /// Whether the provider marks the version as deprecated.
     pub deprecated: bool,
 }
 
-impl Offer {
-    /// The offer of a profile; what is no version is left out.
+impl SupportedVersions {
+    /// Parses a profile's versions and skips invalid ones.
     pub fn of(supported: &[SupportedVersion]) -> Self {
         let mut versions: Vec<_> = supported
             .iter()
@@ -93,29 +93,30 @@ impl Offer {
             })
             .collect();
         versions.sort_by(|left, right| Reverse(&left.0).cmp(&Reverse(&right.0)));
-        Offer { versions }
+        SupportedVersions { versions }
     }
 
-    /// The version for a new Cluster: exactly the one asked for where that is full, else the newest that
-    /// matches and is not deprecated.
-    pub fn choose(&self, asked: Option<&Version>) -> Result<Chosen, FindingReason> {
-        let matching = || self.versions.iter().filter(|entry| asked.is_none_or(|asked| asked.matches(&entry.0)));
-        let full = asked.is_some_and(Version::is_full);
+    /// Selects the version for a new Cluster. A full version must match exactly. Otherwise, selects the newest match
+    /// that is not deprecated.
+    pub fn choose(&self, requested: Option<&Version>) -> Result<ChosenVersion, FindingReason> {
+        let matching =
+            || self.versions.iter().filter(|entry| requested.is_none_or(|requested| requested.matches(&entry.0)));
+        let full = requested.is_some_and(Version::is_full);
         match matching().find(|entry| full || !entry.2) {
             Some((version, text, deprecated)) => {
-                Ok(Chosen { text: text.clone(), version: version.clone(), deprecated: *deprecated })
+                Ok(ChosenVersion { text: text.clone(), version: version.clone(), deprecated: *deprecated })
             }
             None if matching().next().is_some() => Err(FindingReason::OnlyDeprecatedVersions),
             None => Err(FindingReason::VersionNotOffered),
         }
     }
 
-    /// The versions that are not deprecated, newest first, as the provider spells them.
+    /// Returns the versions that are not deprecated, newest first, with the provider's spelling.
     pub(crate) fn current(&self) -> impl Iterator<Item = (&Version, &str)> {
         self.versions.iter().filter(|(_, _, deprecated)| !deprecated).map(|(version, text, _)| (version, text.as_str()))
     }
 
-    /// Whether the profile calls this version deprecated.
+    /// Returns whether the profile marks this version as deprecated.
     pub fn is_deprecated(&self, version: &Version) -> bool {
         self.versions.iter().any(|entry| entry.2 && entry.0 == *version)
     }
@@ -125,14 +126,16 @@ impl Offer {
 mod tests {
     use super::*;
 
-    fn offer() -> Offer {
+    fn supported_versions() -> SupportedVersions {
         let supported = [("1.19.9", true), ("1.3.7", false), ("1.30.1", false), ("1.30.2", false), ("1.30.3", true)];
-        Offer::of(&supported.map(|(version, deprecated)| SupportedVersion { version: version.into(), deprecated }))
+        SupportedVersions::of(
+            &supported.map(|(version, deprecated)| SupportedVersion { version: version.into(), deprecated }),
+        )
     }
 
     #[test]
-    fn a_new_cluster_gets_the_newest_version_that_matches_and_is_not_deprecated() {
-        for (asked, expect) in [
+    fn chooses_newest_non_deprecated_match() {
+        for (requested, expect) in [
             ("", Ok(("1.30.2", false))),
             ("1", Ok(("1.30.2", false))),
             ("1.30", Ok(("1.30.2", false))),
@@ -146,14 +149,15 @@ mod tests {
             ("1.30.9", Err(FindingReason::VersionNotOffered)),
             ("2", Err(FindingReason::VersionNotOffered)),
         ] {
-            let asked_version = (!asked.is_empty()).then(|| Version::parse(asked).expect(asked));
-            let chosen = offer().choose(asked_version.as_ref()).map(|chosen| (chosen.text, chosen.deprecated));
-            assert_eq!(chosen, expect.map(|(text, deprecated)| (text.to_owned(), deprecated)), "{asked:?}");
+            let requested_version = (!requested.is_empty()).then(|| Version::parse(requested).expect(requested));
+            let chosen =
+                supported_versions().choose(requested_version.as_ref()).map(|chosen| (chosen.text, chosen.deprecated));
+            assert_eq!(chosen, expect.map(|(text, deprecated)| (text.to_owned(), deprecated)), "{requested:?}");
         }
     }
 
     #[test]
-    fn versions_compare_by_number_and_a_release_is_newer_than_its_candidates() {
+    fn orders_numerically_with_prereleases_first() {
         let ordered =
             ["1.3", "1.3.7", "1.30.1-rc.1", "1.30.1", "1.30.10"].map(|text| Version::parse(text).expect(text));
         assert!(ordered.is_sorted());

@@ -1,13 +1,12 @@
-//! What would come of changes: decisions made and carried out on a copy of what is there. Nothing is written
-//! anywhere.
+//! What-if simulation: runs the scheduler on an in-memory copy of the state, without writing to an API server.
 //!
 //! # Guarantees
-//! The decisions are those of the scheduler and of the spares, one after another, until nothing is left to do. The
-//! same copy, the same time and the same changes give the same end.
+//! The simulation runs the real request and spare decisions sequentially until they converge. The same snapshot, time
+//! and changes always produce the same result.
 //!
 //! # Caveats
-//! Time stands still: nothing goes for being idle, nothing comes up, and a Cluster that is made counts as one that is
-//! on its way. Access is not decided, nor is what becomes of Clusters that are there.
+//! Time does not advance, so idle Clusters are not deleted and new Clusters stay in provisioning. AccessRequests and
+//! the lifecycle of existing Clusters are not simulated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,87 +25,87 @@ use super::spares::decide_purpose;
 use crate::metadata::whole_seconds;
 use crate::write::{Kind, ObjectKey, Write, merge_apply};
 
-/// Writes for one request before others are let in; one that makes its own Cluster takes seven.
-const MOST_STEPS: usize = 16;
-/// Writes for the spares of one Purpose, two a spare.
-const MOST_SPARE_STEPS: usize = 20_000;
-/// How often one object is decided. It is again as others change; more means that decisions undo each other.
-const MOST_TURNS: usize = 10_000;
+/// Maximum writes in one reconcile of a request. A request that creates a Cluster needs seven.
+const MAX_REQUEST_STEPS: usize = 16;
+/// Maximum writes in one reconcile of a Purpose. Each spare needs two.
+const MAX_SPARE_STEPS: usize = 20_000;
+/// Maximum reconciles of one request. Exceeding it means that decisions undo each other.
+const MAX_RECONCILES: usize = 10_000;
 
-/// A copy of what is there, on which decisions are carried out.
+/// A what-if simulation on a copy of the platform's state.
 #[derive(Clone, Debug)]
-pub struct Trial {
+pub struct WhatIf {
     snapshot: Snapshot,
     now: Timestamp,
     names: Counter,
     revision: u64,
-    made: Vec<ObjectKey>,
+    created_clusters: Vec<ObjectKey>,
 }
 
-/// What became of a request.
+/// The outcome of a simulated request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It has a Grant.
+pub enum WhatIfOutcome {
+    /// The request has a Grant.
     Granted {
-        /// Of this Cluster.
+        /// The bound Cluster.
         cluster: ObjectKey,
     },
-    /// Its status says why not.
+    /// The request was not granted.
     Refused {
-        /// Denied or Pending.
+        /// `Denied` or `Pending`.
         verdict: Verdict,
-        /// For machines.
+        /// The machine-readable reason.
         reason: String,
-        /// For people.
+        /// The human-readable message.
         message: String,
     },
-    /// It was not decided, or is not there.
+    /// The request has no decision or does not exist.
     Undecided,
 }
 
-/// A write that could not be carried out on the copy.
+/// An error from applying a write to the simulated state.
 #[derive(Debug, thiserror::Error)]
-pub enum NotCarriedOut {
-    /// What is to be created is there, or what is to be changed is not, or is another one.
-    #[error("{kind} {key} is not as the decision saw it")]
+pub enum WhatIfWriteError {
+    /// The object already exists, is missing or does not match the preconditions.
+    #[error("{kind} {key} changed after the write was planned")]
     Changed {
-        /// Its kind.
+        /// The object's kind.
         kind: &'static str,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
     },
-    /// The object that came of it cannot be read.
-    #[error("what was decided for {kind} {key} cannot be read")]
+    /// The resulting object cannot be decoded.
+    #[error("cannot decode {kind} {key} after applying the write")]
     Unreadable {
-        /// Its kind.
+        /// The object's kind.
         kind: &'static str,
-        /// Its namespace and name.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// Why.
+        /// The decoding error.
         #[source]
         source: serde_json::Error,
     },
 }
 
-/// Decisions that came to no end.
+/// An error that prevents a simulation from converging.
 #[derive(Debug, thiserror::Error)]
-pub enum Unending {
+pub enum WhatIfError {
     /// A write failed.
-    #[error("a decision could not be carried out")]
-    Write(#[from] NotCarriedOut),
-    /// One object was decided over and over.
-    #[error("{kind} {key} was decided {times} times and is not done")]
+    #[error("failed to apply a simulated write")]
+    Write(#[from] WhatIfWriteError),
+    /// An object exceeded its step limit.
+    #[error("{kind} {key} did not converge after {times} steps")]
     Steps {
-        /// Its kind.
+        /// The object's kind.
         kind: &'static str,
-        /// Which.
+        /// The object's namespace and name.
         key: ObjectKey,
-        /// How often.
+        /// The number of steps taken.
         times: usize,
     },
 }
 
-/// What is decided.
+/// The kind of object to reconcile.
 #[derive(Clone, Copy, Debug)]
 enum Subject {
     Request,
@@ -121,38 +120,37 @@ impl Subject {
         }
     }
 
-    /// How many writes may come of it before something is wrong.
-    fn most_steps(self) -> usize {
+    fn max_steps(self) -> usize {
         match self {
-            Subject::Request => MOST_STEPS,
-            Subject::Purpose => MOST_SPARE_STEPS,
+            Subject::Request => MAX_REQUEST_STEPS,
+            Subject::Purpose => MAX_SPARE_STEPS,
         }
     }
 }
 
-impl Trial {
-    /// Begins with this copy at this time. What is bound already is not decided again unless it changes.
+impl WhatIf {
+    /// Starts a simulation at `now`. Bound requests are reconciled only if they change.
     pub fn new(mut snapshot: Snapshot, now: Timestamp) -> Self {
-        snapshot.only_unbound_are_due();
-        Trial { snapshot, now, names: Counter::default(), revision: 0, made: Vec::new() }
+        snapshot.enqueue_only_unbound();
+        WhatIf { snapshot, now, names: Counter::default(), revision: 0, created_clusters: Vec::new() }
     }
 
-    /// What is there now.
+    /// Returns the current simulated state.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    /// Clusters that were made, in this order; spares too.
-    pub fn made(&self) -> &[ObjectKey] {
-        &self.made
+    /// Returns the created Clusters, including spares, in creation order.
+    pub fn created_clusters(&self) -> &[ObjectKey] {
+        &self.created_clusters
     }
 
-    /// Puts an object as somebody with all rights would.
+    /// Adds or replaces an object, bypassing admission.
     pub fn put(&mut self, object: Object) {
         self.snapshot.apply(object);
     }
 
-    /// The Cluster takes nothing new from now on; false if there is none.
+    /// Marks a Cluster as draining. Returns `false` if it does not exist.
     pub fn drain(&mut self, cluster: &ObjectKey) -> bool {
         let Some(drained) = self.snapshot.clusters.get(cluster) else { return false };
         let mut drained = drained.as_ref().clone();
@@ -162,7 +160,7 @@ impl Trial {
         true
     }
 
-    /// The ClusterProvider is not ready from now on; false if there is none.
+    /// Marks a ClusterProvider as not ready. Returns `false` if it does not exist.
     pub fn stop_provider(&mut self, name: &str) -> bool {
         let Some(mut provider) = self.snapshot.providers.get(name).cloned() else { return false };
         provider.status.get_or_insert_default().ready = false;
@@ -170,8 +168,14 @@ impl Trial {
         true
     }
 
-    /// Adds that many requests alike, made now, with names that nobody has; gives their keys.
-    pub fn ask(&mut self, namespace: &str, stem: &str, spec: &ClusterRequestSpec, count: usize) -> Vec<ObjectKey> {
+    /// Adds `count` identical requests with unused names and returns their keys.
+    pub fn add_requests(
+        &mut self,
+        namespace: &str,
+        stem: &str,
+        spec: &ClusterRequestSpec,
+        count: usize,
+    ) -> Vec<ObjectKey> {
         let width = count.to_string().len();
         let mut keys = Vec::with_capacity(count);
         let mut number = 0_usize;
@@ -193,34 +197,34 @@ impl Trial {
         keys
     }
 
-    /// Decides and carries out until nothing is left to do; gives the number of writes.
+    /// Reconciles until the state converges. Returns the number of writes.
     ///
     /// # Errors
-    /// Decisions come to no end: a fault of theirs.
-    pub fn run(&mut self) -> Result<usize, Unending> {
-        self.run_telling(|_, _| {})
+    /// Fails if the decisions do not converge, which indicates a bug.
+    pub fn run(&mut self) -> Result<usize, WhatIfError> {
+        self.run_with_progress(|_, _| {})
     }
 
-    /// The same, told how many requests were decided, and how many are known to be due beside these.
+    /// Works like [`WhatIf::run`], and calls `progress` with the numbers of reconciled and queued requests.
     ///
     /// # Errors
-    /// As for [`Trial::run`].
-    pub fn run_telling(&mut self, mut told: impl FnMut(usize, usize)) -> Result<usize, Unending> {
+    /// See [`WhatIf::run`].
+    pub fn run_with_progress(&mut self, mut progress: impl FnMut(usize, usize)) -> Result<usize, WhatIfError> {
         let (mut requests, mut purposes) = (BTreeSet::new(), BTreeSet::new());
-        let (mut writes, mut decided, mut turns) = (0, 0, BTreeMap::<ObjectKey, usize>::new());
+        let (mut writes, mut decided, mut reconciles) = (0, 0, BTreeMap::<ObjectKey, usize>::new());
         loop {
-            let due = self.snapshot.take_due();
-            requests.extend(due.requests.iter().filter_map(|key| self.snapshot.turn(key)));
-            purposes.extend(due.purposes);
-            // Requests first, in the order of the queue, whatever the last one made due: nobody waits for a spare.
+            let dirty = self.snapshot.take_dirty();
+            requests.extend(dirty.requests.iter().filter_map(|key| self.snapshot.queue_order(key)));
+            purposes.extend(dirty.purposes);
+            // Drain the request queue first, so that creating spares never delays a request.
             if let Some(next) = requests.pop_first() {
-                told(decided, requests.len());
+                progress(decided, requests.len());
                 decided += 1;
-                let turns = turns.entry(next.key().clone()).or_insert(0);
-                *turns += 1;
-                if *turns > MOST_TURNS {
+                let reconciles = reconciles.entry(next.key().clone()).or_insert(0);
+                *reconciles += 1;
+                if *reconciles > MAX_RECONCILES {
                     let kind = Subject::Request.kind();
-                    return Err(Unending::Steps { kind, key: next.key().clone(), times: MOST_TURNS });
+                    return Err(WhatIfError::Steps { kind, key: next.key().clone(), times: MAX_RECONCILES });
                 }
                 writes += self.decide(Subject::Request, next.key())?;
             } else if let Some(next) = purposes.pop_first() {
@@ -231,9 +235,9 @@ impl Trial {
         }
     }
 
-    fn decide(&mut self, subject: Subject, key: &ObjectKey) -> Result<usize, Unending> {
-        let most = subject.most_steps();
-        for step in 0..most {
+    fn decide(&mut self, subject: Subject, key: &ObjectKey) -> Result<usize, WhatIfError> {
+        let max_steps = subject.max_steps();
+        for step in 0..max_steps {
             let write = match subject {
                 Subject::Request => decide_request(&self.snapshot, key, self.now, &mut self.names).write().cloned(),
                 Subject::Purpose => {
@@ -241,54 +245,55 @@ impl Trial {
                 }
             };
             match write {
-                Some(write) => self.carry_out(&write)?,
+                Some(write) => self.apply_write(&write)?,
                 None => return Ok(step),
             }
         }
-        Err(Unending::Steps { kind: subject.kind(), key: key.clone(), times: most })
+        Err(WhatIfError::Steps { kind: subject.kind(), key: key.clone(), times: max_steps })
     }
 
-    /// What became of a request.
-    pub fn fate(&self, key: &ObjectKey) -> Fate {
-        let Some(request) = self.snapshot.requests.get(key) else { return Fate::Undecided };
-        let own = |grant: &&Arc<ClusterRequestGrant>| Some(&grant.spec.request_uid) == request.metadata.uid.as_ref();
-        if let Some(grant) = self.snapshot.grants.get(key).filter(own) {
+    /// Returns the outcome of a request.
+    pub fn outcome(&self, key: &ObjectKey) -> WhatIfOutcome {
+        let Some(request) = self.snapshot.requests.get(key) else { return WhatIfOutcome::Undecided };
+        let is_current =
+            |grant: &&Arc<ClusterRequestGrant>| Some(&grant.spec.request_uid) == request.metadata.uid.as_ref();
+        if let Some(grant) = self.snapshot.grants.get(key).filter(is_current) {
             let bound = &grant.spec.cluster_ref;
-            return Fate::Granted { cluster: ObjectKey::new(bound.namespace.clone(), bound.name.clone()) };
+            return WhatIfOutcome::Granted { cluster: ObjectKey::new(bound.namespace.clone(), bound.name.clone()) };
         }
         match request.status.as_ref().and_then(|status| status.status.map(|verdict| (verdict, status))) {
             Some((verdict, status)) => {
-                Fate::Refused { verdict, reason: status.reason.clone(), message: status.message.clone() }
+                WhatIfOutcome::Refused { verdict, reason: status.reason.clone(), message: status.message.clone() }
             }
-            None => Fate::Undecided,
+            None => WhatIfOutcome::Undecided,
         }
     }
 
-    /// Carries a write out, as the Kubernetes API does: compare-and-swap, UIDs, finalizers.
+    /// Applies a write with Kubernetes semantics for preconditions, UIDs and finalizers.
     ///
     /// # Errors
-    /// The write does not fit what is there.
-    pub fn carry_out(&mut self, write: &Write) -> Result<(), NotCarriedOut> {
+    /// Fails if the write conflicts with the current state or produces an undecodable object.
+    pub fn apply_write(&mut self, write: &Write) -> Result<(), WhatIfWriteError> {
         match write {
             Write::Create { kind, key, object } => {
                 if self.value(*kind, key).is_some() {
                     return Err(changed(*kind, key));
                 }
                 let mut object = object.to_value();
-                if let Some(members) = object.as_object_mut() {
-                    members.remove("status");
+                if let Some(fields) = object.as_object_mut() {
+                    fields.remove("status");
                 }
                 object["metadata"]["uid"] = json!(self.next("uid"));
                 object["metadata"]["generation"] = json!(1);
                 object["metadata"]["creationTimestamp"] = json!(whole_seconds(self.now).to_string());
                 if *kind == Kind::Cluster {
-                    self.made.push(key.clone());
+                    self.created_clusters.push(key.clone());
                 }
                 self.store(*kind, key, object)
             }
             Write::Apply { kind, key, object } => {
                 let object = object.to_value();
-                let old = self.seen(*kind, key, &object["metadata"])?;
+                let old = self.get_checked(*kind, key, &object["metadata"])?;
                 let mut new = old.clone();
                 if let Some(annotations) = object["metadata"].get("annotations") {
                     merge_apply(&mut new["metadata"]["annotations"], annotations);
@@ -304,13 +309,15 @@ impl Trial {
             }
             Write::ApplyStatus { kind, key, object } => {
                 let object = object.to_value();
-                let mut new = self.seen(*kind, key, &object["metadata"])?;
+                let mut new = self.get_checked(*kind, key, &object["metadata"])?;
                 let mut status = object["status"].clone();
                 if let Some(applied) = status["conditions"].as_array_mut() {
-                    // Those that are not applied are somebody else's.
+                    // Keep the conditions of other field managers.
                     let others = new["status"]["conditions"].as_array().into_iter().flatten();
-                    let kept: Vec<Value> =
-                        others.filter(|have| applied.iter().all(|own| own["type"] != have["type"])).cloned().collect();
+                    let kept: Vec<Value> = others
+                        .filter(|existing| applied.iter().all(|condition| condition["type"] != existing["type"]))
+                        .cloned()
+                        .collect();
                     applied.splice(0..0, kept);
                 }
                 merge_apply(&mut new["status"], &status);
@@ -318,11 +325,11 @@ impl Trial {
             }
             Write::Patch { kind, key, patch } => {
                 let patch = patch.to_value();
-                let old = self.seen(*kind, key, &patch["metadata"])?;
+                let old = self.get_checked(*kind, key, &patch["metadata"])?;
                 let mut new = old.clone();
                 merge_apply(&mut new, &patch);
-                if let Some(members) = new.as_object_mut() {
-                    members.insert("status".to_owned(), old["status"].clone());
+                if let Some(fields) = new.as_object_mut() {
+                    fields.insert("status".to_owned(), old["status"].clone());
                 }
                 if new["spec"] != old["spec"] {
                     new["metadata"]["generation"] = json!(old["metadata"]["generation"].as_i64().unwrap_or(0) + 1);
@@ -331,26 +338,26 @@ impl Trial {
             }
             Write::PatchStatus { kind, key, patch } => {
                 let patch = patch.to_value();
-                let mut new = self.seen(*kind, key, &patch["metadata"])?;
+                let mut new = self.get_checked(*kind, key, &patch["metadata"])?;
                 merge_apply(&mut new["status"], &patch["status"]);
                 self.store(*kind, key, new)
             }
             Write::Delete { kind, key, uid, resource_version } => {
-                let mut conditions = json!({ "uid": uid });
+                let mut preconditions = json!({ "uid": uid });
                 if let Some(version) = resource_version {
-                    conditions["resourceVersion"] = json!(version);
+                    preconditions["resourceVersion"] = json!(version);
                 }
-                let mut new = self.seen(*kind, key, &conditions)?;
+                let mut new = self.get_checked(*kind, key, &preconditions)?;
                 new["metadata"]["deletionTimestamp"] = json!(whole_seconds(self.now).to_string());
                 self.store(*kind, key, new)
             }
         }
     }
 
-    /// The object, if it is the one that a write is about.
-    fn seen(&self, kind: Kind, key: &ObjectKey, conditions: &Value) -> Result<Value, NotCarriedOut> {
+    /// Returns the object if it matches the preconditions.
+    fn get_checked(&self, kind: Kind, key: &ObjectKey, preconditions: &Value) -> Result<Value, WhatIfWriteError> {
         let object = self.value(kind, key).ok_or_else(|| changed(kind, key))?;
-        let differs = |field| conditions.get(field).is_some_and(|wanted| *wanted != object["metadata"][field]);
+        let differs = |field| preconditions.get(field).is_some_and(|expected| *expected != object["metadata"][field]);
         match differs("uid") || differs("resourceVersion") {
             true => Err(changed(kind, key)),
             false => Ok(object),
@@ -369,28 +376,28 @@ impl Trial {
         }
     }
 
-    /// Stores what a write made; an object that is deleted and has no finalizer goes.
-    fn store(&mut self, kind: Kind, key: &ObjectKey, mut object: Value) -> Result<(), NotCarriedOut> {
+    /// Stores an object, or removes it if it is terminating and has no finalizers.
+    fn store(&mut self, kind: Kind, key: &ObjectKey, mut object: Value) -> Result<(), WhatIfWriteError> {
         let metadata = &object["metadata"];
-        let held = metadata["finalizers"].as_array().is_some_and(|list| !list.is_empty());
-        if metadata.get("deletionTimestamp").is_some_and(|time| !time.is_null()) && !held {
+        let has_finalizers = metadata["finalizers"].as_array().is_some_and(|list| !list.is_empty());
+        if metadata.get("deletionTimestamp").is_some_and(|time| !time.is_null()) && !has_finalizers {
             self.snapshot.delete(object_kind(kind), key);
             return Ok(());
         }
         object["metadata"]["resourceVersion"] = json!(self.next("revision"));
-        let unreadable = |source| NotCarriedOut::Unreadable { kind: kind.as_str(), key: key.clone(), source };
-        self.snapshot.apply(read_object(kind, object).map_err(unreadable)?);
+        let undecodable = |source| WhatIfWriteError::Unreadable { kind: kind.as_str(), key: key.clone(), source };
+        self.snapshot.apply(read_object(kind, object).map_err(undecodable)?);
         Ok(())
     }
 
-    fn next(&mut self, what: &str) -> String {
+    fn next(&mut self, label: &str) -> String {
         self.revision += 1;
-        format!("trial-{what}-{}", self.revision)
+        format!("trial-{label}-{}", self.revision)
     }
 }
 
-fn changed(kind: Kind, key: &ObjectKey) -> NotCarriedOut {
-    NotCarriedOut::Changed { kind: kind.as_str(), key: key.clone() }
+fn changed(kind: Kind, key: &ObjectKey) -> WhatIfWriteError {
+    WhatIfWriteError::Changed { kind: kind.as_str(), key: key.clone() }
 }
 
 fn object_kind(kind: Kind) -> ObjectKind {
@@ -418,7 +425,7 @@ fn read_object(kind: Kind, object: Value) -> Result<Object, serde_json::Error> {
     })
 }
 
-/// Proposals from a counter: distinct, and the same every time. Its front moves, from which names are cut.
+/// A deterministic source of distinct name proposals. The first letter varies fastest, because names are truncated.
 #[derive(Clone, Debug, Default)]
 struct Counter(u64);
 

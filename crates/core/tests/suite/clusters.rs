@@ -1,4 +1,4 @@
-//! What becomes of Clusters, case by case.
+//! Tests for the Cluster lifecycle.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use allotment_core::requests::{ClusterPlan, decide_cluster};
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
-use crate::store::{Names, Scheduler, Store, landscape, purpose, request, settle};
+use crate::store::{Names, Scheduler, Store, converge, landscape, purpose, request};
 
 fn only_cluster(store: &Store) -> (ObjectKey, Value) {
     let (key, cluster) = store.all("Cluster").next().expect("a Cluster");
@@ -21,36 +21,36 @@ fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
 fn granted(store: &mut Store) -> (Scheduler, Names) {
     store.put(request("team", "r", json!({"purposes": ["workload"]})));
     let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
-    settle(store, &mut scheduler, &mut names);
+    converge(store, &mut scheduler, &mut names);
     store.provision();
-    settle(store, &mut scheduler, &mut names);
+    converge(store, &mut scheduler, &mut names);
     (scheduler, names)
 }
 
-/// A second passes, after which Clusters tell which generation of them was seen.
-fn rest(store: &mut Store, scheduler: &mut Scheduler, names: &mut Names) {
+/// Advances one second, so that throttled `observedGeneration` updates are written.
+fn flush_status(store: &mut Store, scheduler: &mut Scheduler, names: &mut Names) {
     store.now += 1;
     let keys: Vec<ObjectKey> = store.all("Cluster").map(|(key, _)| key.clone()).collect();
     for key in &keys {
-        scheduler.step_cluster(store, key).transpose().expect("nobody else writes");
-        let cluster = store.get("Cluster", &key.namespace, &key.name).expect("there");
+        scheduler.step_cluster(store, key).transpose().expect("no concurrent writes");
+        let cluster = store.get("Cluster", &key.namespace, &key.name).expect("exists");
         assert_eq!(cluster["status"]["observedGeneration"], cluster["metadata"]["generation"], "{key}");
     }
-    settle(store, scheduler, names);
+    converge(store, scheduler, names);
 }
 
-fn place(kind: &str, namespace: &str, name: &str) -> (String, ObjectKey) {
+fn object_id(kind: &str, namespace: &str, name: &str) -> (String, ObjectKey) {
     (kind.to_owned(), ObjectKey::new(namespace, name))
 }
 
 #[test]
-fn an_unused_cluster_goes_after_its_grace_and_not_before() {
+fn deletes_idle_cluster_after_grace_period() {
     let mut store = landscape();
     store.put(purpose("workload", json!({"idleGrace": "2m"})));
     let (mut scheduler, mut names) = granted(&mut store);
-    store.delete(&place("ClusterRequest", "team", "r"));
-    settle(&mut store, &mut scheduler, &mut names);
-    rest(&mut store, &mut scheduler, &mut names);
+    store.delete(&object_id("ClusterRequest", "team", "r"));
+    converge(&mut store, &mut scheduler, &mut names);
+    flush_status(&mut store, &mut scheduler, &mut names);
     let (key, _) = only_cluster(&store);
     let again = match decide_cluster(&scheduler.snapshot, &key, store.time()) {
         ClusterPlan::Done { again: Some(again) } => again,
@@ -62,20 +62,20 @@ fn an_unused_cluster_goes_after_its_grace_and_not_before() {
     assert_eq!(scheduler.step_cluster(&mut store, &key), None, "a second early");
     store.now += 1;
     assert_eq!(scheduler.step_cluster(&mut store, &key), Some(Ok(())), "marked as draining");
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     assert_eq!(store.all("Cluster").count(), 0);
 }
 
 #[test]
-fn a_request_that_comes_in_time_keeps_the_cluster() {
+fn new_tenant_cancels_idle_deletion() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let (key, _) = only_cluster(&store);
-    store.delete(&place("ClusterRequest", "team", "r"));
-    settle(&mut store, &mut scheduler, &mut names);
+    store.delete(&object_id("ClusterRequest", "team", "r"));
+    converge(&mut store, &mut scheduler, &mut names);
     store.now += 200;
     store.put(request("team", "next", json!({"purposes": ["workload"]})));
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     store.now += 1000;
     scheduler.observe(&store, usize::MAX);
     assert_eq!(scheduler.step_cluster(&mut store, &key), None);
@@ -83,31 +83,31 @@ fn a_request_that_comes_in_time_keeps_the_cluster() {
 }
 
 #[test]
-fn nobody_takes_room_on_a_cluster_that_is_draining() {
+fn stale_scheduler_cannot_join_draining_cluster() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let (key, _) = only_cluster(&store);
-    let mut late = Scheduler::default();
-    store.delete(&place("ClusterRequest", "team", "r"));
-    settle(&mut store, &mut scheduler, &mut names);
+    let mut stale = Scheduler::default();
+    store.delete(&object_id("ClusterRequest", "team", "r"));
+    converge(&mut store, &mut scheduler, &mut names);
     store.put(request("team", "late", json!({"purposes": ["workload"]})));
-    late.observe(&store, usize::MAX);
+    stale.observe(&store, usize::MAX);
     store.now += 301;
     assert_eq!(scheduler.step_cluster(&mut store, &key), Some(Ok(())), "draining");
     let late_key = ObjectKey::new("team", "late");
-    late.step(&mut store, &late_key, &mut names).expect("takes the finalizer").expect("it does");
+    stale.step(&mut store, &late_key, &mut names).expect("a finalizer write").expect("no conflict");
     let events = store.log.len();
-    // The late one has seen its own finalizer, not the draining.
-    let (place, object) = store.log[events - 1].clone();
-    assert_eq!(place.1, late_key);
-    late.snapshot.apply(allotment_core::requests::Object::Request(Arc::new(
-        serde_json::from_value(object.expect("there")).expect("a request"),
+    // The stale scheduler sees its own finalizer write but not the draining annotation.
+    let (id, object) = store.log[events - 1].clone();
+    assert_eq!(id.1, late_key);
+    stale.snapshot.apply(allotment_core::requests::Object::Request(Arc::new(
+        serde_json::from_value(object.expect("exists")).expect("a request"),
     )));
-    assert_eq!(late.step(&mut store, &late_key, &mut names), Some(Err(crate::store::Failure::Conflict)));
+    assert_eq!(stale.step(&mut store, &late_key, &mut names), Some(Err(crate::store::Failure::Conflict)));
 }
 
 #[test]
-fn a_cluster_in_use_says_for_whom_it_waits_and_goes_once_they_went() {
+fn deletion_waits_for_dependents() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let (key, cluster) = only_cluster(&store);
@@ -116,41 +116,41 @@ fn a_cluster_in_use_says_for_whom_it_waits_and_goes_once_they_went() {
             "cluster.openmcp.cloud/live-in": cluster["metadata"]["uid"], "cluster.openmcp.cloud/live-in-name": key.to_string()}},
         "spec": {"requestRef": {"name": "r"}, "permissions": []}}));
     store.delete(&("Cluster".to_owned(), key.clone()));
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     let blocked = condition(store.get("Cluster", &key.namespace, &key.name).expect("waits"), "DeletionBlocked").clone();
     assert_eq!((&blocked["status"], &blocked["reason"]), (&json!("True"), &json!("InUse")));
     assert_eq!(blocked["message"], "in use by AccessRequest team/a, ClusterRequest team/r");
-    store.delete(&place("ClusterRequest", "team", "r"));
-    settle(&mut store, &mut scheduler, &mut names);
-    assert!(store.get("ClusterRequest", "team", "r").is_some(), "waits for the access that came by it");
+    store.delete(&object_id("ClusterRequest", "team", "r"));
+    converge(&mut store, &mut scheduler, &mut names);
+    assert!(store.get("ClusterRequest", "team", "r").is_some(), "deletion waits for the AccessRequest");
     store.edit("AccessRequest", "team", "a", &json!({"metadata": {"annotations": null}}));
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     assert!(store.get("ClusterRequest", "team", "r").is_none());
     assert_eq!(store.all("Cluster").count(), 0);
 }
 
 #[test]
-fn retain_and_clusters_written_by_hand_never_go_by_themselves() {
+fn keeps_retained_and_manual_clusters() {
     let mut store = landscape();
     store.put(purpose("workload", json!({"deletionPolicy": "Retain"})));
     store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster",
-        "metadata": {"name": "hand", "namespace": "team"},
+        "metadata": {"name": "manual", "namespace": "team"},
         "spec": {"clusterProviderRef": {"name": "local", "profile": "local"}, "purposes": ["mcp"]}}));
     let (mut scheduler, mut names) = granted(&mut store);
-    store.delete(&place("ClusterRequest", "team", "r"));
-    settle(&mut store, &mut scheduler, &mut names);
-    rest(&mut store, &mut scheduler, &mut names);
+    store.delete(&object_id("ClusterRequest", "team", "r"));
+    converge(&mut store, &mut scheduler, &mut names);
+    flush_status(&mut store, &mut scheduler, &mut names);
     store.now += 1_000_000;
     let keys: Vec<ObjectKey> = store.all("Cluster").map(|(key, _)| key.clone()).collect();
     for key in &keys {
         assert_eq!(scheduler.step_cluster(&mut store, key), None, "{key}");
     }
     assert_eq!(keys.len(), 2);
-    assert!(store.get("Cluster", "team", "hand").expect("kept")["spec"].get("deletionPolicy").is_none());
+    assert!(store.get("Cluster", "team", "manual").expect("kept")["spec"].get("deletionPolicy").is_none());
 }
 
 #[test]
-fn a_cluster_written_by_hand_takes_requests_only_if_opened() {
+fn manual_cluster_needs_matching_dedicated_field() {
     for (dedicated, purpose, expect) in [
         (json!(null), "workload", false),
         (json!(false), "workload", true),
@@ -160,19 +160,19 @@ fn a_cluster_written_by_hand_takes_requests_only_if_opened() {
     ] {
         let mut store = landscape();
         store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster",
-            "metadata": {"name": "hand", "namespace": "team"},
+            "metadata": {"name": "manual", "namespace": "team"},
             "spec": {"clusterProviderRef": {"name": "local", "profile": "local"}, "kubernetes": {"version": "1.36.3"},
                 "purposes": [purpose], "dedicated": dedicated}}));
         store.put(request("team", "r", json!({"purposes": [purpose]})));
-        settle(&mut store, &mut Scheduler::default(), &mut Names::default());
+        converge(&mut store, &mut Scheduler::default(), &mut Names::default());
         let grant = store.get("ClusterRequestGrant", "team", "r").expect("granted");
-        assert_eq!(grant["spec"]["clusterRef"]["name"] == "hand", expect, "{dedicated} {purpose}");
+        assert_eq!(grant["spec"]["clusterRef"]["name"] == "manual", expect, "{dedicated} {purpose}");
     }
 }
 
 #[test]
-fn a_cluster_written_by_hand_takes_no_requests_of_namespaces_that_do_not_own_it() {
-    for (home, from, spec, expect) in [
+fn manual_cluster_rejects_other_namespaces() {
+    for (cluster_namespace, from, spec, expect) in [
         ("mine", "team", json!({}), false),
         ("team", "team", json!({}), true),
         ("allot-clusters", "team", json!({}), true),
@@ -188,19 +188,23 @@ fn a_cluster_written_by_hand_takes_no_requests_of_namespaces_that_do_not_own_it(
             purposes["dedicated"] = json!(dedicated);
             store.put(purpose("p", purposes));
             store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster",
-                "metadata": {"name": "hand", "namespace": home},
+                "metadata": {"name": "manual", "namespace": cluster_namespace},
                 "spec": {"clusterProviderRef": {"name": "local", "profile": "local"}, "kubernetes": {"version": "1.36.3"},
                     "purposes": ["p"], "dedicated": dedicated}}));
             store.put(request(from, "r", json!({"purposes": ["p"]})));
-            settle(&mut store, &mut Scheduler::default(), &mut Names::default());
+            converge(&mut store, &mut Scheduler::default(), &mut Names::default());
             let grant = store.get("ClusterRequestGrant", from, "r").expect("granted");
-            assert_eq!(grant["spec"]["clusterRef"]["name"] == "hand", expect, "{home} {spec} {dedicated}");
+            assert_eq!(
+                grant["spec"]["clusterRef"]["name"] == "manual",
+                expect,
+                "{cluster_namespace} {spec} {dedicated}"
+            );
         }
     }
 }
 
 #[test]
-fn a_cluster_gone_by_force_leaves_the_request_granted_and_lost() {
+fn forced_deletion_marks_request_as_lost() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let (key, _) = only_cluster(&store);
@@ -211,32 +215,32 @@ fn a_cluster_gone_by_force_leaves_the_request_granted_and_lost() {
         &key.name,
         &json!({"metadata": {"annotations": {"cluster.openmcp.cloud/force-delete": "true"}}}),
     );
-    // At once, though the Grant is young: the Cluster was seen, and is gone.
-    settle(&mut store, &mut scheduler, &mut names);
+    // The scheduler saw the deletion, so it does not wait even though the Grant is new.
+    converge(&mut store, &mut scheduler, &mut names);
     assert_eq!(store.all("Cluster").count(), 0);
-    let request = store.get("ClusterRequest", "team", "r").expect("there");
+    let request = store.get("ClusterRequest", "team", "r").expect("exists");
     assert_eq!(request["status"]["status"], "Granted");
     assert_eq!(condition(request, "Ready")["reason"], "ClusterLost");
     assert_eq!(store.get("ClusterRequestGrant", "team", "r").expect("kept")["status"]["phase"], "Lost");
 }
 
 #[test]
-fn force_lets_a_cluster_go_whose_provider_of_another_process_is_not_there_to_act() {
-    let silent = json!({"ready": false, "reason": "HeartbeatMissed"});
-    let ending = json!({"ready": false, "reason": "Deleting"});
-    for (provider, forced, goes) in [
-        (Some(silent.clone()), true, true),
+fn forced_deletion_skips_unavailable_provider() {
+    let unready = json!({"ready": false, "reason": "HeartbeatMissed"});
+    let terminating = json!({"ready": false, "reason": "Deleting"});
+    for (provider, forced, released) in [
+        (Some(unready.clone()), true, true),
         (None, true, true),
-        (Some(silent), false, false),
+        (Some(unready), false, false),
         (None, false, false),
-        // Those who can are to take away what they made.
+        // A running provider must do its own cleanup.
         (Some(json!({"ready": true, "reason": "AllGood"})), true, false),
-        (Some(ending), true, false),
+        (Some(terminating), true, false),
     ] {
         let mut store = landscape();
         store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster",
             "metadata": {"name": "c", "namespace": "home", "uid": "u-c", "finalizers":
-                ["cluster.openmcp.cloud/cluster", "provider.cluster.openmcp.cloud/far", "example.com/theirs"]},
+                ["cluster.openmcp.cloud/cluster", "provider.cluster.openmcp.cloud/far", "example.com/other"]},
             "spec": {"clusterProviderRef": {"name": "far", "profile": "x"}, "purposes": [], "dedicated": false}}));
         if let Some(status) = &provider {
             store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterProvider",
@@ -250,39 +254,39 @@ fn force_lets_a_cluster_go_whose_provider_of_another_process_is_not_there_to_act
         }
         let mut scheduler = Scheduler::default();
         scheduler.observe(&store, usize::MAX);
-        let told = match decide_cluster(&scheduler.snapshot, &key, store.time()) {
+        let event = match decide_cluster(&scheduler.snapshot, &key, store.time()) {
             ClusterPlan::RemoveFinalizer { told, .. } => told,
             plan => panic!("{plan:?}"),
         };
-        let names =
-            told.as_ref().is_some_and(|told| told.contains("ClusterProvider \"far\"") && told.contains("UID uid-"));
-        assert_eq!(names, goes, "{provider:?} forced {forced}: {told:?}");
-        settle(&mut store, &mut scheduler, &mut Names::default());
-        let left = store.get("Cluster", "home", "c").expect("others hold it");
-        let kept = match goes {
-            true => json!(["example.com/theirs"]),
-            false => json!(["provider.cluster.openmcp.cloud/far", "example.com/theirs"]),
+        let reports_provider =
+            event.as_ref().is_some_and(|event| event.contains("ClusterProvider \"far\"") && event.contains("UID uid-"));
+        assert_eq!(reports_provider, released, "{provider:?} forced {forced}: {event:?}");
+        converge(&mut store, &mut scheduler, &mut Names::default());
+        let cluster = store.get("Cluster", "home", "c").expect("another finalizer remains");
+        let kept = match released {
+            true => json!(["example.com/other"]),
+            false => json!(["provider.cluster.openmcp.cloud/far", "example.com/other"]),
         };
-        assert_eq!(left["metadata"]["finalizers"], kept, "{provider:?} forced {forced}");
-        let blocked = condition(left, "DeletionBlocked")["message"].as_str().expect("text");
-        let waits = !goes && !forced;
+        assert_eq!(cluster["metadata"]["finalizers"], kept, "{provider:?} forced {forced}");
+        let blocked = condition(cluster, "DeletionBlocked")["message"].as_str().expect("a string");
+        let waits = !released && !forced;
         assert_eq!(blocked.contains("far") && blocked.contains("force-delete"), waits, "{provider:?}: {blocked}");
     }
 }
 
 #[test]
-fn a_forged_grant_of_a_cluster_that_is_gone_is_not_taken_for_a_lost_one() {
-    for roomy in [true, false] {
+fn forged_grant_is_not_reported_as_lost() {
+    for schedulable in [true, false] {
         let mut store = landscape();
-        // With room elsewhere, or Denied and without any.
-        let purposes = if roomy { json!(["workload"]) } else { json!(["nowhere"]) };
+        // The request either has capacity on another Cluster or is denied.
+        let purposes = if schedulable { json!(["workload"]) } else { json!(["nowhere"]) };
         store.put(request("team", "r", json!({"purposes": purposes})));
-        let uid = store.get("ClusterRequest", "team", "r").expect("there")["metadata"]["uid"].clone();
+        let uid = store.get("ClusterRequest", "team", "r").expect("exists")["metadata"]["uid"].clone();
         let forged = json!({"apiVersion": "cluster.openmcp.cloud/v1", "kind": "ClusterRequestGrant",
             "metadata": {"name": "r", "namespace": "team"},
             "spec": {"clusterRef": {"name": "gone", "namespace": "allot-clusters", "uid": "u-gone"},
                 "prefix": "evil-", "requestUID": uid, "resolved": {"purposes": ["workload"], "dedicated": false}}});
-        if roomy {
+        if schedulable {
             let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
             scheduler.observe(&store, usize::MAX);
             let key = ObjectKey::new("team", "r");
@@ -293,31 +297,31 @@ fn a_forged_grant_of_a_cluster_that_is_gone_is_not_taken_for_a_lost_one() {
         }
         store.put(forged);
         store.now += 3600;
-        settle(&mut store, &mut Scheduler::default(), &mut Names::default());
-        let status = &store.get("ClusterRequest", "team", "r").expect("there")["status"];
+        converge(&mut store, &mut Scheduler::default(), &mut Names::default());
+        let status = &store.get("ClusterRequest", "team", "r").expect("exists")["status"];
         assert_eq!((&status["status"], &status["reason"]), (&json!("Pending"), &json!("Scheduling")), "{status}");
-        assert!(status["message"].as_str().expect("text").contains("delete the Grant"), "{status}");
+        assert!(status["message"].as_str().expect("a string").contains("delete the Grant"), "{status}");
     }
 }
 
 #[test]
-fn a_withdrawn_cluster_keeps_its_tenants_and_takes_no_new_ones() {
+fn withdrawn_cluster_keeps_tenants_but_accepts_no_more() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let (key, _) = only_cluster(&store);
     store.edit("ClusterProvider", "", "local", &json!({"status": {"profiles": []}}));
     store.put(request("team", "new", json!({"purposes": ["workload"]})));
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     let cluster = store.get("Cluster", &key.namespace, &key.name).expect("kept");
     assert_eq!(condition(cluster, "Withdrawn")["status"], "True");
-    assert_eq!(store.get("ClusterRequest", "team", "r").expect("there")["status"]["status"], "Granted");
-    let denied = &store.get("ClusterRequest", "team", "new").expect("there")["status"];
+    assert_eq!(store.get("ClusterRequest", "team", "r").expect("exists")["status"]["status"], "Granted");
+    let denied = &store.get("ClusterRequest", "team", "new").expect("exists")["status"];
     assert_eq!((&denied["status"], &denied["reason"]), (&json!("Denied"), &json!("NoReadyProvider")));
     assert_eq!(denied["findings"][0]["reason"], "Withdrawn");
 }
 
 #[test]
-fn ceilings_and_policy_follow_the_purpose_and_stay_when_it_goes() {
+fn inherited_settings_outlive_the_purpose() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let (key, _) = only_cluster(&store);
@@ -328,33 +332,33 @@ fn ceilings_and_policy_follow_the_purpose_and_stay_when_it_goes() {
         &json!({"spec": {"deletionPolicy": "Retain", "idleGrace": "1h",
         "permissionCeiling": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]}}),
     );
-    settle(&mut store, &mut scheduler, &mut names);
-    let spec = store.get("Cluster", &key.namespace, &key.name).expect("there")["spec"].clone();
+    converge(&mut store, &mut scheduler, &mut names);
+    let spec = store.get("Cluster", &key.namespace, &key.name).expect("exists")["spec"].clone();
     assert_eq!((&spec["deletionPolicy"], &spec["idleGrace"]), (&json!("Retain"), &json!("1h")));
     assert_eq!(spec["ceilings"][0]["rules"][0]["resources"], json!(["pods"]));
-    let grant = store.get("ClusterRequestGrant", "team", "r").expect("there")["spec"].clone();
-    store.delete(&place("Purpose", "", "workload"));
-    settle(&mut store, &mut scheduler, &mut names);
-    assert_eq!(store.get("Cluster", &key.namespace, &key.name).expect("there")["spec"], spec);
-    assert_eq!(store.get("ClusterRequestGrant", "team", "r").expect("there")["spec"], grant);
+    let grant = store.get("ClusterRequestGrant", "team", "r").expect("exists")["spec"].clone();
+    store.delete(&object_id("Purpose", "", "workload"));
+    converge(&mut store, &mut scheduler, &mut names);
+    assert_eq!(store.get("Cluster", &key.namespace, &key.name).expect("exists")["spec"], spec);
+    assert_eq!(store.get("ClusterRequestGrant", "team", "r").expect("exists")["spec"], grant);
 }
 
 #[test]
-fn giving_room_back_on_an_old_view_fails_and_takes_nobody_elses_room() {
+fn stale_release_conflicts_with_new_tenant() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);
     let key = ObjectKey::new("team", "r");
-    store.delete(&place("ClusterRequest", "team", "r"));
+    store.delete(&object_id("ClusterRequest", "team", "r"));
     scheduler.observe(&store, usize::MAX);
-    assert_eq!(scheduler.step(&mut store, &key, &mut names), Some(Ok(())), "the Grant goes");
+    assert_eq!(scheduler.step(&mut store, &key, &mut names), Some(Ok(())), "the Grant is deleted");
     scheduler.observe(&store, usize::MAX);
     store.put(request("team", "other", json!({"purposes": ["workload"]})));
-    settle(&mut store, &mut Scheduler::default(), &mut Names(1000));
+    converge(&mut store, &mut Scheduler::default(), &mut Names(1000));
     store.put(request("team", "third", json!({"purposes": ["workload"]})));
     assert_eq!(
         scheduler.step(&mut store, &key, &mut names),
         Some(Err(crate::store::Failure::Conflict)),
-        "another took room meanwhile"
+        "a tenant joined concurrently"
     );
     let (_, cluster) = only_cluster(&store);
     let live =

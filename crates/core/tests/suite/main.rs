@@ -1,5 +1,5 @@
-//! Decisions about catalogs; and about requests, Clusters and access, on a small store with the rules of the Kubernetes API that
-//! they rest on: compare-and-swap, UIDs, finalizers, owners.
+//! Integration tests for the decision logic. The request, Cluster and access tests use an in-memory store that models
+//! preconditions, UIDs, finalizers and owner references.
 
 mod access;
 mod catalog;

@@ -1,5 +1,4 @@
-//! What holds whatever happens: several schedulers whose views lag, crashes between any two writes,
-//! wiped statuses, forged Grants.
+//! Property tests for scheduling with concurrent schedulers, stale caches, crashes, wiped statuses and forged Grants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,29 +7,29 @@ use allotment_core::write::{ObjectKey, Write};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::store::{Names, Scheduler, Store, is_done, landscape, purpose, request, settle};
+use crate::store::{Names, Scheduler, Store, converge, is_done, landscape, purpose, request};
 
-/// One thing that happens.
+/// An event in a generated scenario. Schedulers decide from their own, possibly stale, snapshots.
 #[derive(Clone, Debug)]
 enum Step {
-    /// A scheduler sees some of what it has not seen.
+    /// A scheduler receives some pending watch events.
     Observe { scheduler: usize, events: usize },
-    /// A scheduler decides a request on what it has seen and makes one write.
+    /// A scheduler makes one write for a request.
     Request { scheduler: usize, request: usize },
-    /// A scheduler chooses for all requests at once on what it has seen and makes the writes.
-    Choose { scheduler: usize },
-    /// A scheduler decides a Cluster on what it has seen and makes one write.
+    /// A scheduler schedules all requests as a batch.
+    Batch { scheduler: usize },
+    /// A scheduler makes one write for a Cluster.
     Cluster { scheduler: usize, cluster: usize },
-    /// A scheduler looks after the spares of a Purpose on what it has seen and makes one write.
+    /// A scheduler makes one write for a Purpose.
     Spare { scheduler: usize, purpose: usize },
-    /// A Purpose asks for so many spares.
+    /// A Purpose's `spec.warm` changes.
     Warm { purpose: usize, warm: usize },
-    /// A scheduler forgets everything.
+    /// A scheduler restarts.
     Crash { scheduler: usize },
-    /// Somebody asks, for a purpose.
-    Ask { request: usize, purpose: usize },
-    /// Somebody does not want it any more.
-    Drop { request: usize },
+    /// A user creates a request.
+    Create { request: usize, purpose: usize },
+    /// A user deletes a request.
+    Delete { request: usize },
     /// Clusters become healthy.
     Provision,
     /// Time passes.
@@ -42,19 +41,19 @@ enum Step {
 const SCHEDULERS: usize = 3;
 const REQUESTS: usize = 6;
 const PURPOSES: [&str; 3] = ["pair", "own", "both"];
-const ROOM: usize = 2;
+const MAX_TENANTS: usize = 2;
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         6 => (0..SCHEDULERS, 1usize..12).prop_map(|(scheduler, events)| Step::Observe { scheduler, events }),
         8 => (0..SCHEDULERS, 0..REQUESTS).prop_map(|(scheduler, request)| Step::Request { scheduler, request }),
-        3 => (0..SCHEDULERS).prop_map(|scheduler| Step::Choose { scheduler }),
+        3 => (0..SCHEDULERS).prop_map(|scheduler| Step::Batch { scheduler }),
         3 => (0..SCHEDULERS, 0usize..8).prop_map(|(scheduler, cluster)| Step::Cluster { scheduler, cluster }),
         2 => (0..SCHEDULERS, 0..PURPOSES.len()).prop_map(|(scheduler, purpose)| Step::Spare { scheduler, purpose }),
         1 => (0..PURPOSES.len(), 0usize..3).prop_map(|(purpose, warm)| Step::Warm { purpose, warm }),
         1 => (0..SCHEDULERS).prop_map(|scheduler| Step::Crash { scheduler }),
-        3 => (0..REQUESTS, 0..PURPOSES.len()).prop_map(|(request, purpose)| Step::Ask { request, purpose }),
-        1 => (0..REQUESTS).prop_map(|request| Step::Drop { request }),
+        3 => (0..REQUESTS, 0..PURPOSES.len()).prop_map(|(request, purpose)| Step::Create { request, purpose }),
+        1 => (0..REQUESTS).prop_map(|request| Step::Delete { request }),
         1 => Just(Step::Provision),
         1 => (0i64..400).prop_map(|seconds| Step::Wait { seconds }),
         1 => Just(Step::Wipe),
@@ -64,28 +63,28 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 fn start() -> Store {
     let mut store = landscape();
-    store.put(purpose("pair", json!({"maxTenants": ROOM})));
+    store.put(purpose("pair", json!({"maxTenants": MAX_TENANTS})));
     store.put(purpose("own", json!({"dedicated": true})));
-    store.put(purpose("both", json!({"maxTenants": ROOM})));
+    store.put(purpose("both", json!({"maxTenants": MAX_TENANTS})));
     store
 }
 
-fn ask(index: usize, purpose: usize) -> Value {
+fn new_request(index: usize, purpose: usize) -> Value {
     let purposes = match PURPOSES[purpose] {
         "both" => json!(["both", "pair"]),
-        one => json!([one]),
+        name => json!([name]),
     };
     let prefix = ["foo-", "bar-"][index % 2];
     request("team", &format!("r{index}"), json!({"purposes": purposes, "prefix": prefix}))
 }
 
 fn wipe(store: &mut Store) {
-    let places: Vec<_> = store.objects.keys().filter(|place| place.0 != "ClusterProvider").cloned().collect();
-    for place in places {
-        let had = store.objects[&place].get("status").cloned();
-        if had.is_some() {
-            // What the provider observed is lost too, and observed again.
-            store.edit(&place.0, &place.1.namespace, &place.1.name, &json!({"status": null}));
+    let ids: Vec<_> = store.objects.keys().filter(|id| id.0 != "ClusterProvider").cloned().collect();
+    for id in ids {
+        let status = store.objects[&id].get("status").cloned();
+        if status.is_some() {
+            // This also wipes the provider's fields, which it reports again later.
+            store.edit(&id.0, &id.1.namespace, &id.1.name, &json!({"status": null}));
         }
     }
 }
@@ -97,9 +96,9 @@ fn run(store: &mut Store, schedulers: &mut [Scheduler], names: &mut Names, step:
             let key = ObjectKey::new("team", format!("r{request}"));
             let _ = schedulers[scheduler].step(store, &key, names);
         }
-        Step::Choose { scheduler } => {
+        Step::Batch { scheduler } => {
             let keys: Vec<_> = (0..REQUESTS).map(|request| ObjectKey::new("team", format!("r{request}"))).collect();
-            let _ = schedulers[scheduler].choose(store, &keys, names);
+            let _ = schedulers[scheduler].step_batch(store, &keys, names);
         }
         Step::Cluster { scheduler, cluster } => {
             let key = store.all("Cluster").nth(cluster).map(|(key, _)| key.clone());
@@ -114,17 +113,17 @@ fn run(store: &mut Store, schedulers: &mut [Scheduler], names: &mut Names, step:
             store.edit("Purpose", "", PURPOSES[purpose], &json!({"spec": {"warm": warm}}));
         }
         Step::Crash { scheduler } => {
-            // A scheduler that starts lists before it decides.
+            // A new scheduler syncs its cache before it decides.
             schedulers[scheduler] = Scheduler::default();
             schedulers[scheduler].observe(store, usize::MAX);
         }
-        Step::Ask { request, purpose } => {
-            let object = ask(request, purpose);
+        Step::Create { request, purpose } => {
+            let object = new_request(request, purpose);
             if store.get("ClusterRequest", "team", &format!("r{request}")).is_none() {
                 store.put(object);
             }
         }
-        Step::Drop { request } => {
+        Step::Delete { request } => {
             store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", format!("r{request}"))));
         }
         Step::Provision => store.provision(),
@@ -133,20 +132,20 @@ fn run(store: &mut Store, schedulers: &mut [Scheduler], names: &mut Names, step:
     }
 }
 
-/// What holds at every commit.
-fn check_always(store: &Store, bound: &mut BTreeMap<String, String>) -> Result<(), TestCaseError> {
+/// Checks the invariants that hold after every write.
+fn check_invariants(store: &Store, bound: &mut BTreeMap<String, String>) -> Result<(), TestCaseError> {
     let mut ever: BTreeMap<&str, usize> = BTreeMap::new();
     for (key, cluster) in store.all("Cluster") {
         let tenants = cluster["spec"]["tenants"].as_array().cloned().unwrap_or_default();
         let live = tenants.iter().filter(|tenant| tenant["released"] != json!(true)).count();
         let dedicated = cluster["spec"]["dedicated"] == json!(true);
-        prop_assert!(live <= ROOM, "{key} has {live} tenants");
+        prop_assert!(live <= MAX_TENANTS, "{key} has {live} tenants");
         prop_assert!(!dedicated || tenants.len() <= 1, "{key} is dedicated and had {} tenants", tenants.len());
         let prefixes: BTreeSet<&str> = tenants.iter().filter_map(|tenant| tenant["prefix"].as_str()).collect();
         prop_assert!(prefixes.len() == tenants.len(), "prefixes of {key} repeat: {tenants:?}");
-        for one in &prefixes {
-            let begins = prefixes.iter().any(|other| other != one && other.starts_with(one));
-            prop_assert!(dedicated || !begins, "prefix {one} begins another on {key}");
+        for prefix in &prefixes {
+            let overlaps = prefixes.iter().any(|other| other != prefix && other.starts_with(prefix));
+            prop_assert!(dedicated || !overlaps, "prefix {prefix} overlaps another on {key}");
         }
         let spare = cluster["metadata"]["annotations"].get("cluster.openmcp.cloud/spare").is_some();
         prop_assert!(!spare || tenants.is_empty(), "{key} is a spare and has tenants");
@@ -159,12 +158,12 @@ fn check_always(store: &Store, bound: &mut BTreeMap<String, String>) -> Result<(
         prop_assert_eq!(&*first, &cluster, "the grant of {} moved", key);
         let uid = &grant["spec"]["requestUID"];
         let request = store.get("ClusterRequest", &key.namespace, &key.name);
-        let wanted = request.is_some_and(|request| {
+        let is_active = request.is_some_and(|request| {
             request["metadata"]["uid"] == *uid && request["metadata"].get("deletionTimestamp").is_none()
         });
         let bound =
             store.all("Cluster").find(|(_, cluster)| cluster["metadata"]["uid"] == grant["spec"]["clusterRef"]["uid"]);
-        if let (true, Some((cluster_key, cluster))) = (wanted, bound) {
+        if let (true, Some((cluster_key, cluster))) = (is_active, bound) {
             let mut tenants = cluster["spec"]["tenants"].as_array().into_iter().flatten();
             let recorded = tenants.any(|tenant| tenant["requestUID"] == *uid && tenant["released"] != json!(true));
             prop_assert!(recorded, "{cluster_key} lost its record of {key}");
@@ -173,8 +172,8 @@ fn check_always(store: &Store, bound: &mut BTreeMap<String, String>) -> Result<(
     Ok(())
 }
 
-/// What holds once everything was seen and nothing is left to do.
-fn check_settled(store: &Store) -> Result<(), TestCaseError> {
+/// Checks the invariants that hold after convergence.
+fn check_converged(store: &Store) -> Result<(), TestCaseError> {
     for (key, request) in store.all("ClusterRequest") {
         let uid = &request["metadata"]["uid"];
         let holders: Vec<&Value> = store
@@ -204,7 +203,7 @@ fn check_settled(store: &Store) -> Result<(), TestCaseError> {
     for (key, cluster) in store.all("Cluster") {
         for tenant in cluster["spec"]["tenants"].as_array().into_iter().flatten() {
             let live = tenant["released"] != json!(true);
-            prop_assert!(!live || uids.contains(&tenant["requestUID"].to_string()), "{key} has a tenant that is gone");
+            prop_assert!(!live || uids.contains(&tenant["requestUID"].to_string()), "{key} has an orphaned tenant");
         }
     }
     for (key, purpose) in store.all("Purpose") {
@@ -213,14 +212,14 @@ fn check_settled(store: &Store) -> Result<(), TestCaseError> {
             cluster["spec"]["purposes"] == json!([key.name])
                 && cluster["metadata"]["annotations"].get("cluster.openmcp.cloud/idle-since").is_none()
         });
-        prop_assert_eq!(kept.count() as u64, warm, "spares of {} that are not about to go", key);
+        prop_assert_eq!(kept.count() as u64, warm, "spares of {} that are not idle", key);
     }
     Ok(())
 }
 
-/// Clusters that were made for nobody, that nobody took, and that are not going.
+/// Returns the unused spares that are neither draining nor terminating.
 fn spares(store: &Store) -> impl Iterator<Item = &Value> {
-    let going = |cluster: &&Value| {
+    let is_leaving = |cluster: &&Value| {
         cluster["metadata"].get("deletionTimestamp").is_some()
             || cluster["metadata"]["annotations"].get("cluster.openmcp.cloud/draining").is_some()
     };
@@ -228,23 +227,23 @@ fn spares(store: &Store) -> impl Iterator<Item = &Value> {
         .all("Cluster")
         .map(|(_, cluster)| cluster)
         .filter(|cluster| cluster["metadata"]["annotations"]["cluster.openmcp.cloud/spare"] == json!("true"))
-        .filter(move |cluster| !going(cluster))
+        .filter(move |cluster| !is_leaving(cluster))
 }
 
 fn bindings(store: &Store) -> BTreeMap<ObjectKey, Value> {
     store.all("ClusterRequestGrant").map(|(key, grant)| (key.clone(), grant["spec"].clone())).collect()
 }
 
-/// Who has room beside whom, with which of the proposed prefixes; names of Clusters are random.
-fn places(store: &Store) -> BTreeSet<BTreeMap<String, String>> {
+/// Returns each Cluster's tenants and honored prefixes. Omits Cluster names, which are random.
+fn placements(store: &Store) -> BTreeSet<BTreeMap<String, String>> {
     let proposed =
         |prefix: &Value| prefix.as_str().filter(|prefix| ["foo-", "bar-"].contains(prefix)).map(str::to_owned);
     let tenants = |cluster: &Value| {
         let tenants = cluster["spec"]["tenants"].as_array().cloned().unwrap_or_default();
-        let place = |tenant: Value| {
+        let placement = |tenant: Value| {
             (tenant["name"].as_str().unwrap_or_default().to_owned(), proposed(&tenant["prefix"]).unwrap_or_default())
         };
-        tenants.into_iter().map(place).collect()
+        tenants.into_iter().map(placement).collect()
     };
     store.all("Cluster").map(|(_, cluster)| tenants(cluster)).collect()
 }
@@ -253,36 +252,36 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
     #[test]
-    fn schedulers_that_lag_and_crash_never_exceed_room_or_move_a_grant(steps in steps()) {
+    fn stale_schedulers_never_exceed_capacity_or_move_grants(steps in steps()) {
         let mut store = start();
         let mut names = Names::default();
         let mut schedulers: Vec<Scheduler> = (0..SCHEDULERS).map(|_| Scheduler::default()).collect();
         let mut bound = BTreeMap::new();
         for step in &steps {
             run(&mut store, &mut schedulers, &mut names, step);
-            check_always(&store, &mut bound)?;
+            check_invariants(&store, &mut bound)?;
         }
         let mut last = Scheduler::default();
-        settle(&mut store, &mut last, &mut names);
-        check_always(&store, &mut bound)?;
-        check_settled(&store)?;
-        // Deciding again changes nothing.
+        converge(&mut store, &mut last, &mut names);
+        check_invariants(&store, &mut bound)?;
+        check_converged(&store)?;
+        // Reconciling is idempotent.
         for name in PURPOSES {
             prop_assert!(decide_purpose(&last.snapshot, name, store.time(), &mut names).write().is_none());
         }
         for (key, _) in store.all("ClusterRequest") {
             prop_assert!(is_done(&decide_request(&last.snapshot, key, store.time(), &mut names)));
         }
-        // Every status lost, and a scheduler that knows nothing: the same grants.
+        // The Grants survive a restart with all statuses wiped.
         let before = bindings(&store);
         wipe(&mut store);
-        settle(&mut store, &mut Scheduler::default(), &mut names);
+        converge(&mut store, &mut Scheduler::default(), &mut names);
         prop_assert_eq!(bindings(&store), before);
-        check_settled(&store)?;
+        check_converged(&store)?;
     }
 
     #[test]
-    fn whoever_is_not_due_has_nothing_new_to_do(steps in steps()) {
+    fn requests_that_need_a_write_are_enqueued(steps in steps()) {
         let mut store = start();
         let mut names = Names::default();
         let mut schedulers: Vec<Scheduler> = (0..SCHEDULERS).map(|_| Scheduler::default()).collect();
@@ -291,46 +290,46 @@ proptest! {
         for step in &steps {
             run(&mut store, &mut schedulers, &mut names, step);
             observer.observe(&store, usize::MAX);
-            let due = observer.snapshot.take_due();
-            let mut still = BTreeSet::new();
+            let dirty = observer.snapshot.take_dirty();
+            let mut still_idle = BTreeSet::new();
             for (key, _) in store.all("ClusterRequest") {
                 let plan = decide_request(&observer.snapshot, key, store.time(), &mut names.clone());
                 let done = is_done(&plan);
-                let forgotten = !done && idle.contains(key) && !due.requests.contains(key);
-                prop_assert!(!forgotten || matches!(step, Step::Wait { .. }), "{key} is not due after {step:?}: {plan:?}");
+                let missed = !done && idle.contains(key) && !dirty.requests.contains(key);
+                prop_assert!(!missed || matches!(step, Step::Wait { .. }), "{key} was not enqueued after {step:?}: {plan:?}");
                 if done {
-                    still.insert(key.clone());
+                    still_idle.insert(key.clone());
                 }
             }
-            idle = still;
+            idle = still_idle;
         }
     }
 
     #[test]
-    fn whoever_stands_first_stands_for_all_that_wait_for_the_same(
-        asks in prop::collection::vec((0usize..2, 0i64..2, prop::bool::ANY), 1..14), changes in prop::collection::vec(0usize..7, 0..12), first in 1usize..3,
-        refused in prop::collection::btree_set(0usize..14, 0..4),
+    fn representatives_cover_all_waiting_requests(
+        specs in prop::collection::vec((0usize..2, 0i64..2, prop::bool::ANY), 1..14), changes in prop::collection::vec(0usize..7, 0..12), representatives in 1usize..3,
+        rejected in prop::collection::btree_set(0usize..14, 0..4),
     ) {
         let mut store = landscape();
         store.put(purpose("few", json!({"maxTenants": 2, "maxClusters": 1})));
         let (mut names, mut scheduler) = (Names::default(), Scheduler::default());
-        scheduler.snapshot = Snapshot::new().with_standing_for_all(first);
-        let places = ["team", "far"].iter().flat_map(|namespace| refused.iter().map(move |index| (namespace, index)));
-        scheduler.refused = places.map(|(namespace, index)| ObjectKey::new(*namespace, format!("r{index}"))).collect();
-        for (index, (namespace, priority, odd)) in asks.iter().enumerate() {
-            let traits = if *odd { json!([{"trait": "none/has/it"}]) } else { json!([]) };
+        scheduler.snapshot = Snapshot::new().with_representatives(representatives);
+        let rejected_keys = ["team", "far"].iter().flat_map(|namespace| rejected.iter().map(move |index| (namespace, index)));
+        scheduler.rejected = rejected_keys.map(|(namespace, index)| ObjectKey::new(*namespace, format!("r{index}"))).collect();
+        for (index, (namespace, priority, unsatisfiable)) in specs.iter().enumerate() {
+            let traits = if *unsatisfiable { json!([{"trait": "none/has/it"}]) } else { json!([]) };
             let spec = json!({"purposes": ["few"], "priority": priority, "traits": traits});
             store.put(request(["team", "far"][*namespace], &format!("r{index}"), spec));
             store.now += 1;
         }
-        let mut room = 2;
+        let mut max_tenants = 2;
         for change in [7].iter().chain(&changes) {
             let few = store.get("Purpose", "", "few").is_some();
             match change {
                 0 | 1 if !few => {}
                 0 => {
-                    room += 3;
-                    store.edit("Purpose", "", "few", &json!({"spec": {"maxTenants": room}}));
+                    max_tenants += 3;
+                    store.edit("Purpose", "", "few", &json!({"spec": {"maxTenants": max_tenants}}));
                 }
                 1 => store.edit("Purpose", "", "few", &json!({"spec": {"maxClusters": 2}})),
                 2 => store.edit("ClusterProvider", "", "local", &json!({"status": {"ready": false}})),
@@ -349,34 +348,34 @@ proptest! {
                 6 => store.delete(&("Purpose".to_owned(), ObjectKey::cluster_wide("few"))),
                 _ => {}
             }
-            // Decided are only those that are due.
-            settle(&mut store, &mut scheduler, &mut names);
-            for (key, request) in store.all("ClusterRequest").filter(|(key, _)| !scheduler.refused.contains(*key)) {
+            // This reconciles only the enqueued requests.
+            converge(&mut store, &mut scheduler, &mut names);
+            for (key, request) in store.all("ClusterRequest").filter(|(key, _)| !scheduler.rejected.contains(*key)) {
                 let plan = decide_request(&scheduler.snapshot, key, store.time(), &mut names);
-                // Findings of those who stand behind are told anew with time.
-                let answer = |object: &Value| ["status", "reason", "message"].map(|told| object["status"][told].clone());
+                // Requests that are not representatives refresh their findings on a timer.
+                let verdict = |object: &Value| ["status", "reason", "message"].map(|field| object["status"][field].clone());
                 let same = matches!(&plan, Plan::WriteStatus(Write::ApplyStatus { object, .. })
-                    if answer(&object.to_value()) == answer(request));
+                    if verdict(&object.to_value()) == verdict(request));
                 prop_assert!(is_done(&plan) || same, "{} after {}: {:?}", key, change, plan);
             }
         }
     }
 
     #[test]
-    fn removing_a_purpose_or_a_profile_changes_no_grant(asked in prop::collection::vec(0..PURPOSES.len(), 1..REQUESTS), gone in 0usize..4) {
+    fn removing_purpose_or_profile_keeps_grants(purposes in prop::collection::vec(0..PURPOSES.len(), 1..REQUESTS), removed in 0usize..4) {
         let mut store = start();
-        for (index, purpose) in asked.iter().enumerate() {
-            store.put(ask(index, *purpose));
+        for (index, purpose) in purposes.iter().enumerate() {
+            store.put(new_request(index, *purpose));
         }
         let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
-        settle(&mut store, &mut scheduler, &mut names);
+        converge(&mut store, &mut scheduler, &mut names);
         let before = bindings(&store);
-        prop_assert_eq!(before.len(), asked.len());
-        match PURPOSES.get(gone) {
+        prop_assert_eq!(before.len(), purposes.len());
+        match PURPOSES.get(removed) {
             Some(name) => store.delete(&("Purpose".to_owned(), ObjectKey::cluster_wide(*name))),
             None => store.edit("ClusterProvider", "", "local", &json!({"status": {"profiles": []}})),
         }
-        settle(&mut store, &mut scheduler, &mut names);
+        converge(&mut store, &mut scheduler, &mut names);
         prop_assert_eq!(bindings(&store), before);
         for (key, request) in store.all("ClusterRequest") {
             prop_assert_eq!(&request["status"]["status"], &json!("Granted"), "{}", key);
@@ -384,47 +383,47 @@ proptest! {
     }
 
     #[test]
-    fn choosing_together_is_choosing_one_after_another(
-        asks in prop::collection::vec((0..PURPOSES.len(), 0i64..3, 0usize..3), 1..12), first in 0usize..12, room in 1usize..5,
+    fn batch_matches_sequential_scheduling(
+        specs in prop::collection::vec((0..PURPOSES.len(), 0i64..3, 0usize..3), 1..12), scheduled in 0usize..12, max_tenants in 1usize..5,
     ) {
         let mut store = start();
         for name in ["pair", "both"] {
-            store.edit("Purpose", "", name, &json!({"spec": {"maxTenants": room}}));
+            store.edit("Purpose", "", name, &json!({"spec": {"maxTenants": max_tenants}}));
         }
         let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
         let mut keys = Vec::new();
-        for (index, (purpose, priority, prefix)) in asks.iter().enumerate() {
-            let mut object = ask(index, *purpose);
+        for (index, (purpose, priority, prefix)) in specs.iter().enumerate() {
+            let mut object = new_request(index, *purpose);
             object["spec"]["priority"] = json!(priority);
             object["spec"]["prefix"] = json!(["foo-", "bar-", ""][*prefix]);
             store.put(object);
-            // The first are there already, so that the others find Clusters with tenants.
-            if index < first {
-                settle(&mut store, &mut scheduler, &mut names);
+            // Schedule some requests in advance, so that the batch finds Clusters with tenants.
+            if index < scheduled {
+                converge(&mut store, &mut scheduler, &mut names);
             } else {
                 keys.push(ObjectKey::new("team", format!("r{index}")));
             }
         }
         scheduler.observe(&store, usize::MAX);
-        let (mut one, mut all) = (store.clone(), store);
-        let (mut singly, mut together) = (scheduler.clone(), scheduler);
-        let due = singly.snapshot.take_due().requests;
-        for key in due.iter().filter(|key| keys.contains(key)) {
-            while decide_request(&singly.snapshot, key, one.time(), &mut names).chooses() {
-                singly.step(&mut one, key, &mut names).transpose().expect("nobody else writes");
-                singly.observe(&one, usize::MAX);
+        let (mut serial_store, mut batch_store) = (store.clone(), store);
+        let (mut serial, mut batched) = (scheduler.clone(), scheduler);
+        let dirty = serial.snapshot.take_dirty().requests;
+        for key in dirty.iter().filter(|key| keys.contains(key)) {
+            while decide_request(&serial.snapshot, key, serial_store.time(), &mut names).is_scheduling() {
+                serial.step(&mut serial_store, key, &mut names).transpose().expect("no concurrent writes");
+                serial.observe(&serial_store, usize::MAX);
             }
         }
         for round in 0.. {
-            let written = together.choose(&mut all, &keys, &mut names);
+            let written = batched.step_batch(&mut batch_store, &keys, &mut names);
             if written.is_empty() {
                 break;
             }
             prop_assert!(written.iter().all(Result::is_ok), "{:?}", written);
-            prop_assert!(round < 100, "it never ends");
-            together.observe(&all, usize::MAX);
+            prop_assert!(round < 100, "batch scheduling did not converge");
+            batched.observe(&batch_store, usize::MAX);
         }
-        prop_assert_eq!(places(&all), places(&one));
+        prop_assert_eq!(placements(&batch_store), placements(&serial_store));
     }
 
     #[test]
@@ -438,8 +437,8 @@ proptest! {
         store.put(purpose("x", json!({})));
         store.put(request("team", "r", json!({"purposes": ["x"], "kubernetes": {"version": "1.31"},
             "traits": [{"trait": "a"}, {"trait": "b"}, {"trait": "c", "negated": true}]})));
-        settle(&mut store, &mut Scheduler::default(), &mut Names::default());
-        let status = &store.get("ClusterRequest", "team", "r").expect("there")["status"];
+        converge(&mut store, &mut Scheduler::default(), &mut Names::default());
+        let status = &store.get("ClusterRequest", "team", "r").expect("exists")["status"];
         prop_assert_eq!(&status["status"], &json!("Denied"));
         let findings = status["findings"].as_array().cloned().unwrap_or_default();
         let omitted = usize::try_from(status["findingsOmitted"].as_i64().unwrap_or(0)).expect("a count");
@@ -459,22 +458,23 @@ proptest! {
 }
 
 #[test]
-fn a_forged_grant_gives_nothing_and_moves_nothing() {
+fn forged_grant_has_no_effect() {
     let mut store = start();
-    store.put(ask(0, 0));
-    store.put(ask(1, 1));
+    store.put(new_request(0, 0));
+    store.put(new_request(1, 1));
     let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     let victim = store.get("ClusterRequestGrant", "team", "r1").expect("granted")["spec"]["clusterRef"].clone();
-    store.put(ask(2, 0));
-    let uid = store.get("ClusterRequest", "team", "r2").expect("there")["metadata"]["uid"].clone();
+    store.put(new_request(2, 0));
+    let uid = store.get("ClusterRequest", "team", "r2").expect("exists")["metadata"]["uid"].clone();
     store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1", "kind": "ClusterRequestGrant",
         "metadata": {"name": "r2", "namespace": "team"},
         "spec": {"clusterRef": victim, "prefix": "", "requestUID": uid, "resolved": {"purposes": ["pair"], "dedicated": false}}}));
-    settle(&mut store, &mut scheduler, &mut names);
-    let status = &store.get("ClusterRequest", "team", "r2").expect("there")["status"];
+    converge(&mut store, &mut scheduler, &mut names);
+    let status = &store.get("ClusterRequest", "team", "r2").expect("exists")["status"];
     assert_eq!(status["status"], "Pending");
     assert!(status["message"].as_str().expect("a message").contains("no record"), "{status}");
-    let own = store.all("Cluster").find(|(_, cluster)| cluster["metadata"]["uid"] == victim["uid"]).expect("there").1;
-    assert_eq!(own["spec"]["tenants"].as_array().map(Vec::len), Some(1));
+    let victim_cluster =
+        store.all("Cluster").find(|(_, cluster)| cluster["metadata"]["uid"] == victim["uid"]).expect("exists").1;
+    assert_eq!(victim_cluster["spec"]["tenants"].as_array().map(Vec::len), Some(1));
 }

@@ -1,16 +1,16 @@
-//! Which Cluster a request gets, case by case.
+//! Tests for placing requests on Clusters.
 
 use serde_json::{Value, json};
 
-use crate::store::{Names, Scheduler, Store, landscape, provider, purpose, request, settle};
+use crate::store::{Names, Scheduler, Store, converge, landscape, provider, purpose, request};
 
 fn status_of<'a>(store: &'a Store, namespace: &str, name: &str) -> &'a Value {
     &store.get("ClusterRequest", namespace, name).expect("the request")["status"]
 }
 
-fn settled(store: &mut Store) -> Scheduler {
+fn converged(store: &mut Store) -> Scheduler {
     let mut scheduler = Scheduler::default();
-    settle(store, &mut scheduler, &mut Names::default());
+    converge(store, &mut scheduler, &mut Names::default());
     scheduler
 }
 
@@ -18,7 +18,7 @@ fn condition<'a>(status: &'a Value, kind: &str) -> Option<&'a Value> {
     status["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
 }
 
-/// The ClusterRequest of the document that the kinds come from.
+/// Returns the sample ClusterRequest from the API design proposal.
 fn sample() -> Value {
     request(
         "bar",
@@ -30,14 +30,14 @@ fn sample() -> Value {
 }
 
 #[test]
-fn the_sample_is_granted_with_its_prefix_on_one_cluster_of_both_purposes() {
+fn grants_sample_request_with_its_prefix() {
     let mut store = landscape();
     store.put(sample());
-    let mut scheduler = settled(&mut store);
+    let mut scheduler = converged(&mut store);
     let grant = store.get("ClusterRequestGrant", "bar", "foo").expect("granted");
     assert_eq!(grant["spec"]["prefix"], "foo-");
     assert_eq!(grant["spec"]["resolved"]["dedicated"], false);
-    let request = store.get("ClusterRequest", "bar", "foo").expect("there");
+    let request = store.get("ClusterRequest", "bar", "foo").expect("exists");
     assert_eq!(grant["metadata"]["ownerReferences"][0]["uid"], request["metadata"]["uid"]);
     assert_eq!(grant["spec"]["requestUID"], request["metadata"]["uid"]);
     assert_eq!(grant["status"]["phase"], "Bound");
@@ -59,21 +59,21 @@ fn the_sample_is_granted_with_its_prefix_on_one_cluster_of_both_purposes() {
     assert_eq!(condition(status, "PrefixHonored").expect("PrefixHonored")["status"], "True");
 
     store.provision();
-    settle(&mut store, &mut scheduler, &mut Names::default());
+    converge(&mut store, &mut scheduler, &mut Names::default());
     let status = status_of(&store, "bar", "foo");
     assert_eq!(status["message"], "Cluster is ready");
     assert_eq!(condition(status, "Ready").expect("Ready")["reason"], "ClusterReady");
-    assert_eq!(settle(&mut store, &mut scheduler, &mut Names::default()), 0, "deciding again changes nothing");
+    assert_eq!(converge(&mut store, &mut scheduler, &mut Names::default()), 0, "reconciling again must not write");
 }
 
 #[test]
-fn shared_requests_join_a_cluster_that_covers_them_until_it_is_full() {
+fn shared_requests_fill_existing_clusters() {
     let mut store = landscape();
     store.put(purpose("workload", json!({"dedicated": false, "maxTenants": 2})));
     for index in 0..5 {
         store.put(request("team", &format!("r{index}"), json!({"purposes": ["workload"]})));
     }
-    settled(&mut store);
+    converged(&mut store);
     let mut tenants: Vec<usize> = store
         .all("Cluster")
         .map(|(_, cluster)| cluster["spec"]["tenants"].as_array().expect("tenants").len())
@@ -83,12 +83,12 @@ fn shared_requests_join_a_cluster_that_covers_them_until_it_is_full() {
 }
 
 #[test]
-fn a_dedicated_request_gets_a_cluster_of_its_own_in_its_namespace_without_prefix() {
+fn dedicated_request_gets_own_cluster_without_prefix() {
     let mut store = landscape();
     for name in ["a", "b"] {
         store.put(request("team", name, json!({"purposes": ["mcp"], "prefix": "mine-"})));
     }
-    settled(&mut store);
+    converged(&mut store);
     assert_eq!(store.all("Cluster").count(), 2);
     for (key, cluster) in store.all("Cluster") {
         assert_eq!(key.namespace, "team");
@@ -99,9 +99,9 @@ fn a_dedicated_request_gets_a_cluster_of_its_own_in_its_namespace_without_prefix
 }
 
 #[track_caller]
-fn refused(store: &mut Store, spec: Value, expect: (&str, &str), message: &str) {
+fn assert_refused(store: &mut Store, spec: Value, expect: (&str, &str), message: &str) {
     store.put(request("team", "r", spec));
-    settled(store);
+    converged(store);
     let status = status_of(store, "team", "r");
     assert_eq!((status["status"].as_str(), status["reason"].as_str()), (Some(expect.0), Some(expect.1)), "{status}");
     assert!(status["message"].as_str().expect("a message").contains(message), "{status}");
@@ -109,15 +109,15 @@ fn refused(store: &mut Store, spec: Value, expect: (&str, &str), message: &str) 
 }
 
 #[test]
-fn what_cannot_be_is_denied_with_the_name_of_what_is_wrong() {
-    refused(&mut landscape(), json!({"purposes": ["nope"]}), ("Denied", "UnknownPurpose"), "\"nope\"");
-    refused(
+fn denial_names_the_cause() {
+    assert_refused(&mut landscape(), json!({"purposes": ["nope"]}), ("Denied", "UnknownPurpose"), "\"nope\"");
+    assert_refused(
         &mut landscape(),
         json!({"purposes": ["workload"], "traits": [{"trait": "kubernetes.io/apis/compute"}]}),
         ("Denied", "NoProfileWithTrait"),
         "kubernetes.io/apis/compute",
     );
-    refused(
+    assert_refused(
         &mut landscape(),
         json!({"purposes": ["workload"], "kubernetes": {"version": "1.3"}}),
         ("Denied", "VersionNotOffered"),
@@ -125,81 +125,82 @@ fn what_cannot_be_is_denied_with_the_name_of_what_is_wrong() {
     );
     let mut store = landscape();
     store.put(purpose("workload", json!({"allowedNamespaces": {"matchLabels": {"a": "b"}}})));
-    refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "NamespaceNotAllowed"), "\"team\"");
+    assert_refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "NamespaceNotAllowed"), "\"team\"");
     let mut store = landscape();
     store.edit("ClusterProvider", "", "local", &json!({"status": {"ready": false}}));
-    refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "NoReadyProvider"), "ready");
+    assert_refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "NoReadyProvider"), "ready");
     let mut store = landscape();
     store.put(provider(
         "local",
         json!([{"name": "local", "supportedVersions": [{"version": "1.19.9", "deprecated": true}]}]),
     ));
-    refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "OnlyDeprecatedVersions"), "deprecated");
+    assert_refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "OnlyDeprecatedVersions"), "deprecated");
 }
 
 #[test]
-fn what_is_not_there_is_listed_beside_what_is() {
+fn denial_lists_alternatives() {
     let findings = |store: &Store| status_of(store, "team", "r")["findings"].clone();
     let mut store = landscape();
-    refused(
+    assert_refused(
         &mut store,
         json!({"purposes": ["nope", "workload", "nada"]}),
         ("Denied", "UnknownPurpose"),
-        "there is no Purpose \"nope\", \"nada\"; there are \"mcp\", \"onboarding\", \"platform\", \"workload\"",
+        "unknown Purpose \"nope\", \"nada\"; available Purposes: \"mcp\", \"onboarding\", \"platform\", \"workload\"",
     );
     let unknown = |name: &str| json!({"reason": "UnknownPurpose", "detail": name});
     assert_eq!(findings(&store), json!([unknown("nada"), unknown("nope")]));
 
     let mut store = landscape();
     store.put(purpose("workload", json!({"allowedNamespaces": {"matchLabels": {"a": "b"}}})));
-    refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "NamespaceNotAllowed"), "\"workload\"");
+    assert_refused(&mut store, json!({"purposes": ["workload"]}), ("Denied", "NamespaceNotAllowed"), "\"workload\"");
     assert_eq!(findings(&store), json!([{"reason": "NamespaceNotAllowed", "detail": "workload"}]));
 
     let mut store = landscape();
     let version = |text: &str, deprecated: bool| json!({"version": text, "deprecated": deprecated});
     let versions = json!([version("1.9.0", false), version("1.31.0", true), version("1.30.2", false)]);
     store.put(provider("local", json!([{"name": "local", "supportedVersions": versions}])));
-    refused(
+    assert_refused(
         &mut store,
         json!({"purposes": ["workload"], "kubernetes": {"version": "1.99"}}),
         ("Denied", "VersionNotOffered"),
-        "offers version \"1.99\"; offered: 1.30.2, 1.9.0",
+        "offers version \"1.99\"; available versions: 1.30.2, 1.9.0",
     );
 }
 
 #[test]
-fn a_request_waits_for_the_namespace_that_its_purpose_names() {
+fn waits_for_the_purpose_namespace() {
     let mut store = landscape();
     store.put(purpose("workload", json!({"dedicated": false, "namespace": "elsewhere"})));
     store.put(request("team", "r", json!({"purposes": ["workload"]})));
-    let mut scheduler = settled(&mut store);
+    let mut scheduler = converged(&mut store);
     let status = status_of(&store, "team", "r");
     assert_eq!((&status["status"], &status["reason"]), (&json!("Pending"), &json!("Scheduling")));
     assert!(status["message"].as_str().expect("a message").contains("\"elsewhere\""), "{status}");
     assert_eq!(store.all("Cluster").count(), 0);
     store.put(json!({"kind": "Namespace", "metadata": {"name": "elsewhere"}}));
-    settle(&mut store, &mut scheduler, &mut Names(1000));
+    converge(&mut store, &mut scheduler, &mut Names(1000));
     assert_eq!(status_of(&store, "team", "r")["status"], "Granted");
     assert!(store.all("Cluster").all(|(key, _)| key.namespace == "elsewhere"));
 }
 
 #[test]
-fn a_cluster_that_was_somebodys_own_is_never_shared_whatever_its_spec_says() {
+fn formerly_dedicated_cluster_is_never_shared() {
     let mut store = landscape();
     store.put(request("team", "own", json!({"purposes": ["mcp"]})));
-    let mut scheduler = settled(&mut store);
-    let own = store.all("Cluster").next().expect("made").0.clone();
+    let mut scheduler = converged(&mut store);
+    let dedicated = store.all("Cluster").next().expect("a Cluster").0.clone();
     let opened = json!({"spec": {"dedicated": false, "purposes": ["workload"]}});
-    store.edit("Cluster", &own.namespace, &own.name, &opened);
+    store.edit("Cluster", &dedicated.namespace, &dedicated.name, &opened);
     store.put(request("other", "shared", json!({"purposes": ["workload"]})));
-    settle(&mut store, &mut scheduler, &mut Names(1000));
+    converge(&mut store, &mut scheduler, &mut Names(1000));
     assert_eq!(status_of(&store, "other", "shared")["status"], "Granted");
-    let tenants = store.get("Cluster", &own.namespace, &own.name).expect("there")["spec"]["tenants"].clone();
+    let tenants =
+        store.get("Cluster", &dedicated.namespace, &dedicated.name).expect("exists")["spec"]["tenants"].clone();
     assert_eq!(tenants.as_array().expect("tenants").len(), 1, "{tenants}");
 }
 
 #[test]
-fn a_denial_lists_per_candidate_what_is_unmet_and_ends_when_an_input_changes() {
+fn denial_lists_findings_until_granted() {
     let mut store = landscape();
     store.put(request(
         "team",
@@ -207,7 +208,7 @@ fn a_denial_lists_per_candidate_what_is_unmet_and_ends_when_an_input_changes() {
         json!({"purposes": ["workload"],
         "traits": [{"or": [{"trait": "x"}, {"trait": "y", "negated": true}]}, {"trait": "z", "negated": false}]}),
     ));
-    let mut scheduler = settled(&mut store);
+    let mut scheduler = converged(&mut store);
     let findings = status_of(&store, "team", "r")["findings"].clone();
     assert_eq!(
         findings,
@@ -218,40 +219,40 @@ fn a_denial_lists_per_candidate_what_is_unmet_and_ends_when_an_input_changes() {
         json!([{"name": "p", "supportedVersions": [{"version": "1.36.0"}],
         "supportedTraits": [{"name": "z"}]}]),
     ));
-    settle(&mut store, &mut scheduler, &mut Names(1000));
+    converge(&mut store, &mut scheduler, &mut Names(1000));
     assert_eq!(status_of(&store, "team", "r")["status"], "Granted");
-    assert!(status_of(&store, "team", "r").get("findings").is_none(), "findings go with the denial");
+    assert!(status_of(&store, "team", "r").get("findings").is_none(), "findings are cleared");
 }
 
 #[test]
-fn beyond_max_clusters_a_request_waits_and_is_granted_when_one_goes() {
+fn waits_while_purpose_is_at_max_clusters() {
     let mut store = landscape();
     store.put(purpose("one", json!({"dedicated": true, "maxClusters": 1})));
     store.put(request("team", "a", json!({"purposes": ["one"]})));
-    let mut scheduler = settled(&mut store);
+    let mut scheduler = converged(&mut store);
     store.put(request("team", "b", json!({"purposes": ["one"]})));
     let mut names = Names(1000);
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     let status = status_of(&store, "team", "b");
     assert_eq!((&status["status"], &status["reason"]), (&json!("Pending"), &json!("MaxClustersReached")));
     store.edit("Purpose", "", "one", &json!({"spec": {"maxClusters": 2}}));
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     assert_eq!(status_of(&store, "team", "b")["status"], "Granted");
 }
 
 #[test]
-fn a_profile_makes_no_more_clusters_than_it_says_and_requests_go_elsewhere_or_wait() {
-    let offer = |name: &str, most: Value| {
-        json!({"name": name, "supportedVersions": [{"version": "1.36.3"}], "maxClusters": most,
+fn respects_profile_max_clusters() {
+    let limited_profile = |name: &str, max_clusters: Value| {
+        json!({"name": name, "supportedVersions": [{"version": "1.36.3"}], "maxClusters": max_clusters,
             "supportedTraits": [{"trait": "x"}]})
     };
     let mut store = landscape();
-    store.put(provider("existing", json!([offer("one", json!(1)), offer("none", json!(0))])));
+    store.put(provider("existing", json!([limited_profile("one", json!(1)), limited_profile("none", json!(0))])));
     store.put(purpose("own", json!({"dedicated": true, "traits": [{"trait": "x"}]})));
     for name in ["a", "b"] {
         store.put(request("team", name, json!({"purposes": ["own"]})));
     }
-    let mut scheduler = settled(&mut store);
+    let mut scheduler = converged(&mut store);
     assert_eq!(status_of(&store, "team", "a")["status"], "Granted");
     let status = status_of(&store, "team", "b");
     assert_eq!((&status["status"], &status["reason"]), (&json!("Pending"), &json!("MaxClustersReached")), "{status}");
@@ -262,21 +263,21 @@ fn a_profile_makes_no_more_clusters_than_it_says_and_requests_go_elsewhere_or_wa
     let findings = status["findings"].as_array().expect("findings");
     assert!(findings.contains(&finding("one")) && findings.contains(&finding("none")), "{findings:?}");
     assert_eq!(store.all("Cluster").count(), 1);
-    // What lacks more than room is no reason to wait.
+    // A request that fails for more than capacity is denied instead of waiting.
     store.put(request("team", "old", json!({"purposes": ["own"], "kubernetes": {"version": "1.20"}})));
-    store.put(provider("existing", json!([offer("one", json!(1)), offer("many", Value::Null)])));
-    settle(&mut store, &mut scheduler, &mut Names(1000));
+    store.put(provider("existing", json!([limited_profile("one", json!(1)), limited_profile("many", Value::Null)])));
+    converge(&mut store, &mut scheduler, &mut Names(1000));
     assert_eq!(status_of(&store, "team", "old")["reason"], "VersionNotOffered");
-    assert_eq!(status_of(&store, "team", "b")["status"], "Granted", "another profile is there by now");
+    assert_eq!(status_of(&store, "team", "b")["status"], "Granted", "a new profile has capacity");
 }
 
 #[test]
-fn a_taken_prefix_is_replaced_and_a_former_tenants_stays_in_quarantine() {
+fn replaces_taken_and_quarantined_prefixes() {
     let mut store = landscape();
     for name in ["a", "b"] {
         store.put(request("team", name, json!({"purposes": ["workload"], "prefix": "foo-"})));
     }
-    let mut scheduler = settled(&mut store);
+    let mut scheduler = converged(&mut store);
     let prefix = |store: &Store, name: &str| {
         let grant = store.get("ClusterRequestGrant", "team", name).expect("granted");
         grant["spec"]["prefix"].as_str().expect("a prefix").to_owned()
@@ -290,16 +291,16 @@ fn a_taken_prefix_is_replaced_and_a_former_tenants_stays_in_quarantine() {
     assert_eq!(reason(&store, "b"), "Taken");
     store.delete(&("ClusterRequest".into(), allotment_core::write::ObjectKey::new("team", "a")));
     let mut names = Names(1000);
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     assert!(store.get("ClusterRequest", "team", "a").is_none(), "deletion ends");
     store.put(request("team", "c", json!({"purposes": ["workload"], "prefix": "foo-"})));
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     assert_ne!(prefix(&store, "c"), "foo-");
     assert_eq!(reason(&store, "c"), "Quarantined");
 }
 
 #[test]
-fn wishes_rank_profiles_and_the_purposes_preference_breaks_ties() {
+fn ranks_by_optional_traits_then_profile_preference() {
     let profile = |name: &str, traits: Value| json!({"name": name, "supportedVersions": [{"version": "1.36.0"}], "supportedTraits": traits});
     let profiles = json!([
         profile("a", json!([])),
@@ -319,14 +320,14 @@ fn wishes_rank_profiles_and_the_purposes_preference_breaks_ties() {
         store.put(provider("p", profiles.clone()));
         store.put(purpose("x", json!({"profiles": preferred})));
         store.put(request("team", "r", json!({"purposes": ["x"], "traits": traits})));
-        settled(&mut store);
+        converged(&mut store);
         let (_, cluster) = store.all("Cluster").next().expect("a Cluster");
         assert_eq!(cluster["spec"]["clusterProviderRef"]["profile"], expect, "{traits} {preferred}");
     }
 }
 
 #[test]
-fn a_lost_demand_of_a_purpose_is_told() {
+fn reports_overridden_traits() {
     let mut store = landscape();
     store.put(purpose("nodes", json!({"traits": [{"trait": "kubernetes.io/apis/compute"}]})));
     store.put(request(
@@ -335,8 +336,8 @@ fn a_lost_demand_of_a_purpose_is_told() {
         json!({"purposes": ["nodes"],
         "traits": [{"trait": "kubernetes.io/apis/compute", "negated": true}]}),
     ));
-    settled(&mut store);
-    let overridden = condition(status_of(&store, "team", "r"), "TraitsOverridden").expect("told");
+    converged(&mut store);
+    let overridden = condition(status_of(&store, "team", "r"), "TraitsOverridden").expect("the condition");
     assert_eq!(overridden["message"], "kubernetes.io/apis/compute: purpose nodes requires it");
 }
 
@@ -347,12 +348,12 @@ fn pack_fills_and_balanced_spreads() {
         store.put(purpose("w", json!({"strategy": strategy, "maxTenants": 1})));
         store.put(request("team", "r0", json!({"purposes": ["w"]})));
         store.put(request("team", "r1", json!({"purposes": ["w"]})));
-        let mut scheduler = settled(&mut store);
+        let mut scheduler = converged(&mut store);
         store.edit("Purpose", "", "w", &json!({"spec": {"maxTenants": 9}}));
         let mut names = Names(1000);
         for index in 2..5 {
             store.put(request("team", &format!("r{index}"), json!({"purposes": ["w"]})));
-            settle(&mut store, &mut scheduler, &mut names);
+            converge(&mut store, &mut scheduler, &mut names);
         }
         let mut tenants: Vec<usize> = store
             .all("Cluster")
@@ -364,7 +365,7 @@ fn pack_fills_and_balanced_spreads() {
 }
 
 #[test]
-fn priority_goes_first_and_waiting_counts_a_step_a_minute() {
+fn queue_orders_by_priority_with_aging() {
     let mut store = landscape();
     let mut scheduler = Scheduler::default();
     store.put(request("team", "old", json!({"purposes": ["workload"]})));
@@ -372,6 +373,24 @@ fn priority_goes_first_and_waiting_counts_a_step_a_minute() {
     store.put(request("team", "urgent", json!({"purposes": ["workload"], "priority": 2})));
     store.put(request("team", "eager", json!({"purposes": ["workload"], "priority": 1})));
     scheduler.observe(&store, usize::MAX);
-    let due: Vec<String> = scheduler.snapshot.take_due().requests.into_iter().map(|key| key.name).collect();
-    assert_eq!(due, ["urgent", "old", "eager"]);
+    let queue: Vec<String> = scheduler.snapshot.take_dirty().requests.into_iter().map(|key| key.name).collect();
+    assert_eq!(queue, ["urgent", "old", "eager"]);
+}
+
+#[test]
+fn dedicated_finding_explains_the_mismatch() {
+    for (existing, requested, detail) in [
+        (false, true, "the request needs a dedicated cluster"),
+        (true, false, "the request needs a shared cluster"),
+        (true, true, "the cluster is dedicated to another request"),
+    ] {
+        let mut store = landscape();
+        store.put(request("team", "first", json!({"purposes": ["platform"], "dedicated": existing})));
+        converged(&mut store);
+        store.put(request("team", "second", json!({"purposes": ["platform"], "dedicated": requested})));
+        converged(&mut store);
+        let findings = status_of(&store, "team", "second")["findings"].as_array().expect("findings");
+        let finding = findings.iter().find(|finding| finding["reason"] == "Dedicated").expect("a Dedicated finding");
+        assert_eq!(finding["detail"], detail);
+    }
 }

@@ -1,40 +1,40 @@
-//! Spare Clusters, case by case.
+//! Tests for spare Clusters.
 
 use allotment_core::requests::{Placement, PurposePlan, decide_purpose};
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
-use crate::store::{Failure, Names, Scheduler, Store, landscape, purpose, request, settle};
+use crate::store::{Failure, Names, Scheduler, Store, converge, landscape, purpose, request};
 
 const SPARE: &str = "cluster.openmcp.cloud/spare";
 
-struct World {
+struct Fixture {
     store: Store,
     scheduler: Scheduler,
     names: Names,
 }
 
-/// A landscape whose Purpose `mcp` is as given, settled, with everything provisioned.
-fn world(spec: Value) -> World {
+/// Returns a converged and provisioned fixture in which Purpose `mcp` has the given spec.
+fn fixture(spec: Value) -> Fixture {
     let mut store = landscape();
     store.put(purpose("mcp", spec));
-    let mut world = World { store, scheduler: Scheduler::default(), names: Names::default() };
-    world.provision();
-    world
+    let mut fixture = Fixture { store, scheduler: Scheduler::default(), names: Names::default() };
+    fixture.provision();
+    fixture
 }
 
-impl World {
-    fn settle(&mut self) {
-        settle(&mut self.store, &mut self.scheduler, &mut self.names);
+impl Fixture {
+    fn converge(&mut self) {
+        converge(&mut self.store, &mut self.scheduler, &mut self.names);
     }
 
     fn provision(&mut self) {
-        self.settle();
+        self.converge();
         self.store.provision();
-        self.settle();
+        self.converge();
     }
 
-    /// Names of Clusters: those in use, and spares.
+    /// Returns the names of the used Clusters and of the spares.
     fn clusters(&self) -> (Vec<String>, Vec<String>) {
         let (spare, used): (Vec<_>, Vec<_>) =
             self.store.all("Cluster").partition(|(_, cluster)| cluster["metadata"]["annotations"].get(SPARE).is_some());
@@ -42,215 +42,215 @@ impl World {
         (names(used), names(spare))
     }
 
-    fn ask(&mut self, name: &str, spec: Value) -> Value {
+    fn create_request(&mut self, name: &str, spec: Value) -> Value {
         self.store.put(request("team", name, spec));
-        self.settle();
-        self.store.get("ClusterRequest", "team", name).expect("there").clone()
+        self.converge();
+        self.store.get("ClusterRequest", "team", name).expect("exists").clone()
     }
 
-    fn pass(&mut self, seconds: i64) {
+    fn advance(&mut self, seconds: i64) {
         self.store.now += seconds;
-        // Timers wake who waits for a time; here everybody is asked.
+        // There are no requeue timers here, so reconcile every Cluster.
         let clusters: Vec<ObjectKey> = self.store.all("Cluster").map(|(key, _)| key.clone()).collect();
         for key in clusters {
             while let Some(result) = self.scheduler.step_cluster(&mut self.store, &key) {
-                result.expect("nobody else writes");
+                result.expect("no concurrent writes");
                 self.scheduler.observe(&self.store, usize::MAX);
             }
         }
-        self.settle();
+        self.converge();
     }
 }
 
 #[test]
-fn a_purpose_has_as_many_spares_as_it_says_and_a_request_gets_one_at_once() {
-    let mut world = world(json!({"dedicated": true, "warm": 2}));
-    let (used, spares) = world.clusters();
+fn request_takes_a_spare_and_pool_refills() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 2}));
+    let (used, spares) = fixture.clusters();
     assert_eq!((used.len(), spares.len()), (0, 2));
     assert!(spares.iter().all(|key| key.starts_with("allot-clusters/mcp-")), "{spares:?}");
-    let granted = world.ask("r", json!({"purposes": ["mcp"]}));
+    let granted = fixture.create_request("r", json!({"purposes": ["mcp"]}));
     assert_eq!(granted["status"]["status"], "Granted");
-    let (used, now) = world.clusters();
-    assert_eq!((used.len(), now.len()), (1, 2), "another one takes its place");
+    let (used, now) = fixture.clusters();
+    assert_eq!((used.len(), now.len()), (1, 2), "the spare is replaced");
     assert!(spares.contains(&used[0]), "{used:?} was a spare");
-    let grant = world.store.get("ClusterRequestGrant", "team", "r").expect("granted");
+    let grant = fixture.store.get("ClusterRequestGrant", "team", "r").expect("granted");
     assert_eq!(grant["spec"]["prefix"], "");
-    let cluster = &world.store.all("Cluster").find(|(key, _)| key.to_string() == used[0]).expect("there").1;
-    assert!(cluster["metadata"]["annotations"].get(SPARE).is_none(), "the note went with the write that took it");
+    let cluster = &fixture.store.all("Cluster").find(|(key, _)| key.to_string() == used[0]).expect("exists").1;
+    assert!(cluster["metadata"]["annotations"].get(SPARE).is_none(), "the spare annotation is removed");
 }
 
 #[test]
-fn ready_spares_are_taken_first() {
-    let mut world = world(json!({"dedicated": true, "warm": 1}));
-    let (_, ready) = world.clusters();
-    world.store.put(purpose("mcp", json!({"dedicated": true, "warm": 3})));
-    world.settle();
-    world.ask("r", json!({"purposes": ["mcp"]}));
-    assert_eq!(world.clusters().0, ready);
+fn prefers_ready_spares() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 1}));
+    let (_, ready) = fixture.clusters();
+    fixture.store.put(purpose("mcp", json!({"dedicated": true, "warm": 3})));
+    fixture.converge();
+    fixture.create_request("r", json!({"purposes": ["mcp"]}));
+    assert_eq!(fixture.clusters().0, ready);
 }
 
 #[test]
-fn only_a_request_for_exactly_the_purpose_gets_a_spare() {
-    let mut world = world(json!({"dedicated": true, "warm": 1}));
-    let (_, spares) = world.clusters();
+fn spare_requires_exact_match() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 1}));
+    let (_, spares) = fixture.clusters();
     for (name, spec) in [
         ("both", json!({"purposes": ["mcp", "workload"], "dedicated": true})),
         ("older", json!({"purposes": ["mcp"], "kubernetes": {"version": "1.30"}})),
     ] {
-        let granted = world.ask(name, spec);
+        let granted = fixture.create_request(name, spec);
         assert_eq!(granted["status"]["status"], "Granted", "{name}");
     }
-    assert_eq!(world.clusters().1, spares, "the spare is still there");
+    assert_eq!(fixture.clusters().1, spares, "the spare is still there");
 }
 
 #[test]
-fn what_is_more_than_enough_goes_after_its_grace_whatever_the_policy() {
+fn deletes_surplus_spares_regardless_of_policy() {
     for policy in ["WhenIdle", "Retain"] {
-        let mut world = world(json!({"dedicated": true, "warm": 3, "idleGrace": "2m", "deletionPolicy": policy}));
-        assert_eq!(world.clusters().1.len(), 3);
-        world
+        let mut fixture = fixture(json!({"dedicated": true, "warm": 3, "idleGrace": "2m", "deletionPolicy": policy}));
+        assert_eq!(fixture.clusters().1.len(), 3);
+        fixture
             .store
             .put(purpose("mcp", json!({"dedicated": true, "warm": 1, "idleGrace": "2m", "deletionPolicy": policy})));
-        world.settle();
-        world.pass(119);
-        assert_eq!(world.clusters().1.len(), 3, "{policy}: a second early");
-        world.pass(1);
-        assert_eq!(world.clusters().1.len(), 1, "{policy}");
-        world.pass(100_000);
-        assert_eq!(world.clusters().1.len(), 1, "{policy}: what warm asks for stays");
-        world.store.delete(&("Purpose".to_owned(), ObjectKey::cluster_wide("mcp")));
-        world.settle();
-        world.pass(120);
-        assert_eq!(world.clusters().1.len(), 0, "{policy}: nobody asks for spares any more");
+        fixture.converge();
+        fixture.advance(119);
+        assert_eq!(fixture.clusters().1.len(), 3, "{policy}: a second early");
+        fixture.advance(1);
+        assert_eq!(fixture.clusters().1.len(), 1, "{policy}");
+        fixture.advance(100_000);
+        assert_eq!(fixture.clusters().1.len(), 1, "{policy}: the warm count is kept");
+        fixture.store.delete(&("Purpose".to_owned(), ObjectKey::cluster_wide("mcp")));
+        fixture.converge();
+        fixture.advance(120);
+        assert_eq!(fixture.clusters().1.len(), 0, "{policy}: the Purpose was deleted");
     }
 }
 
 #[test]
-fn a_cluster_that_had_a_tenant_is_no_spare_again() {
-    let mut world = world(json!({"dedicated": true, "warm": 1, "deletionPolicy": "Retain"}));
-    world.ask("r", json!({"purposes": ["mcp"]}));
-    world.provision();
-    let (used, spares) = world.clusters();
-    world.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "r")));
-    world.settle();
-    assert_eq!(world.clusters(), (used.clone(), spares.clone()), "kept, and not counted");
-    world.ask("next", json!({"purposes": ["mcp"]}));
-    let (now, _) = world.clusters();
+fn used_cluster_never_becomes_a_spare() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 1, "deletionPolicy": "Retain"}));
+    fixture.create_request("r", json!({"purposes": ["mcp"]}));
+    fixture.provision();
+    let (used, spares) = fixture.clusters();
+    fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "r")));
+    fixture.converge();
+    assert_eq!(fixture.clusters(), (used.clone(), spares.clone()), "kept, and not counted");
+    fixture.create_request("next", json!({"purposes": ["mcp"]}));
+    let (now, _) = fixture.clusters();
     assert!(now.contains(&used[0]) && now.contains(&spares[0]), "{now:?}: the next one got the spare");
 }
 
 #[test]
-fn spares_stop_at_the_most_clusters_of_a_purpose() {
-    let mut world = world(json!({"dedicated": true, "warm": 5, "maxClusters": 2}));
-    assert_eq!(world.clusters().1.len(), 2);
-    world.ask("a", json!({"purposes": ["mcp"]}));
-    world.ask("b", json!({"purposes": ["mcp"]}));
-    let third = world.ask("c", json!({"purposes": ["mcp"]}));
+fn spares_respect_max_clusters() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 5, "maxClusters": 2}));
+    assert_eq!(fixture.clusters().1.len(), 2);
+    fixture.create_request("a", json!({"purposes": ["mcp"]}));
+    fixture.create_request("b", json!({"purposes": ["mcp"]}));
+    let third = fixture.create_request("c", json!({"purposes": ["mcp"]}));
     assert_eq!(third["status"]["reason"], "MaxClustersReached");
-    assert_eq!((world.clusters().0.len(), world.clusters().1.len()), (2, 0));
+    assert_eq!((fixture.clusters().0.len(), fixture.clusters().1.len()), (2, 0));
 }
 
 #[test]
-fn spares_of_a_shared_purpose_are_joined_and_made_again() {
-    let mut world = world(json!({"dedicated": false, "warm": 1, "maxTenants": 2}));
-    let (_, first) = world.clusters();
+fn shared_spares_are_joined_and_replaced() {
+    let mut fixture = fixture(json!({"dedicated": false, "warm": 1, "maxTenants": 2}));
+    let (_, first) = fixture.clusters();
     for name in ["a", "b"] {
-        world.ask(name, json!({"purposes": ["mcp"]}));
+        fixture.create_request(name, json!({"purposes": ["mcp"]}));
     }
-    let (used, spares) = world.clusters();
+    let (used, spares) = fixture.clusters();
     assert_eq!(used, first, "both fit into the spare");
     assert_eq!(spares.len(), 1);
 }
 
 #[test]
-fn a_spare_that_no_request_would_get_is_replaced() {
-    let mut world = world(json!({"dedicated": true, "warm": 1, "idleGrace": "1m"}));
-    let (_, old) = world.clusters();
-    world.store.put(purpose("mcp", json!({"dedicated": false, "warm": 1, "idleGrace": "1m"})));
-    world.settle();
-    world.pass(60);
-    let (_, new) = world.clusters();
+fn replaces_mismatched_spare() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 1, "idleGrace": "1m"}));
+    let (_, old) = fixture.clusters();
+    fixture.store.put(purpose("mcp", json!({"dedicated": false, "warm": 1, "idleGrace": "1m"})));
+    fixture.converge();
+    fixture.advance(60);
+    let (_, new) = fixture.clusters();
     assert_eq!(new.len(), 1);
-    assert_ne!(new, old, "a dedicated one is no use to a Purpose that shares");
+    assert_ne!(new, old, "a shared Purpose cannot use a dedicated spare");
 }
 
 #[test]
-fn a_spare_that_never_becomes_healthy_is_replaced_once_its_time_is_over() {
+fn replaces_spare_after_provisioning_deadline() {
     let mut store = landscape();
     store.put(purpose("mcp", json!({"dedicated": true, "warm": 1, "idleGrace": "1m"})));
-    let mut world = World { store, scheduler: Scheduler::default(), names: Names::default() };
-    world.settle();
-    let (_, dead) = world.clusters();
-    let again = match decide_purpose(&world.scheduler.snapshot, "mcp", world.store.time(), &mut world.names) {
+    let mut fixture = Fixture { store, scheduler: Scheduler::default(), names: Names::default() };
+    fixture.converge();
+    let (_, overdue) = fixture.clusters();
+    let again = match decide_purpose(&fixture.scheduler.snapshot, "mcp", fixture.store.time(), &mut fixture.names) {
         PurposePlan::Done { again: Some(again) } => again,
         plan => panic!("{plan:?}"),
     };
-    assert_eq!(again.as_second(), world.store.now + 1801, "looked at when it is overdue");
-    world.store.now += 1801;
-    while let Some(result) = world.scheduler.step_purpose(&mut world.store, "mcp", &mut world.names) {
-        result.expect("nobody else writes");
-        world.scheduler.observe(&world.store, usize::MAX);
+    assert_eq!(again.as_second(), fixture.store.now + 1801, "requeued at the provisioning deadline");
+    fixture.store.now += 1801;
+    while let Some(result) = fixture.scheduler.step_purpose(&mut fixture.store, "mcp", &mut fixture.names) {
+        result.expect("no concurrent writes");
+        fixture.scheduler.observe(&fixture.store, usize::MAX);
     }
-    world.pass(0);
-    assert_eq!(world.clusters().1.len(), 2);
-    world.pass(60);
-    let (_, left) = world.clusters();
-    assert!(left.len() == 1 && left != dead, "{left:?}");
+    fixture.advance(0);
+    assert_eq!(fixture.clusters().1.len(), 2);
+    fixture.advance(60);
+    let (_, remaining) = fixture.clusters();
+    assert!(remaining.len() == 1 && remaining != overdue, "{remaining:?}");
 }
 
 #[test]
-fn spares_of_a_provider_that_is_away_are_kept() {
-    let mut world = world(json!({"dedicated": true, "warm": 1, "idleGrace": "1m"}));
-    let (_, before) = world.clusters();
-    world.store.edit("ClusterProvider", "", "local", &json!({"status": {"ready": false}}));
-    world.settle();
-    world.pass(3600);
-    assert_eq!(world.clusters().1, before);
+fn keeps_spares_of_unready_provider() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 1, "idleGrace": "1m"}));
+    let (_, before) = fixture.clusters();
+    fixture.store.edit("ClusterProvider", "", "local", &json!({"status": {"ready": false}}));
+    fixture.converge();
+    fixture.advance(3600);
+    assert_eq!(fixture.clusters().1, before);
 }
 
 #[test]
-fn spares_that_fail_once_they_are_up_are_replaced_only_so_often() {
-    let mut world = world(json!({"dedicated": true, "warm": 2}));
+fn limits_replacements_of_failing_spares() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 2}));
     for _ in 0..8 {
-        let time = world.store.time().to_string();
-        let said = |kind: &str, status: &str| json!({"type": kind, "status": status, "reason": "Said", "message": "", "lastTransitionTime": time});
-        let conditions = json!([said("Provisioned", "True"), said("ClusterHealthy", "False")]);
-        let clusters: Vec<ObjectKey> = world.store.all("Cluster").map(|(key, _)| key.clone()).collect();
+        let time = fixture.store.time().to_string();
+        let condition = |kind: &str, status: &str| json!({"type": kind, "status": status, "reason": "Test", "message": "", "lastTransitionTime": time});
+        let conditions = json!([condition("Provisioned", "True"), condition("ClusterHealthy", "False")]);
+        let clusters: Vec<ObjectKey> = fixture.store.all("Cluster").map(|(key, _)| key.clone()).collect();
         for key in clusters {
             let status = json!({"status": {"conditions": conditions}});
-            world.store.edit("Cluster", &key.namespace, &key.name, &status);
+            fixture.store.edit("Cluster", &key.namespace, &key.name, &status);
         }
-        world.settle();
+        fixture.converge();
     }
-    assert_eq!(world.clusters().1.len(), 4, "twice as many as it asks for");
-    let status = world.store.get("Purpose", "", "mcp").expect("there")["status"].clone();
+    assert_eq!(fixture.clusters().1.len(), 4, "the limit is twice the warm count");
+    let status = fixture.store.get("Purpose", "", "mcp").expect("exists")["status"].clone();
     assert_eq!(status["conditions"][0]["reason"], "Unhealthy", "{status}");
     let message = status["conditions"][0]["message"].as_str().unwrap_or_default();
-    assert!(message.starts_with("4 of the 4 Clusters kept ready take nothing"), "{message}");
+    assert!(message.starts_with("4 of 4 spare Clusters are unhealthy"), "{message}");
 }
 
 #[test]
-fn two_schedulers_that_saw_the_same_make_one_spare() {
+fn concurrent_schedulers_create_one_spare() {
     let mut store = landscape();
     store.put(purpose("mcp", json!({"dedicated": true, "warm": 1})));
-    let (mut one, mut two, mut names) = (Scheduler::default(), Scheduler::default(), Names::default());
-    one.observe(&store, usize::MAX);
-    two.observe(&store, usize::MAX);
-    assert_eq!(one.step_purpose(&mut store, "mcp", &mut names), Some(Ok(())), "the name is noted");
-    assert_eq!(two.step_purpose(&mut store, "mcp", &mut names), Some(Err(Failure::Conflict)));
-    one.observe(&store, usize::MAX);
-    two.observe(&store, usize::MAX);
-    assert_eq!(one.step_purpose(&mut store, "mcp", &mut names), Some(Ok(())), "and it is made");
-    assert_eq!(two.step_purpose(&mut store, "mcp", &mut names), Some(Err(Failure::AlreadyExists)));
+    let (mut first, mut second, mut names) = (Scheduler::default(), Scheduler::default(), Names::default());
+    first.observe(&store, usize::MAX);
+    second.observe(&store, usize::MAX);
+    assert_eq!(first.step_purpose(&mut store, "mcp", &mut names), Some(Ok(())), "the name is recorded");
+    assert_eq!(second.step_purpose(&mut store, "mcp", &mut names), Some(Err(Failure::Conflict)));
+    first.observe(&store, usize::MAX);
+    second.observe(&store, usize::MAX);
+    assert_eq!(first.step_purpose(&mut store, "mcp", &mut names), Some(Ok(())), "the spare is created");
+    assert_eq!(second.step_purpose(&mut store, "mcp", &mut names), Some(Err(Failure::AlreadyExists)));
     assert_eq!(store.all("Cluster").count(), 1);
 }
 
 #[test]
-fn a_dry_run_tells_of_the_spare_that_a_request_would_get() {
-    let world = world(json!({"dedicated": true, "warm": 1}));
-    let asked = request("team", "r", json!({"purposes": ["mcp"]}));
-    let asked = serde_json::from_value(asked).expect("a request");
-    let aggregated = world.scheduler.snapshot.resolve(&asked).expect("fits");
-    let placement = world.scheduler.snapshot.place(&asked, &aggregated, world.store.time());
-    assert!(matches!(&placement, Placement::Existing { cluster } if world.clusters().1 == [cluster.to_string()]));
+fn dry_run_selects_the_spare() {
+    let fixture = fixture(json!({"dedicated": true, "warm": 1}));
+    let manifest = request("team", "r", json!({"purposes": ["mcp"]}));
+    let manifest = serde_json::from_value(manifest).expect("a request");
+    let aggregated = fixture.scheduler.snapshot.resolve(&manifest).expect("fits");
+    let placement = fixture.scheduler.snapshot.place(&manifest, &aggregated, fixture.store.time());
+    assert!(matches!(&placement, Placement::Existing { cluster } if fixture.clusters().1 == [cluster.to_string()]));
 }

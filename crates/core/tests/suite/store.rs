@@ -1,22 +1,22 @@
-//! A store with the rules that decisions rest on, and schedulers whose view of it may lag.
+//! An in-memory store with Kubernetes write semantics, and schedulers with possibly stale views of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_core::requests::{
-    ClusterPlan, Object, ObjectKind, Plan, Snapshot, choose_together, decide_cluster, decide_purpose, decide_request,
+    ClusterPlan, Object, ObjectKind, Plan, Snapshot, decide_cluster, decide_purpose, decide_request, schedule_batch,
 };
 use allotment_core::write::{Kind, ObjectKey, Write, merge_apply};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// The kinds of the store, as the paths of manifests name them.
-pub(crate) type Place = (String, ObjectKey);
+/// An object's kind and key.
+pub(crate) type ObjectId = (String, ObjectKey);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Store {
-    pub(crate) objects: BTreeMap<Place, Value>,
-    pub(crate) log: Vec<(Place, Option<Value>)>,
+    pub(crate) objects: BTreeMap<ObjectId, Value>,
+    pub(crate) log: Vec<(ObjectId, Option<Value>)>,
     revision: u64,
     pub(crate) now: i64,
 }
@@ -42,10 +42,10 @@ impl Store {
         Timestamp::from_second(self.now).expect("a time")
     }
 
-    /// Puts a manifest as somebody with all rights would, its status included.
+    /// Creates or replaces an object, including its status, without admission.
     pub(crate) fn put(&mut self, mut object: Value) {
-        let place = (object["kind"].as_str().expect("a kind").to_owned(), key_of(&object));
-        match self.objects.get(&place) {
+        let id = (object["kind"].as_str().expect("a kind").to_owned(), key_of(&object));
+        match self.objects.get(&id) {
             Some(old) => {
                 for field in ["uid", "creationTimestamp", "annotations", "finalizers", "deletionTimestamp"] {
                     if object["metadata"].get(field).is_none() && old["metadata"].get(field).is_some() {
@@ -56,144 +56,144 @@ impl Store {
                     object["status"] = old["status"].clone();
                 }
             }
-            None => self.stamp(&mut object),
+            None => self.init_metadata(&mut object),
         }
-        self.commit(place, object);
+        self.commit(id, object);
     }
 
-    fn stamp(&mut self, object: &mut Value) {
+    fn init_metadata(&mut self, object: &mut Value) {
         object["metadata"]["uid"] = json!(format!("uid-{}", self.revision + 1));
         object["metadata"]["generation"] = json!(1);
         object["metadata"]["creationTimestamp"] = json!(self.time().to_string());
     }
 
-    fn commit(&mut self, place: Place, mut object: Value) {
+    fn commit(&mut self, id: ObjectId, mut object: Value) {
         self.revision += 1;
         object["metadata"]["resourceVersion"] = json!(self.revision.to_string());
         let finalizers = object["metadata"]["finalizers"].as_array().is_some_and(|list| !list.is_empty());
         if object["metadata"].get("deletionTimestamp").is_some() && !finalizers {
-            self.remove(&place);
+            self.remove(&id);
             return;
         }
-        self.log.push((place.clone(), Some(object.clone())));
-        self.objects.insert(place, object);
+        self.log.push((id.clone(), Some(object.clone())));
+        self.objects.insert(id, object);
     }
 
-    fn remove(&mut self, place: &Place) {
-        let Some(object) = self.objects.remove(place) else { return };
+    fn remove(&mut self, id: &ObjectId) {
+        let Some(object) = self.objects.remove(id) else { return };
         self.revision += 1;
-        self.log.push((place.clone(), None));
-        let owned: Vec<Place> = self
+        self.log.push((id.clone(), None));
+        let owned: Vec<ObjectId> = self
             .objects
             .iter()
             .filter(|(_, other)| {
                 let owners = other["metadata"]["ownerReferences"].as_array();
                 owners.is_some_and(|owners| owners.iter().any(|owner| owner["uid"] == object["metadata"]["uid"]))
             })
-            .map(|(place, _)| place.clone())
+            .map(|(id, _)| id.clone())
             .collect();
-        for place in owned {
-            self.delete(&place);
+        for id in owned {
+            self.delete(&id);
         }
     }
 
-    pub(crate) fn delete(&mut self, place: &Place) {
-        let Some(mut object) = self.objects.get(place).cloned() else { return };
+    pub(crate) fn delete(&mut self, id: &ObjectId) {
+        let Some(mut object) = self.objects.get(id).cloned() else { return };
         if object["metadata"].get("deletionTimestamp").is_none() {
             object["metadata"]["deletionTimestamp"] = json!(self.time().to_string());
-            self.commit(place.clone(), object);
+            self.commit(id.clone(), object);
         }
     }
 
-    /// Applies a write of a decision.
+    /// Applies a planned write.
     pub(crate) fn apply(&mut self, write: &Write) -> Result<(), Failure> {
-        let place = |kind: &Kind, key: &ObjectKey| (kind.as_str().to_owned(), key.clone());
+        let id = |kind: &Kind, key: &ObjectKey| (kind.as_str().to_owned(), key.clone());
         match write {
             Write::Create { kind, key, object } => {
-                let place = place(kind, key);
-                if self.objects.contains_key(&place) {
+                let id = id(kind, key);
+                if self.objects.contains_key(&id) {
                     return Err(Failure::AlreadyExists);
                 }
                 let mut object = object.to_value();
                 assert_eq!(key_of(&object), *key);
                 object.as_object_mut().expect("an object").remove("status");
-                self.stamp(&mut object);
-                self.commit(place, object);
+                self.init_metadata(&mut object);
+                self.commit(id, object);
             }
             Write::Apply { kind, key, object } => {
                 let object = object.to_value();
                 assert_eq!(key_of(&object), *key);
-                let (place, old) = self.checked(place(kind, key), &object["metadata"])?;
+                let (id, old) = self.checked(id(kind, key), &object["metadata"])?;
                 let mut new = old.clone();
-                for member in ["annotations", "labels"] {
-                    if let Some(applied) = object["metadata"].get(member) {
-                        merge_apply(&mut new["metadata"][member], applied);
+                for field in ["annotations", "labels"] {
+                    if let Some(applied) = object["metadata"].get(field) {
+                        merge_apply(&mut new["metadata"][field], applied);
                     }
                 }
                 let finalizers = object["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
                 let mut all = old["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
-                all.extend(finalizers.into_iter().filter(|one| !all.contains(one)).collect::<Vec<_>>());
+                all.extend(finalizers.into_iter().filter(|finalizer| !all.contains(finalizer)).collect::<Vec<_>>());
                 new["metadata"]["finalizers"] = json!(all);
-                self.commit(place, new);
+                self.commit(id, new);
             }
             Write::ApplyStatus { kind, key, object } => {
                 let object = object.to_value();
-                let (place, old) = self.checked(place(kind, key), &object["metadata"])?;
+                let (id, old) = self.checked(id(kind, key), &object["metadata"])?;
                 let mut new = old.clone();
                 let mut status = object["status"].clone();
-                // Conditions are told apart by their type; those that are not applied are somebody else's.
+                // Merge conditions by type and keep those of other field managers.
                 let applied = status["conditions"].as_array().cloned().unwrap_or_default();
                 let mut conditions = old["status"]["conditions"].as_array().cloned().unwrap_or_default();
-                conditions.retain(|have| applied.iter().all(|condition| have["type"] != condition["type"]));
+                conditions.retain(|existing| applied.iter().all(|condition| existing["type"] != condition["type"]));
                 conditions.extend(applied);
                 if status.get("conditions").is_some() {
                     status["conditions"] = json!(conditions);
                 }
                 merge_apply(&mut new["status"], &status);
-                self.commit(place, new);
+                self.commit(id, new);
             }
             Write::Patch { kind, key, patch } => {
                 let patch = patch.to_value();
-                let (place, old) = self.checked(place(kind, key), &patch["metadata"])?;
+                let (id, old) = self.checked(id(kind, key), &patch["metadata"])?;
                 let mut new = old.clone();
                 merge_apply(&mut new, &patch);
                 new["status"] = old["status"].clone();
                 if new["spec"] != old["spec"] {
                     new["metadata"]["generation"] = json!(old["metadata"]["generation"].as_i64().unwrap_or(0) + 1);
                 }
-                self.commit(place, new);
+                self.commit(id, new);
             }
             Write::PatchStatus { kind, key, patch } => {
                 let patch = patch.to_value();
-                let (place, old) = self.checked(place(kind, key), &patch["metadata"])?;
+                let (id, old) = self.checked(id(kind, key), &patch["metadata"])?;
                 let mut new = old.clone();
                 merge_apply(&mut new["status"], &patch["status"]);
-                self.commit(place, new);
+                self.commit(id, new);
             }
             Write::Delete { kind, key, uid, resource_version } => {
-                let conditions = match resource_version {
+                let preconditions = match resource_version {
                     Some(version) => json!({"uid": uid, "resourceVersion": version}),
                     None => json!({"uid": uid}),
                 };
-                let (place, _) = self.checked(place(kind, key), &conditions)?;
-                self.delete(&place);
+                let (id, _) = self.checked(id(kind, key), &preconditions)?;
+                self.delete(&id);
             }
         }
         Ok(())
     }
 
-    fn checked(&self, place: Place, conditions: &Value) -> Result<(Place, Value), Failure> {
-        let object = self.objects.get(&place).ok_or(Failure::NotFound)?.clone();
+    fn checked(&self, id: ObjectId, preconditions: &Value) -> Result<(ObjectId, Value), Failure> {
+        let object = self.objects.get(&id).ok_or(Failure::NotFound)?.clone();
         for field in ["uid", "resourceVersion"] {
-            if conditions.get(field).is_some_and(|wanted| *wanted != object["metadata"][field]) {
+            if preconditions.get(field).is_some_and(|expected| *expected != object["metadata"][field]) {
                 return Err(Failure::Conflict);
             }
         }
-        Ok((place, object))
+        Ok((id, object))
     }
 
     pub(crate) fn all(&self, kind: &str) -> impl Iterator<Item = (&ObjectKey, &Value)> {
-        self.objects.iter().filter(move |(place, _)| place.0 == kind).map(|(place, object)| (&place.1, object))
+        self.objects.iter().filter(move |(id, _)| id.0 == kind).map(|(id, object)| (&id.1, object))
     }
 
     pub(crate) fn get(&self, kind: &str, namespace: &str, name: &str) -> Option<&Value> {
@@ -201,35 +201,35 @@ impl Store {
     }
 
     pub(crate) fn edit(&mut self, kind: &str, namespace: &str, name: &str, patch: &Value) {
-        let place = (kind.to_owned(), ObjectKey::new(namespace, name));
-        let mut object = self.objects.get(&place).expect("the object to edit").clone();
+        let id = (kind.to_owned(), ObjectKey::new(namespace, name));
+        let mut object = self.objects.get(&id).expect("the object to edit").clone();
         merge_apply(&mut object, patch);
-        self.commit(place, object);
+        self.commit(id, object);
     }
 
-    /// What a provider does: every Cluster becomes healthy.
+    /// Marks every Cluster as healthy, as a provider would.
     pub(crate) fn provision(&mut self) {
         let keys: Vec<ObjectKey> = self.all("Cluster").map(|(key, _)| key.clone()).collect();
         for key in keys {
-            let place = ("Cluster".to_owned(), key);
-            let mut object = self.objects[&place].clone();
+            let id = ("Cluster".to_owned(), key);
+            let mut object = self.objects[&id].clone();
             let mut conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
             conditions.retain(|condition| condition["type"] != "ClusterHealthy");
             conditions.push(json!({"type": "ClusterHealthy", "status": "True", "reason": "AllGood", "message": "",
                 "lastTransitionTime": self.time().to_string()}));
             object["status"]["conditions"] = json!(conditions);
             object["status"]["kubernetes"] = object["spec"]["kubernetes"].clone();
-            self.commit(place, object);
+            self.commit(id, object);
         }
     }
 }
 
-/// A scheduler with its own, possibly old, view of the store.
+/// A scheduler with its own, possibly stale, view of the store.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
     pub(crate) snapshot: Snapshot,
-    /// Requests that the API lets nobody take over.
-    pub(crate) refused: BTreeSet<ObjectKey>,
+    /// Requests for which the API server rejects the finalizer write.
+    pub(crate) rejected: BTreeSet<ObjectKey>,
     seen: usize,
 }
 
@@ -270,9 +270,9 @@ fn kind_of(kind: &str) -> Option<ObjectKind> {
 }
 
 impl Scheduler {
-    /// Takes in up to `most` events.
-    pub(crate) fn observe(&mut self, store: &Store, most: usize) {
-        let until = store.log.len().min(self.seen.saturating_add(most));
+    /// Processes up to `max_events` pending events.
+    pub(crate) fn observe(&mut self, store: &Store, max_events: usize) {
+        let until = store.log.len().min(self.seen.saturating_add(max_events));
         for ((kind, key), object) in &store.log[self.seen..until] {
             match object {
                 Some(object) => {
@@ -290,37 +290,37 @@ impl Scheduler {
         self.seen = until;
     }
 
-    /// Decides one request on what was seen, and makes the write.
+    /// Plans and applies one write for a request.
     pub(crate) fn step(&self, store: &mut Store, key: &ObjectKey, names: &mut Names) -> Option<Result<(), Failure>> {
         let plan = decide_request(&self.snapshot, key, store.time(), names);
         plan.write().map(|write| store.apply(write))
     }
 
-    /// Chooses for several requests on what was seen, and makes the writes.
-    pub(crate) fn choose(
+    /// Schedules a batch of requests and applies the writes.
+    pub(crate) fn step_batch(
         &mut self,
         store: &mut Store,
         keys: &[ObjectKey],
         names: &mut Names,
     ) -> Vec<Result<(), Failure>> {
         let before = format!("{:?}", self.snapshot);
-        let steps = choose_together(&mut self.snapshot, keys.iter().cloned(), store.time(), names);
-        assert_eq!(format!("{:?}", self.snapshot), before, "the snapshot is as before");
+        let steps = schedule_batch(&mut self.snapshot, keys.iter().cloned(), store.time(), names);
+        assert_eq!(format!("{:?}", self.snapshot), before, "the snapshot must be restored");
         steps.iter().map(|step| store.apply(step.write())).collect()
     }
 
-    /// Decides one Purpose on what was seen, and makes the write.
+    /// Plans and applies one write for a Purpose.
     pub(crate) fn step_purpose(&self, store: &mut Store, name: &str, names: &mut Names) -> Option<Result<(), Failure>> {
         let plan = decide_purpose(&self.snapshot, name, store.time(), names);
         plan.write().map(|write| store.apply(write))
     }
 
-    /// Decides one Cluster on what was seen, and makes the write.
+    /// Plans and applies one write for a Cluster.
     pub(crate) fn step_cluster(&self, store: &mut Store, key: &ObjectKey) -> Option<Result<(), Failure>> {
         let plan = decide_cluster(&self.snapshot, key, store.time());
         if let ClusterPlan::ReleaseOrphan { confirm, .. } = &plan {
-            let place = ("ClusterRequest".to_owned(), confirm.request.clone());
-            if store.objects.get(&place).is_some_and(|request| request["metadata"]["uid"] == json!(confirm.uid)) {
+            let id = ("ClusterRequest".to_owned(), confirm.request.clone());
+            if store.objects.get(&id).is_some_and(|request| request["metadata"]["uid"] == json!(confirm.uid)) {
                 return None;
             }
         }
@@ -328,7 +328,7 @@ impl Scheduler {
     }
 }
 
-/// Random proposals from a counter: distinct, and the same every time.
+/// A deterministic source of distinct name proposals.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names(pub(crate) u64);
 
@@ -344,27 +344,26 @@ impl Iterator for Names {
             text.insert(0, char::from(LETTERS[usize::try_from(rest % 20).expect("small")]));
             rest /= 20;
         }
-        // The counter moves the front, which names of Clusters are cut from.
+        // Vary the first letters, because Cluster names use only the start of a proposal.
         Some(text.chars().rev().collect())
     }
 }
 
-/// Lets one scheduler that sees everything work until nothing is left to do, always at the first of what is due; gives
-/// the number of writes.
-pub(crate) fn settle(store: &mut Store, scheduler: &mut Scheduler, names: &mut Names) -> usize {
+/// Runs one up-to-date scheduler in queue order until the store converges. Returns the number of writes.
+pub(crate) fn converge(store: &mut Store, scheduler: &mut Scheduler, names: &mut Names) -> usize {
     let (mut requests, mut clusters, mut purposes) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for writes in 0..10_000 {
         scheduler.observe(store, usize::MAX);
-        let due = scheduler.snapshot.take_due();
-        requests.extend(due.requests.iter().filter_map(|key| scheduler.snapshot.turn(key)));
-        clusters.extend(due.clusters);
-        purposes.extend(due.purposes);
-        // Whoever has nothing to do is done with.
+        let dirty = scheduler.snapshot.take_dirty();
+        requests.extend(dirty.requests.iter().filter_map(|key| scheduler.snapshot.queue_order(key)));
+        clusters.extend(dirty.clusters);
+        purposes.extend(dirty.purposes);
+        // Dequeue objects until one needs a write.
         let written = loop {
-            if let Some(key) = requests.first().map(|turn| turn.key().clone()) {
+            if let Some(key) = requests.first().map(|order| order.key().clone()) {
                 let plan = decide_request(&scheduler.snapshot, &key, store.time(), names);
-                if matches!(plan, Plan::AddFinalizer(_)) && scheduler.refused.contains(&key) {
-                    scheduler.snapshot.was_refused(&key);
+                if matches!(plan, Plan::AddFinalizer(_)) && scheduler.rejected.contains(&key) {
+                    scheduler.snapshot.record_rejected_write(&key);
                     requests.pop_first();
                     break Some(Ok(()));
                 }
@@ -387,14 +386,13 @@ pub(crate) fn settle(store: &mut Store, scheduler: &mut Scheduler, names: &mut N
             }
         };
         match written {
-            Some(written) => written.expect("nobody else writes"),
+            Some(written) => written.expect("no concurrent writes"),
             None => return writes,
         }
     }
-    panic!("it never settles: {requests:?} {clusters:?} {purposes:?}");
+    panic!("the store did not converge: {requests:?} {clusters:?} {purposes:?}");
 }
 
-/// Whether a plan says there is nothing to do.
 pub(crate) fn is_done(plan: &Plan) -> bool {
     matches!(plan, Plan::Done { .. })
 }
@@ -414,7 +412,7 @@ pub(crate) fn provider(name: &str, profiles: Value) -> Value {
         "status": {"ready": true, "reason": "AllGood", "message": "The provider is ready.", "profiles": profiles}})
 }
 
-/// What a new landscape has: provider `local` and the four Purposes.
+/// Returns a store with the defaults of a new landscape: provider `local` and four Purposes.
 pub(crate) fn landscape() -> Store {
     let mut store = Store::new();
     store.put(provider(

@@ -1,50 +1,50 @@
-//! What a forecast says is what then happens, and a trial ends as the platform does.
+//! Tests that forecasts and what-if simulations match the real scheduler.
 
 use std::sync::Arc;
 
 use std::collections::BTreeMap;
 
 use allotment_api::requests::ClusterRequest;
-use allotment_core::requests::{Fate, Forecast, Object, Trial, forecast};
+use allotment_core::requests::{Forecast, Object, WhatIf, WhatIfOutcome, forecast};
 use allotment_core::write::ObjectKey;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::store::{Names, Scheduler, Store, landscape, provider, purpose, request, settle};
+use crate::store::{Names, Scheduler, Store, converge, landscape, provider, purpose, request};
 
-/// What a request asks for.
+/// The parameters of a generated request.
 #[derive(Clone, Debug)]
-struct Shape {
+struct RequestParams {
     purposes: Vec<usize>,
     dedicated: Option<bool>,
     version: Option<&'static str>,
-    wish: Option<(&'static str, bool, bool)>,
+    trait_entry: Option<(&'static str, bool, bool)>,
     prefix: Option<&'static str>,
     namespace: &'static str,
     priority: i32,
 }
 
-/// What a landscape is like, and what was asked for in it before.
+/// A generated landscape and its request history.
 #[derive(Clone, Debug)]
-struct Scene {
-    rooms: Vec<Option<u32>>,
-    most: Vec<Option<u32>>,
-    own: Vec<bool>,
+struct Scenario {
+    max_tenants: Vec<Option<u32>>,
+    max_clusters: Vec<Option<u32>>,
+    dedicated: Vec<bool>,
     warm: Vec<u32>,
-    home: Option<&'static str>,
-    closed: bool,
+    namespace: Option<&'static str>,
+    restricted: bool,
     ready: Vec<bool>,
-    by_hand: Vec<Option<bool>>,
+    manual_clusters: Vec<Option<bool>>,
     healthy: bool,
     waited: i64,
-    before: Vec<Shape>,
-    dropped: Vec<usize>,
+    requests: Vec<RequestParams>,
+    deleted: Vec<usize>,
 }
 
 const PURPOSES: [&str; 3] = ["a", "b", "c"];
 
-fn shape() -> impl Strategy<Value = Shape> {
-    let wish = prop_oneof![
+fn params() -> impl Strategy<Value = RequestParams> {
+    let trait_entry = prop_oneof![
         3 => Just(None),
         1 => (prop::sample::select(vec!["fast", "near", "nowhere"]), any::<bool>(), any::<bool>()).prop_map(Some)
     ];
@@ -52,31 +52,31 @@ fn shape() -> impl Strategy<Value = Shape> {
         prop::sample::subsequence(vec![0, 1, 2], 1..3).prop_shuffle(),
         prop::option::weighted(0.2, any::<bool>()),
         prop::option::weighted(0.3, prop::sample::select(vec!["1.30", "1.31.0", "1.29", "1.99"])),
-        wish,
+        trait_entry,
         prop::option::of(prop::sample::select(vec!["foo-", "bar-", "a-", "kube-"])),
         prop::sample::select(vec!["team", "other"]),
         0..3i32,
     )
-        .prop_map(|(purposes, dedicated, version, wish, prefix, namespace, priority)| Shape {
+        .prop_map(|(purposes, dedicated, version, trait_entry, prefix, namespace, priority)| RequestParams {
             purposes,
             dedicated,
             version,
-            wish,
+            trait_entry,
             prefix,
             namespace,
             priority,
         })
 }
 
-fn scene() -> impl Strategy<Value = Scene> {
-    let each = PURPOSES.len();
-    let bounds = (
-        prop::collection::vec(prop::option::of(1u32..4), each),
-        prop::collection::vec(prop::option::weighted(0.4, 1u32..4), each),
-        prop::collection::vec(prop::bool::weighted(0.3), each),
-        prop::collection::vec(prop_oneof![3 => Just(0u32), 1 => 1u32..3], each),
+fn scenario() -> impl Strategy<Value = Scenario> {
+    let count = PURPOSES.len();
+    let limits = (
+        prop::collection::vec(prop::option::of(1u32..4), count),
+        prop::collection::vec(prop::option::weighted(0.4, 1u32..4), count),
+        prop::collection::vec(prop::bool::weighted(0.3), count),
+        prop::collection::vec(prop_oneof![3 => Just(0u32), 1 => 1u32..3], count),
     );
-    let place = (
+    let environment = (
         prop::option::weighted(0.2, prop::sample::select(vec!["allot-clusters", "elsewhere"])),
         prop::bool::weighted(0.2),
         prop::collection::vec(prop::bool::weighted(0.8), 2),
@@ -84,46 +84,51 @@ fn scene() -> impl Strategy<Value = Scene> {
         any::<bool>(),
         prop_oneof![3 => Just(0i64), 1 => Just(3600i64)],
     );
-    (bounds, place, prop::collection::vec(shape(), 0..8), prop::collection::vec(0usize..8, 0..3)).prop_map(
-        |((rooms, most, own, warm), (home, closed, ready, by_hand, healthy, waited), before, dropped)| Scene {
-            rooms,
-            most,
-            own,
+    (limits, environment, prop::collection::vec(params(), 0..8), prop::collection::vec(0usize..8, 0..3)).prop_map(
+        |(
+            (max_tenants, max_clusters, dedicated, warm),
+            (namespace, restricted, ready, manual_clusters, healthy, waited),
+            requests,
+            deleted,
+        )| Scenario {
+            max_tenants,
+            max_clusters,
+            dedicated,
             warm,
-            home,
-            closed,
+            namespace,
+            restricted,
             ready,
-            by_hand,
+            manual_clusters,
             healthy,
             waited,
-            before,
-            dropped,
+            requests,
+            deleted,
         },
     )
 }
 
-fn manifest(name: &str, shape: &Shape) -> Value {
-    let purposes: Vec<&str> = shape.purposes.iter().map(|index| PURPOSES[*index]).collect();
-    let mut spec = json!({"purposes": purposes, "priority": shape.priority});
-    if let Some(dedicated) = shape.dedicated {
+fn manifest(name: &str, params: &RequestParams) -> Value {
+    let purposes: Vec<&str> = params.purposes.iter().map(|index| PURPOSES[*index]).collect();
+    let mut spec = json!({"purposes": purposes, "priority": params.priority});
+    if let Some(dedicated) = params.dedicated {
         spec["dedicated"] = json!(dedicated);
     }
-    if let Some(version) = shape.version {
+    if let Some(version) = params.version {
         spec["kubernetes"] = json!({"version": version});
     }
-    if let Some((name, optional, negated)) = shape.wish {
+    if let Some((name, optional, negated)) = params.trait_entry {
         spec["traits"] = json!([{"trait": name, "optional": optional, "negated": negated}]);
     }
-    if let Some(prefix) = shape.prefix {
+    if let Some(prefix) = params.prefix {
         spec["prefix"] = json!(prefix);
     }
-    request(shape.namespace, name, spec)
+    request(params.namespace, name, spec)
 }
 
-/// A landscape in which everything was decided, and the scheduler that did it.
-fn play(scene: &Scene) -> (Store, Scheduler, Names) {
+/// Runs a scenario to convergence and returns the resulting state.
+fn run_scenario(scenario: &Scenario) -> (Store, Scheduler, Names) {
     let mut store = Store::new();
-    for (index, ready) in scene.ready.iter().enumerate() {
+    for (index, ready) in scenario.ready.iter().enumerate() {
         let traits: Vec<Value> = ["fast", "near"].iter().skip(index).map(|name| json!({"trait": name})).collect();
         let name = format!("p{index}");
         store.put(provider(
@@ -140,22 +145,22 @@ fn play(scene: &Scene) -> (Store, Scheduler, Names) {
         store.put(json!({"kind": "Namespace", "metadata": {"name": name, "labels": labels}}));
     }
     for (index, name) in PURPOSES.iter().enumerate() {
-        let mut spec = json!({"dedicated": scene.own[index], "warm": scene.warm[index]});
-        if let Some(room) = scene.rooms[index] {
-            spec["maxTenants"] = json!(room);
+        let mut spec = json!({"dedicated": scenario.dedicated[index], "warm": scenario.warm[index]});
+        if let Some(limit) = scenario.max_tenants[index] {
+            spec["maxTenants"] = json!(limit);
         }
-        if let Some(most) = scene.most[index] {
-            spec["maxClusters"] = json!(most);
+        if let Some(max_clusters) = scenario.max_clusters[index] {
+            spec["maxClusters"] = json!(max_clusters);
         }
-        if let Some(home) = scene.home.filter(|_| index == 0) {
-            spec["namespace"] = json!(home);
+        if let Some(namespace) = scenario.namespace.filter(|_| index == 0) {
+            spec["namespace"] = json!(namespace);
         }
-        if scene.closed && index == 1 {
+        if scenario.restricted && index == 1 {
             spec["allowedNamespaces"] = json!({"matchLabels": {"kubernetes.io/metadata.name": "team"}});
         }
         store.put(purpose(name, spec));
     }
-    for (index, dedicated) in scene.by_hand.iter().enumerate() {
+    for (index, dedicated) in scenario.manual_clusters.iter().enumerate() {
         let mut spec = json!({"clusterProviderRef": {"name": "p0", "profile": "small"}, "purposes": [PURPOSES[index]],
             "kubernetes": {"version": "1.30.1"}});
         if let Some(dedicated) = dedicated {
@@ -165,56 +170,56 @@ fn play(scene: &Scene) -> (Store, Scheduler, Names) {
             "metadata": {"name": format!("hand-{index}"), "namespace": "team"}, "spec": spec}));
     }
     let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
-    for (index, shape) in scene.before.iter().enumerate() {
-        store.put(manifest(&format!("r{index}"), shape));
-        settle(&mut store, &mut scheduler, &mut names);
+    for (index, params) in scenario.requests.iter().enumerate() {
+        store.put(manifest(&format!("r{index}"), params));
+        converge(&mut store, &mut scheduler, &mut names);
     }
-    if scene.healthy {
+    if scenario.healthy {
         store.provision();
     }
-    for index in &scene.dropped {
-        if let Some(shape) = scene.before.get(*index) {
-            let key = ObjectKey::new(shape.namespace, format!("r{index}"));
+    for index in &scenario.deleted {
+        if let Some(params) = scenario.requests.get(*index) {
+            let key = ObjectKey::new(params.namespace, format!("r{index}"));
             store.delete(&("ClusterRequest".to_owned(), key));
         }
     }
-    for (index, ready) in scene.ready.iter().enumerate() {
+    for (index, ready) in scenario.ready.iter().enumerate() {
         store.edit("ClusterProvider", "", &format!("p{index}"), &json!({"status": {"ready": ready}}));
     }
-    // Long enough that what never came up is late; idle ones go meanwhile.
-    store.now += scene.waited;
-    // Timers wake who waits for a time; whoever starts asks everybody.
+    // A long wait passes the provisioning deadline and the idle grace period.
+    store.now += scenario.waited;
+    // There are no requeue timers here, so restart the scheduler to reconcile everything.
     scheduler = Scheduler::default();
-    settle(&mut store, &mut scheduler, &mut names);
+    converge(&mut store, &mut scheduler, &mut names);
     (store, scheduler, names)
 }
 
-/// The request as a dry run sees it: without a UID.
-fn asked(shape: &Shape) -> ClusterRequest {
-    serde_json::from_value(manifest("asked", shape)).expect("a request")
+/// Returns the request as a dry run sees it, without a UID.
+fn dry_run_request(params: &RequestParams) -> ClusterRequest {
+    serde_json::from_value(manifest("candidate", params)).expect("a request")
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 384, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_asked_first_is_what_the_scheduler_then_does(scene in scene(), shape in shape()) {
-        let (mut store, mut scheduler, mut names) = play(&scene);
+    fn forecast_matches_scheduler(scenario in scenario(), params in params()) {
+        let (mut store, mut scheduler, mut names) = run_scenario(&scenario);
         let clusters: Vec<ObjectKey> = store.all("Cluster").map(|(key, _)| key.clone()).collect();
-        let said = forecast(&scheduler.snapshot, &asked(&shape), store.time());
-        store.put(manifest("asked", &shape));
-        settle(&mut store, &mut scheduler, &mut names);
+        let predicted = forecast(&scheduler.snapshot, &dry_run_request(&params), store.time());
+        store.put(manifest("candidate", &params));
+        converge(&mut store, &mut scheduler, &mut names);
 
-        let status = &store.get("ClusterRequest", shape.namespace, "asked").expect("there")["status"];
-        let grant = store.get("ClusterRequestGrant", shape.namespace, "asked");
+        let status = &store.get("ClusterRequest", params.namespace, "candidate").expect("exists")["status"];
+        let grant = store.get("ClusterRequestGrant", params.namespace, "candidate");
         let bound = grant.map(|grant| {
-            let text = |field: &str| grant["spec"]["clusterRef"][field].as_str().expect("a text");
+            let text = |field: &str| grant["spec"]["clusterRef"][field].as_str().expect("a string");
             ObjectKey::new(text("namespace"), text("name"))
         });
-        let honored = status["conditions"].as_array().into_iter().flatten().find(|one| one["type"] == "PrefixHonored");
-        let missed = honored.filter(|one| one["status"] == "False").and_then(|one| one["reason"].as_str());
-        match said {
-            Forecast::Kept { .. } | Forecast::Lost { .. } => prop_assert!(false, "it is not there yet"),
+        let honored = status["conditions"].as_array().into_iter().flatten().find(|condition| condition["type"] == "PrefixHonored");
+        let missed = honored.filter(|condition| condition["status"] == "False").and_then(|condition| condition["reason"].as_str());
+        match predicted {
+            Forecast::Kept { .. } | Forecast::Lost { .. } => prop_assert!(false, "a new request cannot be bound"),
             Forecast::Granted { cluster, prefix } => {
                 prop_assert!(clusters.contains(&cluster));
                 prop_assert_eq!(bound, Some(cluster));
@@ -223,7 +228,7 @@ proptest! {
             Forecast::NewCluster { provider, profile, version, prefix } => {
                 let bound = bound.expect("granted");
                 prop_assert!(!clusters.contains(&bound));
-                let spec = &store.get("Cluster", &bound.namespace, &bound.name).expect("there")["spec"];
+                let spec = &store.get("Cluster", &bound.namespace, &bound.name).expect("exists")["spec"];
                 prop_assert_eq!(&spec["clusterProviderRef"], &json!({"name": provider, "profile": profile}));
                 prop_assert_eq!(&spec["kubernetes"]["version"], &json!(version));
                 prop_assert_eq!(prefix.map(|reason| reason.as_str()), missed);
@@ -242,65 +247,65 @@ proptest! {
                 prop_assert_eq!(&status["message"], &json!(message));
             }
         }
-        // Asked again, it stays where it is.
-        let there: ClusterRequest = serde_json::from_value(
-            store.get("ClusterRequest", shape.namespace, "asked").expect("there").clone(),
+        // The forecast for a bound request keeps its Cluster.
+        let stored: ClusterRequest = serde_json::from_value(
+            store.get("ClusterRequest", params.namespace, "candidate").expect("exists").clone(),
         ).expect("a request");
-        let again = forecast(&scheduler.snapshot, &there, store.time());
-        prop_assert_eq!(matches!(again, Forecast::Kept { .. }), grant_of(&store, &shape));
+        let again = forecast(&scheduler.snapshot, &stored, store.time());
+        prop_assert_eq!(matches!(again, Forecast::Kept { .. }), has_grant(&store, &params));
     }
 
     #[test]
-    fn a_trial_ends_as_the_platform_does(scene in scene(), shape in shape(), count in 1usize..6) {
-        let (mut store, mut scheduler, mut names) = play(&scene);
-        let mut trial = Trial::new(scheduler.snapshot.clone(), store.time());
-        let spec = asked(&shape).spec;
-        let keys = trial.ask(shape.namespace, "new", &spec, count);
-        trial.run().expect("an end");
+    fn simulation_matches_scheduler(scenario in scenario(), params in params(), count in 1usize..6) {
+        let (mut store, mut scheduler, mut names) = run_scenario(&scenario);
+        let mut what_if = WhatIf::new(scheduler.snapshot.clone(), store.time());
+        let spec = dry_run_request(&params).spec;
+        let keys = what_if.add_requests(params.namespace, "new", &spec, count);
+        what_if.run().expect("the simulation converges");
 
         for key in &keys {
-            store.put(manifest(&key.name, &shape));
+            store.put(manifest(&key.name, &params));
         }
-        let there = store.all("Cluster").count();
-        settle(&mut store, &mut scheduler, &mut names);
+        let initial_clusters = store.all("Cluster").count();
+        converge(&mut store, &mut scheduler, &mut names);
         let mut granted: BTreeMap<bool, usize> = BTreeMap::new();
         for key in &keys {
-            let status = &store.get("ClusterRequest", &key.namespace, &key.name).expect("there")["status"];
-            match trial.fate(key) {
-                Fate::Granted { cluster } => {
+            let status = &store.get("ClusterRequest", &key.namespace, &key.name).expect("exists")["status"];
+            match what_if.outcome(key) {
+                WhatIfOutcome::Granted { cluster } => {
                     prop_assert_eq!(&status["status"], &json!("Granted"));
-                    *granted.entry(trial.made().contains(&cluster)).or_default() += 1;
+                    *granted.entry(what_if.created_clusters().contains(&cluster)).or_default() += 1;
                 }
-                Fate::Refused { reason, .. } => prop_assert_eq!(&status["reason"], &json!(reason)),
-                Fate::Undecided => prop_assert!(false, "{key} was not decided"),
+                WhatIfOutcome::Refused { reason, .. } => prop_assert_eq!(&status["reason"], &json!(reason)),
+                WhatIfOutcome::Undecided => prop_assert!(false, "{key} was not decided"),
             }
         }
-        prop_assert_eq!(store.all("Cluster").count(), there + trial.made().len());
-        prop_assert_eq!(trial.run().expect("an end"), 0, "deciding again changes nothing");
+        prop_assert_eq!(store.all("Cluster").count(), initial_clusters + what_if.created_clusters().len());
+        prop_assert_eq!(what_if.run().expect("the simulation converges"), 0, "reconciling again must not write");
     }
 }
 
-fn grant_of(store: &Store, shape: &Shape) -> bool {
-    store.get("ClusterRequestGrant", shape.namespace, "asked").is_some()
+fn has_grant(store: &Store, params: &RequestParams) -> bool {
+    store.get("ClusterRequestGrant", params.namespace, "candidate").is_some()
 }
 
-fn trial_of(store: &Store) -> Trial {
+fn what_if_of(store: &Store) -> WhatIf {
     let mut scheduler = Scheduler::default();
     scheduler.observe(store, usize::MAX);
-    Trial::new(scheduler.snapshot, store.time())
+    WhatIf::new(scheduler.snapshot, store.time())
 }
 
 #[test]
-fn a_drained_cluster_and_a_provider_that_is_gone_take_nothing_new() {
+fn drained_cluster_and_stopped_provider_accept_no_requests() {
     let mut store = landscape();
     store.put(request("team", "first", json!({"purposes": ["workload"]})));
-    settle(&mut store, &mut Scheduler::default(), &mut Names::default());
-    let cluster = store.all("Cluster").next().expect("made").0.clone();
-    let spec = asked(&Shape {
+    converge(&mut store, &mut Scheduler::default(), &mut Names::default());
+    let cluster = store.all("Cluster").next().expect("a Cluster").0.clone();
+    let spec = dry_run_request(&RequestParams {
         purposes: vec![0],
         dedicated: None,
         version: None,
-        wish: None,
+        trait_entry: None,
         prefix: None,
         namespace: "team",
         priority: 0,
@@ -308,41 +313,43 @@ fn a_drained_cluster_and_a_provider_that_is_gone_take_nothing_new() {
     .spec;
     let spec = allotment_api::requests::ClusterRequestSpec { purposes: vec!["workload".to_owned()], ..spec };
 
-    let mut trial = trial_of(&store);
-    let keys = trial.ask("team", "new", &spec, 1);
-    trial.run().expect("an end");
-    assert_eq!(trial.fate(&keys[0]), Fate::Granted { cluster: cluster.clone() });
+    let mut what_if = what_if_of(&store);
+    let keys = what_if.add_requests("team", "new", &spec, 1);
+    what_if.run().expect("the simulation converges");
+    assert_eq!(what_if.outcome(&keys[0]), WhatIfOutcome::Granted { cluster: cluster.clone() });
 
-    let mut trial = trial_of(&store);
-    assert!(trial.drain(&cluster) && !trial.drain(&ObjectKey::new("no", "where")));
-    let keys = trial.ask("team", "new", &spec, 1);
-    trial.run().expect("an end");
-    assert_eq!(trial.fate(&keys[0]), Fate::Granted { cluster: trial.made()[0].clone() });
+    let mut what_if = what_if_of(&store);
+    assert!(what_if.drain(&cluster) && !what_if.drain(&ObjectKey::new("no", "where")));
+    let keys = what_if.add_requests("team", "new", &spec, 1);
+    what_if.run().expect("the simulation converges");
+    assert_eq!(what_if.outcome(&keys[0]), WhatIfOutcome::Granted { cluster: what_if.created_clusters()[0].clone() });
 
-    let mut trial = trial_of(&store);
-    assert!(trial.stop_provider("local") && !trial.stop_provider("other"));
-    let keys = trial.ask("team", "new", &spec, 2);
-    trial.run().expect("an end");
-    assert!(matches!(trial.fate(&keys[1]), Fate::Refused { reason, .. } if reason == "NoReadyProvider"));
+    let mut what_if = what_if_of(&store);
+    assert!(what_if.stop_provider("local") && !what_if.stop_provider("other"));
+    let keys = what_if.add_requests("team", "new", &spec, 2);
+    what_if.run().expect("the simulation converges");
+    assert!(matches!(what_if.outcome(&keys[1]), WhatIfOutcome::Refused { reason, .. } if reason == "NoReadyProvider"));
     let first = ObjectKey::new("team", "first");
-    assert_eq!(trial.fate(&first), Fate::Granted { cluster }, "who is there stays");
+    assert_eq!(what_if.outcome(&first), WhatIfOutcome::Granted { cluster }, "existing tenants stay");
 }
 
 #[test]
-fn a_changed_purpose_lets_those_in_that_waited() {
+fn raising_max_clusters_grants_waiting_requests() {
     let mut store = landscape();
     for name in ["one", "two"] {
         let spec = json!({"purposes": ["platform"], "dedicated": true});
         store.put(request("team", name, spec));
     }
-    settle(&mut store, &mut Scheduler::default(), &mut Names::default());
-    let mut trial = trial_of(&store);
-    let waiting: Vec<ObjectKey> = trial.snapshot().waiting().cloned().collect();
+    converge(&mut store, &mut Scheduler::default(), &mut Names::default());
+    let mut what_if = what_if_of(&store);
+    let waiting: Vec<ObjectKey> = what_if.snapshot().waiting().cloned().collect();
     assert_eq!(waiting, [ObjectKey::new("team", "two")]);
-    trial.run().expect("an end");
-    assert!(matches!(trial.fate(&waiting[0]), Fate::Refused { reason, .. } if reason == "MaxClustersReached"));
+    what_if.run().expect("the simulation converges");
+    assert!(
+        matches!(what_if.outcome(&waiting[0]), WhatIfOutcome::Refused { reason, .. } if reason == "MaxClustersReached")
+    );
     let raised = purpose("platform", json!({"dedicated": false, "maxClusters": 2}));
-    trial.put(Object::Purpose(Arc::new(serde_json::from_value(raised).expect("a Purpose"))));
-    trial.run().expect("an end");
-    assert_eq!(trial.fate(&waiting[0]), Fate::Granted { cluster: trial.made()[0].clone() });
+    what_if.put(Object::Purpose(Arc::new(serde_json::from_value(raised).expect("a Purpose"))));
+    what_if.run().expect("the simulation converges");
+    assert_eq!(what_if.outcome(&waiting[0]), WhatIfOutcome::Granted { cluster: what_if.created_clusters()[0].clone() });
 }

@@ -1,14 +1,15 @@
-//! All Clusters, grouped by everything that tells what a request misses in them. So why a request is refused is
-//! found by looking at a few dozen groups, however many Clusters there are. What is missing is told by `select`.
+//! Groups Clusters into classes that produce the same findings for any request.
+//!
+//! The `select` module evaluates a few dozen classes to explain a refusal, regardless of the number of Clusters.
 
 use allotment_api::reasons::FindingReason;
 use allotment_api::requests::Cluster;
 
 use super::{Snapshot, is_provisioned, once_dedicated, running_version};
-use crate::requests::select::home;
+use crate::requests::select::manual_namespace;
 use crate::write::ObjectKey;
 
-/// What Clusters are of, and run.
+/// A Cluster's provider, profile and Kubernetes version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Origin {
     pub(crate) provider: String,
@@ -16,65 +17,65 @@ pub(crate) struct Origin {
     pub(crate) version: String,
 }
 
-/// All else that tells what a request misses in a Cluster, but for the age of one that was never healthy.
+/// The properties that findings depend on, apart from [`Origin`] and the provisioning deadline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Alike {
+pub(crate) struct ClusterClass {
     pub(crate) purposes: Vec<String>,
-    pub(crate) closed: Option<FindingReason>,
-    /// Whether it is, or once was, somebody's own.
-    pub(crate) own: bool,
-    /// Whether nobody ever had room on it.
-    pub(crate) untouched: bool,
-    pub(crate) room: bool,
-    pub(crate) home: Option<String>,
-    /// Whether age does not matter any more.
+    pub(crate) unschedulable: Option<FindingReason>,
+    /// Whether the Cluster is or ever was dedicated.
+    pub(crate) dedicated: bool,
+    /// Whether the Cluster never had a tenant.
+    pub(crate) never_used: bool,
+    pub(crate) has_capacity: bool,
+    pub(crate) manual_namespace: Option<String>,
+    /// Whether the Cluster has been healthy, so that the provisioning deadline no longer applies.
     pub(crate) provisioned: bool,
 }
 
 impl Snapshot {
-    /// Puts a Cluster among those that are like it, or nowhere if it is gone. Gives whether these are others than before.
-    pub(super) fn join_alike(&mut self, key: &ObjectKey) -> bool {
-        let alike = self.clusters.get(key).map(|cluster| self.alike(cluster));
-        if self.alike_of.get(key) == alike.as_ref() {
+    /// Moves a Cluster to its current class, or removes it if it was deleted. Returns whether the class changed.
+    pub(super) fn update_class(&mut self, key: &ObjectKey) -> bool {
+        let class = self.clusters.get(key).map(|cluster| self.classify(cluster));
+        if self.class_of.get(key) == class.as_ref() {
             return false;
         }
-        if let Some((origin, was)) = self.alike_of.remove(key)
-            && let Some(groups) = self.alike.get_mut(&origin)
-            && let Some(members) = groups.get_mut(&was)
+        if let Some((origin, old_class)) = self.class_of.remove(key)
+            && let Some(groups) = self.classes.get_mut(&origin)
+            && let Some(members) = groups.get_mut(&old_class)
         {
             members.remove(key.to_string().as_str());
             if members.is_empty() {
-                groups.remove(&was);
+                groups.remove(&old_class);
             }
             if groups.is_empty() {
-                self.alike.remove(&origin);
+                self.classes.remove(&origin);
             }
         }
-        if let Some((origin, alike)) = alike {
-            let groups = self.alike.entry(origin.clone()).or_default();
-            groups.entry(alike.clone()).or_default().insert(key.to_string().into(), key.clone());
-            self.alike_of.insert(key.clone(), (origin, alike));
+        if let Some((origin, class)) = class {
+            let groups = self.classes.entry(origin.clone()).or_default();
+            groups.entry(class.clone()).or_default().insert(key.to_string().into(), key.clone());
+            self.class_of.insert(key.clone(), (origin, class));
         }
         true
     }
 
-    fn alike(&self, cluster: &Cluster) -> (Origin, Alike) {
+    fn classify(&self, cluster: &Cluster) -> (Origin, ClusterClass) {
         let spec = &cluster.spec;
         let origin = Origin {
             provider: spec.cluster_provider_ref.name.clone(),
             profile: spec.cluster_provider_ref.profile.clone(),
             version: running_version(cluster).to_owned(),
         };
-        let alike = Alike {
+        let class = ClusterClass {
             purposes: spec.purposes.clone(),
-            closed: self.closed(cluster),
-            own: spec.dedicated == Some(true) || once_dedicated(cluster),
-            untouched: spec.tenants.is_empty(),
-            room: self.has_room(cluster),
-            home: home(cluster),
+            unschedulable: self.unschedulable_reason(cluster),
+            dedicated: spec.dedicated == Some(true) || once_dedicated(cluster),
+            never_used: spec.tenants.is_empty(),
+            has_capacity: self.has_capacity(cluster),
+            manual_namespace: manual_namespace(cluster),
             provisioned: is_provisioned(cluster),
         };
-        (origin, alike)
+        (origin, class)
     }
 }
 
@@ -104,7 +105,7 @@ mod tests {
             .map(|index| json!({"requestUID": format!("u{index}"), "namespace": "t", "name": "t", "prefix": "abc-", "released": bit(index)}))
             .collect();
         let mut object = json!({
-            // The names of findings are sorted as texts: `a-b/x` comes before `a/x`.
+            // Findings sort by the `namespace/name` string, so `a-b/x` precedes `a/x`.
             "metadata": {"name": format!("c{number:03}"), "namespace": if bit(2) { "a" } else { "a-b" },
                 "uid": format!("uid-{number}"), "creationTimestamp": if bit(3) { "2027-01-01T00:00:00Z" } else { "2027-01-02T00:00:00Z" }},
             "spec": {"clusterProviderRef": {"name": "p", "profile": if bit(4) { "p" } else { "gone" }},
@@ -131,21 +132,23 @@ mod tests {
                 "supportedVersions": [{"version": "1.30.1"}, {"version": "1.31.1"}], "supportedTraits": []}]}})))
     }
 
-    fn purpose(name: &str, most: usize) -> Object {
-        Object::Purpose(read::<Purpose>(json!({"metadata": {"name": name}, "spec": {"maxTenants": most}})))
+    fn purpose(name: &str, max_tenants: usize) -> Object {
+        Object::Purpose(read::<Purpose>(json!({"metadata": {"name": name}, "spec": {"maxTenants": max_tenants}})))
     }
 
-    type Lacks = Vec<(FindingReason, &'static str)>;
+    type Mismatches = Vec<(FindingReason, &'static str)>;
 
-    /// What a shared request of namespace `a` for purpose `x` and version 1.32 lacks in a Cluster, from the Cluster itself.
-    fn unmet(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> Lacks {
+    /// Computes, without the index, the findings for a shared request from namespace `a` for Purpose `x` and version
+    /// 1.32.
+    fn unmet(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> Mismatches {
         let spec = &cluster.spec;
         let mut unmet = Vec::new();
-        let within_reach = home(cluster).is_none_or(|home| home == "a" || home == names::CLUSTERS_NAMESPACE);
-        match snapshot.closed(cluster) {
+        let usable = manual_namespace(cluster)
+            .is_none_or(|manual_namespace| manual_namespace == "a" || manual_namespace == names::CLUSTERS_NAMESPACE);
+        match snapshot.unschedulable_reason(cluster) {
             Some(reason) => unmet.push((reason, "")),
             None if snapshot.is_overdue(cluster, now) => unmet.push((FindingReason::Unhealthy, "")),
-            None if !within_reach => unmet.push((FindingReason::NotOpened, "")),
+            None if !usable => unmet.push((FindingReason::NotOpened, "")),
             None => {}
         }
         if !spec.purposes.iter().any(|purpose| purpose == "x") {
@@ -153,8 +156,11 @@ mod tests {
         }
         let limits = spec.purposes.iter().filter_map(|name| snapshot.purpose(name)?.max_tenants);
         if spec.dedicated == Some(true) || spec.tenants.iter().any(|tenant| tenant.prefix.is_empty()) {
-            unmet.push((FindingReason::Dedicated, ""));
-        } else if limits.min().is_some_and(|most| live_tenants(cluster) >= usize::try_from(most).unwrap_or(0)) {
+            unmet.push((FindingReason::Dedicated, "the request needs a shared cluster"));
+        } else if limits
+            .min()
+            .is_some_and(|max_tenants| live_tenants(cluster) >= usize::try_from(max_tenants).unwrap_or(0))
+        {
             unmet.push((FindingReason::Full, ""));
         }
         unmet.push((FindingReason::VersionNotOffered, "1.32"));
@@ -163,43 +169,43 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_missing_in_groups_is_what_is_missing_in_each(
+        fn class_findings_match_per_cluster_findings(
             kinds in prop::collection::vec((0usize..1024, 0usize..3, 1usize..3), 0..120),
-            gone in prop::collection::btree_set(0usize..120, 0..20),
+            deleted in prop::collection::btree_set(0usize..120, 0..20),
             ready in any::<bool>(),
-            most in 1usize..3,
-            befores in prop::collection::vec(0usize..120, 120),
+            max_tenants in 1usize..3,
+            previous_kinds in prop::collection::vec(0usize..120, 120),
         ) {
             let mut snapshot = Snapshot::new();
             snapshot.apply(provider(!ready));
             snapshot.apply(purpose("x", 1));
             snapshot.apply(purpose("y", 1));
             for (number, kind) in kinds.iter().enumerate() {
-                let before = kinds[befores[number] % kinds.len()];
+                let before = kinds[previous_kinds[number] % kinds.len()];
                 snapshot.apply(Object::Cluster(cluster(number, before)));
                 snapshot.apply(Object::Cluster(cluster(number, *kind)));
             }
-            for (number, kind) in kinds.iter().enumerate().filter(|(number, _)| gone.contains(number)) {
+            for (number, kind) in kinds.iter().enumerate().filter(|(number, _)| deleted.contains(number)) {
                 snapshot.delete(crate::requests::ObjectKind::Cluster, &ObjectKey::of(&cluster(number, *kind).metadata));
             }
-            // What they are alike in depends on these as well.
+            // Classes also depend on the provider and the Purposes.
             snapshot.apply(provider(ready));
-            snapshot.apply(purpose("x", most));
+            snapshot.apply(purpose("x", max_tenants));
             let request = read::<ClusterRequest>(json!({"metadata": {"name": "r", "namespace": "a", "uid": "r"},
                 "spec": {"purposes": ["x"], "dedicated": false, "kubernetes": {"version": "1.32"}}}));
             let now: Timestamp = "2027-01-02T00:10:00Z".parse().expect("a time");
-            let asked = snapshot.resolve(&request).expect("its Purpose is there");
-            let Placement::None(refusal) = snapshot.place(&request, &asked, now) else { panic!("nothing offers 1.32") };
+            let requirements = snapshot.resolve(&request).expect("the Purpose exists");
+            let Placement::None(refusal) = snapshot.place(&request, &requirements, now) else { panic!("nothing offers 1.32") };
 
-            let mut one_by_one: Vec<Finding> = Vec::new();
-            let mut candidates: Vec<(usize, &str, String, Lacks)> = Vec::new();
+            let mut expected: Vec<Finding> = Vec::new();
+            let mut candidates: Vec<(usize, &str, String, Mismatches)> = Vec::new();
             let profile = match ready {
                 true => vec![(FindingReason::VersionNotOffered, "1.32")],
                 false => vec![(FindingReason::NoReadyProvider, ""), (FindingReason::VersionNotOffered, "1.32")],
             };
             candidates.push((profile.len(), "p", String::new(), profile));
             for key in snapshot.clusters.keys() {
-                let cluster = snapshot.clusters.get(key).expect("it is there");
+                let cluster = snapshot.clusters.get(key).expect("exists");
                 prop_assert_eq!(snapshot.slots.get(key).cloned(), snapshot.slot_of(cluster));
                 let mut unmet = unmet(&snapshot, cluster, now);
                 unmet.sort_by_key(|(reason, detail)| (reason.as_str(), *detail));
@@ -207,14 +213,14 @@ mod tests {
             }
             candidates.sort_by(|left, right| (left.0, left.1, &left.2).cmp(&(right.0, right.1, &right.2)));
             for (_, profile, cluster, unmet) in candidates {
-                one_by_one.extend(unmet.into_iter().map(|(reason, detail)| Finding {
+                expected.extend(unmet.into_iter().map(|(reason, detail)| Finding {
                     provider: "p".to_owned(), profile: profile.to_owned(), cluster: cluster.clone(),
                     reason: reason.as_str().to_owned(), detail: detail.to_owned(),
                 }));
             }
-            let omitted = one_by_one.len().saturating_sub(MAX_FINDINGS);
-            one_by_one.truncate(MAX_FINDINGS);
-            prop_assert_eq!((refusal.findings.listed(), refusal.findings.omitted()), (one_by_one, omitted));
+            let omitted = expected.len().saturating_sub(MAX_FINDINGS);
+            expected.truncate(MAX_FINDINGS);
+            prop_assert_eq!((refusal.findings.listed(), refusal.findings.omitted()), (expected, omitted));
         }
     }
 }

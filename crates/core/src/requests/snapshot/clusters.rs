@@ -1,5 +1,6 @@
-//! What a changed Cluster does to the indexes, and who has to be decided again because of it. Its tenants come and
-//! go by the thousand, so a newcomer costs no look at the others.
+//! Updates the indexes when a Cluster changes, and marks the affected objects for reconciling.
+//!
+//! Tenants change often, so adding one does not reindex or enqueue the others.
 
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{MOST_GONE, Snapshot, set_member, tenant_key};
+use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
 use crate::conditions::{find, is_true};
 use crate::requests::request::tenant_of;
 use crate::requests::spares::counted_for;
@@ -18,197 +19,198 @@ impl Snapshot {
         let (old, new) = (self.clusters.take(&key), cluster);
         let change = Change::between(old.as_deref(), new.as_deref());
         self.index(&key, &change);
-        self.remember_gone(&change);
-        if !change.same {
-            self.due_access.extend(self.access_to_cluster.get(&key).into_iter().flatten().cloned());
+        self.record_deletion(&change);
+        if !change.only_tenants {
+            self.dirty_access.extend(self.access_to_cluster.get(&key).into_iter().flatten().cloned());
             for uid in change.both().filter_map(|cluster| cluster.metadata.uid.as_ref()) {
-                self.due_access.extend(self.live_access.get(uid).into_iter().flatten().cloned());
+                self.dirty_access.extend(self.live_access.get(uid).into_iter().flatten().cloned());
             }
         }
-        // Other words about it move nothing.
-        let moves = !change.same || !change.left.is_empty() || !change.came.is_empty();
-        let concerned: Vec<ObjectKey> = change.left.iter().chain(change.came).map(tenant_key).collect();
-        let (spares, standing) = (self.spares_beside(&change), !change.same && self.stands_otherwise(&change));
-        if !change.same && self.gives_room_in_its_profile(&change) {
-            self.waiting_are_due();
+        // Changes to messages alone do not affect the scheduling indexes.
+        let needs_reindex = !change.only_tenants || !change.removed.is_empty() || !change.added.is_empty();
+        let affected: Vec<ObjectKey> = change.removed.iter().chain(change.added).map(tenant_key).collect();
+        let (spares, eligibility_changed) =
+            (self.purposes_with_changed_spares(&change), !change.only_tenants && self.eligibility_changed(&change));
+        if !change.only_tenants && self.profile_capacity_changed(&change) {
+            self.enqueue_waiting();
         }
         match new {
             Some(new) => {
                 self.clusters.insert(key.clone(), new);
-                self.due_clusters.insert(key.clone());
+                self.dirty_clusters.insert(key.clone());
             }
             None => {
                 self.clusters.remove(&key);
-                self.due_clusters.remove(&key);
+                self.dirty_clusters.remove(&key);
             }
         }
         for purpose in spares {
-            self.due_clusters.extend(self.unused_spares.get(&purpose).into_iter().flatten().cloned());
-            self.due_purposes.insert(purpose);
+            self.dirty_clusters.extend(self.unused_spares.get(&purpose).into_iter().flatten().cloned());
+            self.dirty_purposes.insert(purpose);
         }
-        if (moves && self.settle(&key)) || standing {
-            // Whoever asks for nothing that it lists can neither join it nor make another in its place.
+        if (needs_reindex && self.reindex_cluster(&key)) || eligibility_changed {
+            // Requests for other Purposes can neither join this Cluster nor create one in its place.
             let both = old.iter().chain(self.clusters.get(&key));
             let purposes = both.flat_map(|cluster| &cluster.spec.purposes).cloned().collect();
-            self.waiting_for_are_due(purposes);
+            self.enqueue_waiting_for(purposes);
         }
-        for request in concerned {
-            self.note_waiting(&request);
-            self.due_access.extend(self.access_to_request.get(&request).into_iter().flatten().cloned());
+        for request in affected {
+            self.update_waiting(&request);
+            self.dirty_access.extend(self.access_to_request.get(&request).into_iter().flatten().cloned());
             if self.requests.contains_key(&request) {
-                self.due_requests.insert(request);
+                self.dirty_requests.insert(request);
             }
         }
     }
 
-    /// Counts a newcomer as a tenant of a shared Cluster until [`Snapshot::forget_assumed`], so that others can be chosen
-    /// for meanwhile; nobody is woken. Gives how many tenants there were.
+    /// Adds a tenant provisionally until [`Snapshot::forget_assumed`], so that the rest of a batch sees it. Enqueues
+    /// nothing. Returns the previous tenant count.
     pub(crate) fn assume(&mut self, key: &ObjectKey, tenant: Tenant) -> usize {
         let Some(cluster) = self.clusters.get_mut(key).map(Arc::make_mut) else { return 0 };
         let before = cluster.spec.tenants.len();
         self.tenancies.set_member(tenant.request_uid.clone(), key, true);
         cluster.spec.tenants.push(tenant);
-        self.settle(key);
+        self.reindex_cluster(key);
         before
     }
 
-    /// The Cluster has its first so many tenants, as before they were joined.
+    /// Removes the assumed tenants by truncating the list to its previous length.
     pub(crate) fn forget_assumed(&mut self, key: &ObjectKey, before: usize) {
         let Some(cluster) = self.clusters.get_mut(key).map(Arc::make_mut) else { return };
         for tenant in cluster.spec.tenants.split_off(before) {
             self.tenancies.set_member(tenant.request_uid, key, false);
         }
-        self.settle(key);
+        self.reindex_cluster(key);
     }
 
     fn index(&mut self, key: &ObjectKey, change: &Change<'_>) {
-        for (cluster, tenants, enters) in [(change.old, change.left, false), (change.new, change.came, true)] {
+        for (cluster, tenants, present) in [(change.old, change.removed, false), (change.new, change.added, true)] {
             let Some(cluster) = cluster else { continue };
-            if !change.same {
+            if !change.only_tenants {
                 for purpose in &cluster.spec.purposes {
-                    set_member(&mut self.by_purpose, purpose.clone(), key, enters);
+                    set_member(&mut self.by_purpose, purpose.clone(), key, present);
                 }
                 for purpose in cluster.spec.purposes.iter().filter(|_| cluster.spec.deletion_policy.is_none()) {
-                    set_member(&mut self.by_hand, purpose.clone(), key, enters);
+                    set_member(&mut self.manually_created, purpose.clone(), key, present);
                 }
-                set_member(&mut self.by_provider, cluster.spec.cluster_provider_ref.name.clone(), key, enters);
-                set_member(&mut self.by_profile, profile_place(cluster), key, enters);
-                self.due_purposes.extend(cluster.spec.purposes.iter().cloned());
+                set_member(&mut self.by_provider, cluster.spec.cluster_provider_ref.name.clone(), key, present);
+                set_member(&mut self.by_profile, profile_key(cluster), key, present);
+                self.dirty_purposes.extend(cluster.spec.purposes.iter().cloned());
             }
-            self.count_tenants(cluster, tenants, enters);
+            self.count_tenants(cluster, tenants, present);
             if let Some(purpose) = counted_for(cluster) {
-                set_member(&mut self.unused_spares, purpose.clone(), key, enters);
+                set_member(&mut self.unused_spares, purpose.clone(), key, present);
             }
             for tenant in tenants.iter().filter(|tenant| !tenant.released) {
-                self.tenancies.set_member(tenant.request_uid.clone(), key, enters);
-                let orphan = enters && !self.is_claimed(&tenant_key(tenant), &tenant.request_uid);
+                self.tenancies.set_member(tenant.request_uid.clone(), key, present);
+                let orphan = present && !self.is_claimed(&tenant_key(tenant), &tenant.request_uid);
                 set_member(&mut self.orphans, key.clone(), &tenant.request_uid, orphan);
             }
         }
     }
 
-    /// Keeps how many tenants a profile has.
-    fn count_tenants(&mut self, cluster: &Cluster, tenants: &[Tenant], enters: bool) {
+    /// Updates the tenant count of the Cluster's profile.
+    fn count_tenants(&mut self, cluster: &Cluster, tenants: &[Tenant], present: bool) {
         let count = tenants.iter().filter(|tenant| !tenant.released).count();
         if count == 0 {
             return;
         }
-        let place = profile_place(cluster);
-        let all = self.tenants_of_profile.entry(place.clone()).or_default();
-        *all = if enters { all.saturating_add(count) } else { all.saturating_sub(count) };
-        if *all == 0 {
-            self.tenants_of_profile.remove(&place);
+        let key = profile_key(cluster);
+        let total = self.tenants_of_profile.entry(key.clone()).or_default();
+        *total = if present { total.saturating_add(count) } else { total.saturating_sub(count) };
+        if *total == 0 {
+            self.tenants_of_profile.remove(&key);
         }
     }
 
-    /// Whether the request of that UID, or its Grant, is there.
+    /// Returns whether the request with this UID, or its Grant, exists.
     fn is_claimed(&self, request: &ObjectKey, uid: &str) -> bool {
         self.requests.get(request).is_some_and(|request| request.metadata.uid.as_deref() == Some(uid))
             || self.grants.get(request).is_some_and(|grant| grant.spec.request_uid == uid)
     }
 
-    /// A request or Grant of that name and UID came or went: what that is to the Clusters that have it as a tenant.
+    /// Updates the orphan index after a request or Grant was created or deleted.
     pub(super) fn claim_changed(&mut self, request: &ObjectKey, uid: &str) {
         let Some(clusters) = self.tenancies.get(uid).cloned() else { return };
         for cluster in clusters {
-            // The tenant tells the name of its request, and may tell another one.
+            // A tenant record with this UID may name a different request.
             let tenant = self.clusters.get(&cluster).and_then(|cluster| tenant_of(cluster, uid));
             if tenant.is_none_or(|tenant| tenant_key(tenant) != *request) {
                 continue;
             }
             let orphan = !self.is_claimed(request, uid);
             set_member(&mut self.orphans, cluster.clone(), &uid.to_owned(), orphan);
-            self.due_clusters.insert(cluster);
+            self.dirty_clusters.insert(cluster);
         }
     }
 
-    fn remember_gone(&mut self, change: &Change<'_>) {
-        let [was, is] =
+    fn record_deletion(&mut self, change: &Change<'_>) {
+        let [old_uid, new_uid] =
             [change.old, change.new].map(|cluster| cluster.and_then(|cluster| cluster.metadata.uid.clone()));
-        if let Some(was) = was.filter(|was| Some(was) != is.as_ref()) {
-            if self.gone.len() == MOST_GONE {
-                self.gone.pop_front();
+        if let Some(old_uid) = old_uid.filter(|old_uid| Some(old_uid) != new_uid.as_ref()) {
+            if self.deleted_clusters.len() == MAX_DELETED_CLUSTERS {
+                self.deleted_clusters.pop_front();
             }
-            self.gone.push_back(was);
+            self.deleted_clusters.push_back(old_uid);
         }
     }
 
-    /// Whether those that wait for a Cluster may find another one in this.
-    fn stands_otherwise(&self, change: &Change<'_>) -> bool {
-        let standing = |cluster: &Cluster| (self.closed(cluster), cluster.spec.purposes.clone());
-        change.old.map(standing) != change.new.map(standing)
+    /// Returns whether the change affects which requests the Cluster accepts.
+    fn eligibility_changed(&self, change: &Change<'_>) -> bool {
+        let eligibility = |cluster: &Cluster| (self.unschedulable_reason(cluster), cluster.spec.purposes.clone());
+        change.old.map(eligibility) != change.new.map(eligibility)
     }
 
-    /// Whether it comes into or goes from a profile that makes only so many, for which all wait that it fits.
-    fn gives_room_in_its_profile(&self, change: &Change<'_>) -> bool {
-        let bounded =
+    /// Returns whether the Cluster joins or leaves a profile with `maxClusters`, which affects any waiting request.
+    fn profile_capacity_changed(&self, change: &Change<'_>) -> bool {
+        let has_limit =
             |cluster: &&Cluster| self.profile_of(cluster).is_some_and(|profile| profile.profile.max_clusters.is_some());
-        change.old.map(profile_place) != change.new.map(profile_place) && change.both().any(|cluster| bounded(&cluster))
+        change.old.map(profile_key) != change.new.map(profile_key) && change.both().any(|cluster| has_limit(&cluster))
     }
 
-    /// The Purposes whose spares have to be looked at, since which of them are kept depends on all.
-    fn spares_beside(&self, change: &Change<'_>) -> Vec<String> {
-        let told = |cluster: &Cluster| {
+    /// Returns the Purposes whose spares must be ranked again. Whether a spare is kept depends on all the others.
+    fn purposes_with_changed_spares(&self, change: &Change<'_>) -> Vec<String> {
+        let spare_state = |cluster: &Cluster| {
             let healthy = is_true(cluster, ConditionType::ClusterHealthy);
-            counted_for(cluster).map(|purpose| (purpose.clone(), healthy, self.closed(cluster)))
+            counted_for(cluster).map(|purpose| (purpose.clone(), healthy, self.unschedulable_reason(cluster)))
         };
-        let (was, is) = (change.old.and_then(told), change.new.and_then(told));
-        let differs = was != is;
-        [was, is].into_iter().flatten().map(|(purpose, ..)| purpose).filter(|_| differs).collect()
+        let (before, after) = (change.old.and_then(spare_state), change.new.and_then(spare_state));
+        let differs = before != after;
+        [before, after].into_iter().flatten().map(|(purpose, ..)| purpose).filter(|_| differs).collect()
     }
 }
 
-/// The provider and the profile of a Cluster.
-fn profile_place(cluster: &Cluster) -> (String, String) {
+fn profile_key(cluster: &Cluster) -> (String, String) {
     let reference = &cluster.spec.cluster_provider_ref;
     (reference.name.clone(), reference.profile.clone())
 }
 
-/// A change of a Cluster, or that it came or went.
+/// The creation, update or deletion of a Cluster.
 struct Change<'a> {
     old: Option<&'a Cluster>,
     new: Option<&'a Cluster>,
-    /// Whether the two differ at most in their tenants, and in notes of who wrote what and when.
-    same: bool,
-    /// Tenants that it concerns, as they were: those that changed, or all if not only they did.
-    left: &'a [Tenant],
-    /// The same, as they are.
-    came: &'a [Tenant],
+    /// Whether only the tenants or informational fields differ.
+    only_tenants: bool,
+    /// The old state of the affected tenants: the changed ones if `only_tenants` is set, otherwise all.
+    removed: &'a [Tenant],
+    /// The new state of the affected tenants.
+    added: &'a [Tenant],
 }
 
 impl<'a> Change<'a> {
     fn between(old: Option<&'a Cluster>, new: Option<&'a Cluster>) -> Self {
-        let [mut left, mut came] =
+        let [mut removed, mut added] =
             [old, new].map(|cluster| cluster.map_or(&[][..], |cluster| cluster.spec.tenants.as_slice()));
-        let same = old.zip(new).is_some_and(|(old, new)| same_but_tenants(old, new));
-        if same {
-            // They come at the end and change in place: what stays at both ends is the same.
-            let front = left.iter().zip(came).take_while(|(was, is)| was == is).count();
-            (left, came) = (&left[front..], &came[front..]);
-            let back = left.iter().rev().zip(came.iter().rev()).take_while(|(was, is)| was == is).count();
-            (left, came) = (&left[..left.len() - back], &came[..came.len() - back]);
+        let only_tenants = old.zip(new).is_some_and(|(old, new)| equal_except_tenants(old, new));
+        if only_tenants {
+            // Tenants are appended or updated in place, so trim the common prefix and suffix.
+            let front = removed.iter().zip(added).take_while(|(before, after)| before == after).count();
+            (removed, added) = (&removed[front..], &added[front..]);
+            let back =
+                removed.iter().rev().zip(added.iter().rev()).take_while(|(before, after)| before == after).count();
+            (removed, added) = (&removed[..removed.len() - back], &added[..added.len() - back]);
         }
-        Change { old, new, same, left, came }
+        Change { old, new, only_tenants, removed, added }
     }
 
     fn both(&self) -> impl Iterator<Item = &'a Cluster> {
@@ -216,13 +218,12 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Whether nothing that a provider looks at differs between two states of a Cluster: not its tenants, nor what the
-/// platform says of it.
+/// Returns whether two versions of a Cluster are equal for its provider. Ignores tenants and the platform's status.
 pub fn same_for_provider(old: &Cluster, new: &Cluster) -> bool {
     let ObjectMeta { uid, deletion_timestamp, annotations, labels, finalizers, .. } = &old.metadata;
     let meta = &new.metadata;
-    let (none, before, after) = (ClusterStatus::default(), old.status.as_ref(), new.status.as_ref());
-    let (before, after) = (before.unwrap_or(&none), after.unwrap_or(&none));
+    let (empty, before, after) = (ClusterStatus::default(), old.status.as_ref(), new.status.as_ref());
+    let (before, after) = (before.unwrap_or(&empty), after.unwrap_or(&empty));
     let healthy = |status| find(status, ConditionType::ClusterHealthy);
     let ClusterSpec {
         cluster_provider_ref,
@@ -245,7 +246,7 @@ pub fn same_for_provider(old: &Cluster, new: &Cluster) -> bool {
         && healthy(&before.conditions) == healthy(&after.conditions)
 }
 
-fn same_but_tenants(old: &Cluster, new: &Cluster) -> bool {
+fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
     let ObjectMeta { uid, deletion_timestamp, annotations, finalizers, .. } = &old.metadata;
     let meta = &new.metadata;
     let ClusterSpec {
@@ -269,7 +270,7 @@ fn same_but_tenants(old: &Cluster, new: &Cluster) -> bool {
         && same_status(old.status.as_ref(), new.status.as_ref())
 }
 
-/// Whether what statuses say to others is the same. Words for people are no part of it.
+/// Compares the status fields that other decisions depend on. Ignores reasons and messages.
 fn same_status(old: Option<&ClusterStatus>, new: Option<&ClusterStatus>) -> bool {
     let (Some(old), Some(new)) = (old, new) else { return old.is_none() && new.is_none() };
     let conditions = || old.conditions.iter().zip(&new.conditions);

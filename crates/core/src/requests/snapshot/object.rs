@@ -1,4 +1,4 @@
-//! The objects that decisions read, as they are handed to a snapshot; what is made of them is the snapshot's.
+//! The input objects of a snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use allotment_api::requests::{
 
 use crate::write::ObjectKey;
 
-/// An object that decisions read, shared with whoever else keeps it.
+/// An object that decisions read. It is shared with the caller's cache.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Object {
     /// A ClusterProvider.
@@ -21,9 +21,9 @@ pub enum Object {
     Equivalence(Arc<TraitEquivalence>),
     /// A namespace of the platform, with its labels.
     Namespace {
-        /// Its name.
+        /// The namespace's name.
         name: String,
-        /// Its labels.
+        /// The namespace's labels.
         labels: BTreeMap<String, String>,
     },
     /// A Cluster.
@@ -62,7 +62,6 @@ pub enum ObjectKind {
 }
 
 impl Object {
-    /// Where it stands.
     pub(super) fn key(&self) -> ObjectKey {
         match self {
             Object::Provider(object) => ObjectKey::of(&object.metadata),

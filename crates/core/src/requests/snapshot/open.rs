@@ -1,29 +1,28 @@
-//! The Clusters that are open to requests, grouped by all that eligibility depends on. Which of them is
-//! taken is left to `select`.
+//! Indexes the Clusters that accept requests by their eligibility. The `select` module chooses among them.
 
 use std::collections::BTreeSet;
 
 use allotment_api::requests::Cluster;
 
 use super::{MAX_TENANT_RECORDS, Snapshot, live_tenants, once_dedicated, running_version, set_member};
-use crate::requests::select::home;
+use crate::requests::select::manual_namespace;
 use crate::requests::spares::is_spare;
 use crate::write::ObjectKey;
 
-/// All that tells whether a shared request may join a Cluster, but for room and age.
+/// The properties that determine whether a request can join a shared Cluster, apart from capacity and age.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Shape {
     pub(crate) purposes: BTreeSet<String>,
     pub(crate) provider: String,
     pub(crate) profile: String,
     pub(crate) version: String,
-    /// Whether nobody ever had room on it; such Clusters are joined last, or each request would have one.
+    /// Whether the Cluster is a spare. Spares rank last; otherwise every request would use one up.
     pub(crate) spare: bool,
-    /// The namespace of one that was written by hand.
-    pub(crate) home: Option<String>,
+    /// The Cluster's namespace, if it was created manually.
+    pub(crate) manual_namespace: Option<String>,
 }
 
-/// Where a Cluster stands in the indexes of open ones.
+/// A Cluster's entry in the `shared` or `spares` index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Slot {
     Shared { shape: Shape, tenants: usize },
@@ -31,8 +30,8 @@ pub(super) enum Slot {
 }
 
 impl Slot {
-    /// Where the Cluster stands, whatever the number of its tenants: that changes who comes first, not who fits.
-    fn place(self) -> Self {
+    /// Drops the tenant count, which affects ranking but not eligibility.
+    fn without_tenant_count(self) -> Self {
         match self {
             Slot::Shared { shape, tenants: _ } => Slot::Shared { shape, tenants: 0 },
             Slot::Spare { purposes } => Slot::Spare { purposes },
@@ -41,33 +40,34 @@ impl Slot {
 }
 
 impl Snapshot {
-    /// Puts a Cluster where it is found now, or nowhere if it is gone. Gives whether requests that are not bound may be
-    /// told something else because of it: not for one tenant more or less on one that has room before and after.
-    pub(super) fn settle(&mut self, key: &ObjectKey) -> bool {
-        let other = self.join_alike(key);
+    /// Updates a Cluster's index entries, or removes them if it was deleted.
+    ///
+    /// Returns whether the outcome of unbound requests can change. A different tenant count alone does not change it.
+    pub(super) fn reindex_cluster(&mut self, key: &ObjectKey) -> bool {
+        let class_changed = self.update_class(key);
         let slot = self.clusters.get(key).and_then(|cluster| self.slot_of(cluster));
         if self.slots.get(key) == slot.as_ref() {
-            return other;
+            return class_changed;
         }
-        let was = self.slots.remove(key);
-        for (slot, enters) in [(&was, false), (&slot, true)] {
+        let old_slot = self.slots.remove(key);
+        for (slot, present) in [(&old_slot, false), (&slot, true)] {
             match slot {
                 Some(Slot::Shared { shape, tenants }) => {
-                    set_member(&mut self.shared, shape.clone(), &(*tenants, key.clone()), enters);
+                    set_member(&mut self.shared, shape.clone(), &(*tenants, key.clone()), present);
                 }
-                Some(Slot::Spare { purposes }) => set_member(&mut self.spares, purposes.clone(), key, enters),
+                Some(Slot::Spare { purposes }) => set_member(&mut self.spares, purposes.clone(), key, present),
                 None => {}
             }
         }
         if let Some(slot) = slot.clone() {
             self.slots.insert(key.clone(), slot);
         }
-        other || was.map(Slot::place) != slot.map(Slot::place)
+        class_changed || old_slot.map(Slot::without_tenant_count) != slot.map(Slot::without_tenant_count)
     }
 
-    /// Where an open Cluster is found; whether a new one took too long is asked when it is chosen.
+    /// Returns the slot of a Cluster that accepts requests. The provisioning deadline is checked during selection.
     pub(super) fn slot_of(&self, cluster: &Cluster) -> Option<Slot> {
-        if self.closed(cluster).is_some() {
+        if self.unschedulable_reason(cluster).is_some() {
             return None;
         }
         let spec = &cluster.spec;
@@ -77,14 +77,14 @@ impl Snapshot {
             Some(false) if once_dedicated(cluster) => None,
             Some(false) => {
                 let tenants = live_tenants(cluster);
-                self.has_room(cluster).then(|| Slot::Shared {
+                self.has_capacity(cluster).then(|| Slot::Shared {
                     shape: Shape {
                         purposes,
                         provider: spec.cluster_provider_ref.name.clone(),
                         profile: spec.cluster_provider_ref.profile.clone(),
                         version: running_version(cluster).to_owned(),
                         spare: is_spare(cluster),
-                        home: home(cluster),
+                        manual_namespace: manual_namespace(cluster),
                     },
                     tenants,
                 })
@@ -93,15 +93,15 @@ impl Snapshot {
         }
     }
 
-    /// Whether a shared Cluster has room for one more.
-    pub(crate) fn has_room(&self, cluster: &Cluster) -> bool {
-        let most = cluster
+    /// Returns whether a shared Cluster can accept another tenant.
+    pub(crate) fn has_capacity(&self, cluster: &Cluster) -> bool {
+        let max_tenants = cluster
             .spec
             .purposes
             .iter()
             .filter_map(|name| usize::try_from(self.purpose(name)?.max_tenants?).ok())
             .min()
             .unwrap_or(MAX_TENANT_RECORDS);
-        live_tenants(cluster) < most && cluster.spec.tenants.len() < MAX_TENANT_RECORDS
+        live_tenants(cluster) < max_tenants && cluster.spec.tenants.len() < MAX_TENANT_RECORDS
     }
 }

@@ -1,7 +1,8 @@
-//! The requests that wait for a Cluster, each with all others of which the same would be said: they ask the same from the
-//! same namespace, and have the same answer, or none yet. Whatever changes, those that stand first in such a group stand for all:
-//! where nothing is to be done for them, nothing is for the others, and where one leaves, the next moves up and is
-//! looked at. So a change costs a few looks for each group, however many wait.
+//! Groups waiting requests that get the same decision: same namespace, requirements and status (ADR 18).
+//!
+//! The first few requests of a group represent it. If they need no write, neither do the others. When a representative
+//! leaves, the next request is promoted and reconciled. A change therefore costs a few reconciles per group, regardless
+//! of how many requests wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,16 +19,16 @@ use crate::write::ObjectKey;
 /// Requests that have no Cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Waiting {
-    /// How many of a group stand for all.
-    first: usize,
-    places: BTreeMap<ObjectKey, Place>,
+    /// The number of representatives per group.
+    representatives: usize,
+    positions: BTreeMap<ObjectKey, Position>,
     groups: BTreeMap<Arc<str>, Group>,
-    /// The groups that ask for a purpose.
-    asking: BTreeMap<String, BTreeSet<Arc<str>>>,
+    /// The groups that request each Purpose.
+    by_purpose: BTreeMap<String, BTreeSet<Arc<str>>>,
 }
 
 #[derive(Clone, Debug)]
-struct Place {
+struct Position {
     group: Arc<str>,
     order: QueueOrder,
 }
@@ -39,99 +40,102 @@ struct Group {
 }
 
 impl Waiting {
-    /// Nobody waits; of a group so many stand for all, one at least.
-    pub(super) fn new(first: usize) -> Self {
-        let first = first.max(1);
-        Waiting { first, places: BTreeMap::new(), groups: BTreeMap::new(), asking: BTreeMap::new() }
+    /// Creates an empty index. Every group has at least one representative.
+    pub(super) fn new(representatives: usize) -> Self {
+        let representatives = representatives.max(1);
+        Waiting { representatives, positions: BTreeMap::new(), groups: BTreeMap::new(), by_purpose: BTreeMap::new() }
     }
 
-    /// The request waits from now on, as it is. Gives who moved up in the group that it was in before.
-    pub(super) fn enter(&mut self, key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Option<ObjectKey> {
-        let mut place = Place { group: group_of(key, request, alone), order: QueueOrder::of(request) };
-        if let Some(before) = self.places.get(key)
-            && before.group == place.group
-            && before.order == place.order
+    /// Adds or updates a request. Returns the request that was promoted in its previous group, if any.
+    pub(super) fn insert(&mut self, key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Option<ObjectKey> {
+        let mut position = Position { group: group_of(key, request, alone), order: QueueOrder::of(request) };
+        if let Some(before) = self.positions.get(key)
+            && before.group == position.group
+            && before.order == position.order
         {
             return None;
         }
-        let next = self.leave(key);
-        match self.groups.get_key_value(&place.group) {
-            // The text is kept once.
-            Some((name, _)) => place.group = Arc::clone(name),
+        let next = self.remove(key);
+        match self.groups.get_key_value(&position.group) {
+            // Share the key's allocation.
+            Some((name, _)) => position.group = Arc::clone(name),
             None => {
                 for purpose in &request.spec.purposes {
-                    self.asking.entry(purpose.clone()).or_default().insert(place.group.clone());
+                    self.by_purpose.entry(purpose.clone()).or_default().insert(position.group.clone());
                 }
                 let group = Group { purposes: request.spec.purposes.clone(), members: BTreeSet::new() };
-                self.groups.insert(place.group.clone(), group);
+                self.groups.insert(position.group.clone(), group);
             }
         }
-        if let Some(group) = self.groups.get_mut(&place.group) {
-            group.members.insert(place.order.clone());
+        if let Some(group) = self.groups.get_mut(&position.group) {
+            group.members.insert(position.order.clone());
         }
-        self.places.insert(key.clone(), place);
+        self.positions.insert(key.clone(), position);
         next
     }
 
-    /// The request waits no longer. Gives who moved up in its place.
-    pub(super) fn leave(&mut self, key: &ObjectKey) -> Option<ObjectKey> {
-        let Place { group: name, order } = self.places.remove(key)?;
+    /// Removes a request. Returns the request that was promoted in its place, if any.
+    pub(super) fn remove(&mut self, key: &ObjectKey) -> Option<ObjectKey> {
+        let Position { group: name, order } = self.positions.remove(key)?;
         let group = self.groups.get_mut(&name)?;
-        let stood_first = group.members.iter().nth(self.first - 1).is_none_or(|last| order <= *last);
+        let was_representative = group.members.iter().nth(self.representatives - 1).is_none_or(|last| order <= *last);
         group.members.remove(&order);
-        let next = group.members.iter().nth(self.first - 1).filter(|_| stood_first).map(|next| next.key().clone());
+        let next = group
+            .members
+            .iter()
+            .nth(self.representatives - 1)
+            .filter(|_| was_representative)
+            .map(|next| next.key().clone());
         if group.members.is_empty()
             && let Some(group) = self.groups.remove(&name)
         {
             for purpose in group.purposes {
-                super::set_member(&mut self.asking, purpose, &name, false);
+                super::set_member(&mut self.by_purpose, purpose, &name, false);
             }
         }
         next
     }
 
-    /// How many wait.
     pub(super) fn len(&self) -> usize {
-        self.places.len()
+        self.positions.len()
     }
 
-    /// All of them, by namespace and name.
+    /// Returns all waiting requests, ordered by namespace and name.
     pub(super) fn all(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.places.keys()
+        self.positions.keys()
     }
 
-    /// Those in a namespace.
     pub(super) fn in_namespace<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a ObjectKey> {
-        let from = self.places.range(ObjectKey::new(namespace, "")..);
+        let from = self.positions.range(ObjectKey::new(namespace, "")..);
         from.map(|(key, _)| key).take_while(move |key| key.namespace == namespace)
     }
 
-    /// Those that stand for all.
-    pub(super) fn first(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.groups.values().flat_map(|group| group.first(self.first))
+    /// Returns the representatives of all groups.
+    pub(super) fn representatives(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.groups.values().flat_map(|group| group.representatives(self.representatives))
     }
 
-    /// Those that stand for all that ask for a purpose.
-    pub(super) fn first_for(&self, purpose: &str) -> impl Iterator<Item = &ObjectKey> {
-        let groups = self.asking.get(purpose).into_iter().flatten();
-        groups.filter_map(|name| self.groups.get(name)).flat_map(|group| group.first(self.first))
+    /// Returns the representatives of the groups that request a Purpose.
+    pub(super) fn representatives_for(&self, purpose: &str) -> impl Iterator<Item = &ObjectKey> {
+        let groups = self.by_purpose.get(purpose).into_iter().flatten();
+        groups.filter_map(|name| self.groups.get(name)).flat_map(|group| group.representatives(self.representatives))
     }
 }
 
 impl Group {
-    fn first(&self, count: usize) -> impl Iterator<Item = &ObjectKey> {
+    fn representatives(&self, count: usize) -> impl Iterator<Item = &ObjectKey> {
         self.members.iter().take(count).map(QueueOrder::key)
     }
 }
 
-/// All that the next decision about a request that is bound to nothing depends on, but for the clock and for what others
-/// have; as text, which is compared and never read. Findings are left out: they are not as old as each other, and
-/// are told anew by the clock.
+/// Returns an opaque key of all request fields that the next decision depends on.
+///
+/// Findings are excluded, because they are refreshed on a timer and differ in age within a group.
 fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> {
     #[derive(Serialize)]
-    struct Told<'a> {
+    struct GroupKey<'a> {
         namespace: &'a str,
-        /// Of which no other is the same.
+        /// Set for a request that needs its own group.
         name: Option<&'a str>,
         kubernetes: &'a Option<KubernetesVersion>,
         dedicated: Option<bool>,
@@ -142,10 +146,10 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         message: &'a str,
         conditions: Vec<[&'a str; 4]>,
     }
-    let (spec, none) = (&request.spec, Default::default());
-    let status = request.status.as_ref().unwrap_or(&none);
+    let (spec, empty) = (&request.spec, Default::default());
+    let status = request.status.as_ref().unwrap_or(&empty);
     let conditions = status.conditions.iter();
-    let told = Told {
+    let group_key = GroupKey {
         namespace: &key.namespace,
         name: alone.then_some(&key.name),
         kubernetes: &spec.kubernetes,
@@ -155,13 +159,13 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,
-        conditions: conditions.map(|told| [&*told.type_, &*told.status, &*told.reason, &*told.message]).collect(),
+        conditions: conditions.map(|c| [&*c.type_, &*c.status, &*c.reason, &*c.message]).collect(),
     };
-    // Of these types none fails to be written; a group of its own would be right as well.
-    serde_json::to_string(&told).unwrap_or_else(|_| key.to_string()).into()
+    // Serialization cannot fail. If it did, a group of one would still be correct.
+    serde_json::to_string(&group_key).unwrap_or_else(|_| key.to_string()).into()
 }
 
-/// Whether what is decided for a request depends on more than what it asks and its answer.
-pub(super) fn is_special(request: &ClusterRequest) -> bool {
+/// Returns whether the decision for a request depends on more than its group key.
+pub(super) fn needs_own_group(request: &ClusterRequest) -> bool {
     request.metadata.deletion_timestamp.is_some() || annotation(&request.metadata, names::LOST_CLUSTER).is_some()
 }

@@ -1,4 +1,4 @@
-//! A landscape with Clusters whose inside is modelled, and what the tests of access ask of it.
+//! A test fixture that executes access plans against in-memory target clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,87 +6,92 @@ use allotment_api::names;
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessType};
 use allotment_core::access::{
-    AccessObserved, AccessPlan, Change, Inside, InsideState, Looked, PrefixSeen, SecretFacts, TargetCluster,
-    decide_access, other_secret_name,
+    AccessObserved, AccessPlan, Change, DriftCheck, ObservedSecret, PrefixScan, RemoteObservation, RemoteState,
+    TargetCluster, decide_access, fallback_secret_name,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::store::{Names, Scheduler, Store, landscape, request, settle};
+use crate::store::{Names, Scheduler, Store, converge, landscape, request};
 
-/// How long access is granted for where nothing else is said, in seconds.
+/// The default token lifetime, in seconds.
 pub(crate) const LIFETIME: i64 = 500;
 
-/// A landscape with Clusters whose inside is modelled, and what was done in order.
-pub(crate) struct World {
+/// A platform store, its target clusters and a log of the actions taken.
+pub(crate) struct Fixture {
     pub(crate) store: Store,
     pub(crate) scheduler: Scheduler,
     pub(crate) names: Names,
-    /// By Cluster UID, then kind and key.
-    pub(crate) inside: BTreeMap<String, BTreeMap<(String, ObjectKey), Value>>,
-    /// Clusters that do not answer.
-    pub(crate) silent: BTreeSet<String>,
-    /// Where Clusters are reached.
+    /// The objects in the target clusters, by Cluster UID, then by kind and key.
+    pub(crate) remote: BTreeMap<String, BTreeMap<(String, ObjectKey), Value>>,
+    /// The UIDs of Clusters that do not respond.
+    pub(crate) unreachable: BTreeSet<String>,
+    /// The endpoint digest of all Clusters.
     pub(crate) endpoint: String,
-    /// Whether nobody is kept to prefixes.
-    pub(crate) unguarded: bool,
-    pub(crate) secrets: BTreeMap<ObjectKey, SecretFacts>,
-    /// What one process remembers of its looks, by UID of the AccessRequest.
-    pub(crate) looks: BTreeMap<String, Looked>,
-    pub(crate) done: Vec<String>,
-    /// What a provider was let to last.
-    pub(crate) rights: Vec<Value>,
+    /// Whether prefix enforcement fails.
+    pub(crate) unenforced: bool,
+    pub(crate) secrets: BTreeMap<ObjectKey, ObservedSecret>,
+    /// The controller's last drift checks, by AccessRequest UID.
+    pub(crate) drift_checks: BTreeMap<String, DriftCheck>,
+    pub(crate) actions: Vec<String>,
+    /// The RBAC objects most recently applied for a provider.
+    pub(crate) provider_rbac: Vec<Value>,
     pub(crate) serial: usize,
 }
 
-impl World {
+impl Fixture {
     pub(crate) fn new(store: Store) -> Self {
-        let mut world = World {
+        let mut fixture = Fixture {
             store,
             scheduler: Scheduler::default(),
             names: Names::default(),
-            inside: BTreeMap::new(),
-            silent: BTreeSet::new(),
+            remote: BTreeMap::new(),
+            unreachable: BTreeSet::new(),
             endpoint: "here".to_owned(),
-            unguarded: false,
+            unenforced: false,
             secrets: BTreeMap::new(),
-            looks: BTreeMap::new(),
-            done: Vec::new(),
-            rights: Vec::new(),
+            drift_checks: BTreeMap::new(),
+            actions: Vec::new(),
+            provider_rbac: Vec::new(),
             serial: 0,
         };
-        world.settle_requests();
-        world.store.provision();
-        world.settle_requests();
-        world
+        fixture.converge_requests();
+        fixture.store.provision();
+        fixture.converge_requests();
+        fixture
     }
 
-    pub(crate) fn settle_requests(&mut self) {
-        settle(&mut self.store, &mut self.scheduler, &mut self.names);
+    pub(crate) fn converge_requests(&mut self) {
+        converge(&mut self.store, &mut self.scheduler, &mut self.names);
     }
 
     pub(crate) fn uid(&mut self) -> String {
         self.serial += 1;
-        format!("inside-{}", self.serial)
+        format!("remote-{}", self.serial)
     }
 
-    pub(crate) fn state(&self, cluster: &TargetCluster, request_uid: &str, wanted: &BTreeSet<String>) -> InsideState {
-        let objects = self.inside.get(&cluster.uid);
+    pub(crate) fn state(
+        &self,
+        cluster: &TargetCluster,
+        request_uid: &str,
+        requested: &BTreeSet<String>,
+    ) -> RemoteState {
+        let objects = self.remote.get(&cluster.uid);
         let label = "cluster.openmcp.cloud/access-request";
         let all = || objects.into_iter().flatten();
-        InsideState {
+        RemoteState {
             endpoint: self.endpoint.clone(),
             objects: all()
-                .filter(|(place, object)| place.0 != "Namespace" && object["metadata"]["labels"][label] == request_uid)
+                .filter(|(id, object)| id.0 != "Namespace" && object["metadata"]["labels"][label] == request_uid)
                 .map(|(_, object)| object.clone())
                 .collect(),
             namespaces: all()
-                .filter(|(place, _)| place.0 == "Namespace" && wanted.contains(&place.1.name))
-                .map(|(place, _)| place.1.name.clone())
+                .filter(|(id, _)| id.0 == "Namespace" && requested.contains(&id.1.name))
+                .map(|(id, _)| id.1.name.clone())
                 .collect(),
-            prefix: PrefixSeen::NotLooked,
+            prefix: PrefixScan::NotLooked,
         }
     }
 
@@ -94,32 +99,32 @@ impl World {
         let key_of = crate::store::key_of;
         match change {
             Change::Delete { kind, key, uid, .. } => {
-                let objects = self.inside.entry(cluster.uid.clone()).or_default();
-                let removed = objects.remove(&(kind.clone(), key.clone())).expect("it was seen");
+                let objects = self.remote.entry(cluster.uid.clone()).or_default();
+                let removed = objects.remove(&(kind.clone(), key.clone())).expect("the object was observed");
                 assert_eq!(removed["metadata"]["uid"], json!(uid));
-                self.done.push(format!("delete {kind}"));
+                self.actions.push(format!("delete {kind}"));
             }
             Change::Apply(object) => {
                 let kind = object["kind"].as_str().expect("a kind").to_owned();
-                self.done.push(format!("apply {kind} {}", key_of(object).namespace));
-                self.inside.entry(cluster.uid.clone()).or_default().insert((kind, key_of(object)), object.clone());
+                self.actions.push(format!("apply {kind} {}", key_of(object).namespace));
+                self.remote.entry(cluster.uid.clone()).or_default().insert((kind, key_of(object)), object.clone());
             }
             Change::Create(object) => {
                 let mut object = object.clone();
                 object["metadata"]["uid"] = json!(self.uid());
                 let kind = object["kind"].as_str().expect("a kind").to_owned();
-                self.done.push(format!("create {kind}"));
-                let place = (kind, key_of(&object));
-                self.inside.entry(cluster.uid.clone()).or_default().insert(place, object);
+                self.actions.push(format!("create {kind}"));
+                let id = (kind, key_of(&object));
+                self.remote.entry(cluster.uid.clone()).or_default().insert(id, object);
             }
         }
     }
 
-    /// Does what is decided for an AccessRequest until nothing is left to do; gives when to look again.
+    /// Reconciles an AccessRequest until it converges. Returns the requeue time.
     pub(crate) fn run(&mut self, namespace: &str, name: &str) -> Option<Timestamp> {
         let key = ObjectKey::new(namespace, name);
-        let mut inside: Option<Option<InsideState>> = None;
-        let mut unguarded = false;
+        let mut remote: Option<Option<RemoteState>> = None;
+        let mut unenforced = false;
         for _ in 0..40 {
             self.scheduler.observe(&self.store, usize::MAX);
             let object = self.store.get("AccessRequest", namespace, name)?.clone();
@@ -128,67 +133,66 @@ impl World {
             let secret = self.secret_of(&access);
             let observed = AccessObserved {
                 request: &access,
-                inside: match &inside {
-                    None if unguarded => {
-                        Inside::Unguarded(AccessReason::PrefixNotEnforced, "its API server is too old")
+                inside: match &remote {
+                    None if unenforced => {
+                        RemoteObservation::Unguarded(AccessReason::PrefixNotEnforced, "its API server is too old")
                     }
-                    None => Inside::NotRead,
-                    Some(None) => Inside::Unreachable(None),
-                    Some(Some(state)) => Inside::Read(state),
+                    None => RemoteObservation::NotRead,
+                    Some(None) => RemoteObservation::Unreachable(None),
+                    Some(Some(state)) => RemoteObservation::Read(state),
                 },
                 secret: secret.as_ref(),
-                looked: self.looks.get(&uid).copied(),
+                looked: self.drift_checks.get(&uid).copied(),
                 now: self.store.time(),
                 token_lifetime_secs: LIFETIME,
             };
             match decide_access(&self.scheduler.snapshot, &observed) {
                 AccessPlan::Done { again } => {
-                    if matches!(inside, Some(Some(_))) {
-                        let looked = Looked { generation: access.metadata.generation, at: self.store.time() };
-                        self.looks.insert(uid, looked);
+                    if matches!(remote, Some(Some(_))) {
+                        let looked = DriftCheck { generation: access.metadata.generation, at: self.store.time() };
+                        self.drift_checks.insert(uid, looked);
                     }
                     return again;
                 }
                 AccessPlan::Observe { cluster, namespaces } => {
-                    unguarded = false;
-                    let reachable = !self.silent.contains(&cluster.uid);
-                    inside = Some(reachable.then(|| self.state(&cluster, &uid, &namespaces)));
+                    unenforced = false;
+                    let reachable = !self.unreachable.contains(&cluster.uid);
+                    remote = Some(reachable.then(|| self.state(&cluster, &uid, &namespaces)));
                 }
                 AccessPlan::LookForNames { cluster, prefix, tenant } => {
-                    let Some(Some(state)) = &mut inside else { panic!("the Cluster was not read before") };
-                    let places = self.inside.get(&cluster.uid).into_iter().flatten();
+                    let Some(Some(state)) = &mut remote else { panic!("the Cluster must be read first") };
+                    let objects = self.remote.get(&cluster.uid).into_iter().flatten();
                     let own = |object: &Value| object["metadata"]["labels"][names::TENANT] == tenant;
-                    let mut borne = places.filter(|(place, object)| {
-                        place.1.namespace.is_empty() && place.1.name.starts_with(&prefix) && !own(object)
+                    let mut conflicts = objects.filter(|(id, object)| {
+                        id.1.namespace.is_empty() && id.1.name.starts_with(&prefix) && !own(object)
                     });
-                    state.prefix =
-                        borne.next().map_or(PrefixSeen::Free, |(place, _)| PrefixSeen::Borne(place.0.clone()));
+                    state.prefix = conflicts.next().map_or(PrefixScan::Free, |(id, _)| PrefixScan::Borne(id.0.clone()));
                 }
                 AccessPlan::Change { cluster, takes, gives } => {
                     assert!(!takes.is_empty() || !gives.is_empty());
                     for change in &takes {
                         let before = self.effective(&cluster.uid);
                         self.change(&cluster, change);
-                        for (place, rule) in self.effective(&cluster.uid) {
-                            let held: Vec<_> =
-                                before.iter().filter(|had| had.0 == place).map(|had| had.1.clone()).collect();
-                            assert!(uncovered(&held, &[rule]).is_empty(), "{change:?} gives");
+                        for (scope, rule) in self.effective(&cluster.uid) {
+                            let previous: Vec<_> =
+                                before.iter().filter(|old| old.0 == scope).map(|old| old.1.clone()).collect();
+                            assert!(uncovered(&previous, &[rule]).is_empty(), "{change:?} must not add permissions");
                         }
                     }
-                    unguarded = self.unguarded && !gives.is_empty();
-                    if !unguarded {
+                    unenforced = self.unenforced && !gives.is_empty();
+                    if !unenforced {
                         gives.iter().for_each(|change| self.change(&cluster, change));
                     }
-                    inside = None;
+                    remote = None;
                 }
                 AccessPlan::Mint { cluster, service_account, lifetime_secs, secret } => {
-                    let place = ("ServiceAccount".to_owned(), service_account);
+                    let id = ("ServiceAccount".to_owned(), service_account);
                     let account =
-                        self.inside[&cluster.uid].get(&place).expect("the identity is there")["metadata"]["uid"]
+                        self.remote[&cluster.uid].get(&id).expect("the ServiceAccount exists")["metadata"]["uid"]
                             .clone();
                     let now = self.store.time();
-                    self.done.push(format!("mint {lifetime_secs}"));
-                    let facts = SecretFacts {
+                    self.actions.push(format!("mint {lifetime_secs}"));
+                    let stored = ObservedSecret {
                         uid: self.uid(),
                         name: secret.clone(),
                         owned: true,
@@ -203,11 +207,11 @@ impl World {
                         issued_at: now,
                         expires_at: Timestamp::from_second(now.as_second() + lifetime_secs).expect("a time"),
                     };
-                    self.secrets.insert(ObjectKey::new(namespace, secret), facts);
+                    self.secrets.insert(ObjectKey::new(namespace, secret), stored);
                 }
                 AccessPlan::Describe { cluster, issuer, secret } => {
-                    self.done.push("describe".to_owned());
-                    let facts = SecretFacts {
+                    self.actions.push("describe".to_owned());
+                    let stored = ObservedSecret {
                         uid: self.uid(),
                         name: secret.clone(),
                         owned: true,
@@ -222,41 +226,40 @@ impl World {
                         issued_at: Timestamp::UNIX_EPOCH,
                         expires_at: Timestamp::UNIX_EPOCH,
                     };
-                    self.secrets.insert(ObjectKey::new(namespace, secret), facts);
+                    self.secrets.insert(ObjectKey::new(namespace, secret), stored);
                 }
-                AccessPlan::MakeSecret { cluster, secret } => self.make_secret(&uid, namespace, &cluster, &secret),
+                AccessPlan::MakeSecret { cluster, secret } => self.create_secret(&uid, namespace, &cluster, &secret),
                 AccessPlan::DeleteSecret { key, uid } => {
-                    assert_eq!(self.secrets.remove(&key).expect("it was seen").uid, uid);
-                    self.done.push("delete Secret".to_owned());
+                    assert_eq!(self.secrets.remove(&key).expect("the object was observed").uid, uid);
+                    self.actions.push("delete Secret".to_owned());
                 }
                 AccessPlan::LeaveBehind { write, .. } => {
-                    self.done.push("leave behind".to_owned());
-                    self.store.apply(&write).expect("nobody else writes");
-                    inside = None;
+                    self.actions.push("leave behind".to_owned());
+                    self.store.apply(&write).expect("no concurrent writes");
+                    remote = None;
                 }
                 AccessPlan::Forget(write) => {
-                    self.done.push("forget".to_owned());
-                    self.store.apply(&write).expect("nobody else writes");
-                    inside = None;
+                    self.actions.push("forget".to_owned());
+                    self.store.apply(&write).expect("no concurrent writes");
+                    remote = None;
                 }
                 AccessPlan::Approve { rights, write } => {
-                    self.rights = rights;
-                    self.store.apply(&write).expect("nobody else writes");
+                    self.provider_rbac = rights;
+                    self.store.apply(&write).expect("no concurrent writes");
                 }
                 AccessPlan::Record(write) | AccessPlan::WriteStatus(write) | AccessPlan::RemoveFinalizer(write) => {
-                    self.store.apply(&write).expect("nobody else writes");
+                    self.store.apply(&write).expect("no concurrent writes");
                 }
             }
         }
-        panic!("{key} never settles: {:?}", self.done);
+        panic!("{key} did not converge: {:?}", self.actions);
     }
 
-    /// As the controller makes it: under its other name where there is one that is not the request's own, or of a type
-    /// into which others write.
-    fn make_secret(&mut self, request_uid: &str, namespace: &str, cluster: &TargetCluster, name: &str) {
+    /// Creates an empty Secret like the controller does, with the fallback name if the preferred name is taken.
+    fn create_secret(&mut self, request_uid: &str, namespace: &str, cluster: &TargetCluster, name: &str) {
         let taken = self.secrets.contains_key(&ObjectKey::new(namespace, name));
-        let name = if taken { other_secret_name(request_uid) } else { name.to_owned() };
-        let facts = SecretFacts {
+        let name = if taken { fallback_secret_name(request_uid) } else { name.to_owned() };
+        let stored = ObservedSecret {
             uid: self.uid(),
             name: name.clone(),
             owned: true,
@@ -271,26 +274,26 @@ impl World {
             issued_at: Timestamp::UNIX_EPOCH,
             expires_at: Timestamp::UNIX_EPOCH,
         };
-        let before = self.secrets.insert(ObjectKey::new(namespace, name), facts);
-        assert!(before.is_none(), "made though it was there");
+        let before = self.secrets.insert(ObjectKey::new(namespace, name), stored);
+        assert!(before.is_none(), "the Secret already exists");
     }
 
-    /// The Secret as the controller looks for it: the one that is noted, if it is the request's own, else one that is.
-    fn secret_of(&self, access: &AccessRequest) -> Option<SecretFacts> {
+    /// Finds the Secret like the controller does: the annotated one if the request owns it, otherwise any owned one.
+    fn secret_of(&self, access: &AccessRequest) -> Option<ObservedSecret> {
         let namespace = access.metadata.namespace.clone().unwrap_or_default();
-        let named = access.metadata.annotations.as_ref().and_then(|notes| notes.get(names::ACCESS_SECRET));
+        let named = access.metadata.annotations.as_ref().and_then(|annotations| annotations.get(names::ACCESS_SECRET));
         let named = named.map(|name| ObjectKey::new(namespace.clone(), name.clone()));
         let named = named.and_then(|named| self.secrets.get(&named)).filter(|secret| secret.owned);
-        // As the index there, which has what was written last.
+        // Prefer the Secret written last, as the controller's index does.
         let own = || {
-            let mine = self.secrets.iter().filter(|(at, secret)| at.namespace == namespace && secret.owned);
-            mine.min_by_key(|(_, secret)| !secret.opaque)
+            let owned_secrets = self.secrets.iter().filter(|(key, secret)| key.namespace == namespace && secret.owned);
+            owned_secrets.min_by_key(|(_, secret)| !secret.opaque)
         };
         named.or_else(|| own().map(|(_, secret)| secret)).cloned()
     }
 
     pub(crate) fn status(&self, namespace: &str, name: &str) -> Value {
-        self.store.get("AccessRequest", namespace, name).expect("there")["status"].clone()
+        self.store.get("AccessRequest", namespace, name).expect("exists")["status"].clone()
     }
 
     #[track_caller]
@@ -305,18 +308,18 @@ impl World {
         status
     }
 
-    /// The rules that whoever is named in the bindings of an AccessRequest has inside, by namespace.
+    /// Returns the effective rules of all bound subjects in a target cluster, with their namespaces.
     pub(crate) fn effective(&self, cluster_uid: &str) -> Vec<(String, PolicyRule)> {
-        let Some(objects) = self.inside.get(cluster_uid) else { return Vec::new() };
+        let Some(objects) = self.remote.get(cluster_uid) else { return Vec::new() };
         let mut rules = Vec::new();
-        for ((kind, key), binding) in objects.iter().filter(|(place, _)| place.0.ends_with("Binding")) {
+        for ((kind, key), binding) in objects.iter().filter(|(id, _)| id.0.ends_with("Binding")) {
             let role = binding["roleRef"]["kind"].as_str().expect("a kind").to_owned();
             let subject = &binding["subjects"][0];
             let account = ObjectKey::new(
                 subject["namespace"].as_str().unwrap_or_default(),
                 subject["name"].as_str().expect("a name"),
             );
-            // A user of an issuer is there whatever lies inside.
+            // An OIDC user needs no object in the cluster.
             if subject["kind"] != "User" && !objects.contains_key(&("ServiceAccount".to_owned(), account)) {
                 continue;
             }
@@ -332,7 +335,7 @@ impl World {
 
 pub(crate) fn rule_of(rule: &Value) -> PolicyRule {
     let list = |field: &str| {
-        rule[field].as_array().into_iter().flatten().map(|item| item.as_str().expect("text").to_owned()).collect()
+        rule[field].as_array().into_iter().flatten().map(|item| item.as_str().expect("a string").to_owned()).collect()
     };
     PolicyRule {
         verbs: list("verbs"),
@@ -352,8 +355,8 @@ pub(crate) fn pods(verbs: &[&str]) -> Value {
     json!([{"apiGroups": [""], "resources": ["pods"], "verbs": verbs}])
 }
 
-/// A shared Cluster with tenant `team/shared`, prefix `foo-`, and a dedicated one with `team/own`.
-pub(crate) fn world() -> World {
+/// Returns a fixture with a shared Cluster for `team/shared` (prefix `foo-`) and a dedicated one for `team/own`.
+pub(crate) fn fixture() -> Fixture {
     let mut store = landscape();
     store.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team", "labels": {}}}));
     store.put(
@@ -361,9 +364,9 @@ pub(crate) fn world() -> World {
     );
     store.put(request("team", "shared", json!({"purposes": ["workload"], "prefix": "foo-"})));
     store.put(request("team", "own", json!({"purposes": ["mcp"]})));
-    World::new(store)
+    Fixture::new(store)
 }
 
-pub(crate) fn cluster_of(world: &World, request: &str) -> Value {
-    world.store.get("ClusterRequestGrant", "team", request).expect("granted")["spec"]["clusterRef"].clone()
+pub(crate) fn cluster_of(fixture: &Fixture, request: &str) -> Value {
+    fixture.store.get("ClusterRequestGrant", "team", request).expect("granted")["spec"]["clusterRef"].clone()
 }

@@ -1,28 +1,28 @@
-//! Access of type OIDC that the platform makes: rights for the user of an issuer who asked, and for nobody else.
+//! Tests for platform-managed OIDC access, which binds only the requesting user.
 
 use serde_json::{Value, json};
 
-use super::fixture::{World, access, cluster_of, pods, world};
+use super::fixture::{Fixture, access, cluster_of, fixture, pods};
 
-/// A landscape whose clusters trust an issuer.
-fn trusting(issuer: Value, types: Value) -> World {
-    let mut world = world();
-    let mut provider = world.store.get("ClusterProvider", "", "local").expect("there").clone();
+/// Returns a fixture whose profile has the given issuer and access types.
+fn fixture_with_issuer(issuer: Value, types: Value) -> Fixture {
+    let mut fixture = fixture();
+    let mut provider = fixture.store.get("ClusterProvider", "", "local").expect("exists").clone();
     for (name, value) in [("oidc", issuer), ("accessTypes", types)] {
         if !value.is_null() {
             provider["status"]["profiles"][0][name] = value;
         }
     }
-    world.store.put(provider);
-    world
+    fixture.store.put(provider);
+    fixture
 }
 
 fn issuer() -> Value {
     json!({"issuer": "https://issuer.example.com", "clientID": "clusters", "usernamePrefix": "oidc:"})
 }
 
-fn ask(world: &mut World, type_: &str, user: &str) {
-    world.store.put(access(
+fn request_access(fixture: &mut Fixture, type_: &str, user: &str) {
+    fixture.store.put(access(
         "team",
         "a",
         json!({"requestRef": {"name": "own"}, "type": type_, "requestedBy": {"username": user, "groups": ["staff"]},
@@ -31,16 +31,16 @@ fn ask(world: &mut World, type_: &str, user: &str) {
 }
 
 #[test]
-fn what_a_profile_supports_is_given_and_nothing_in_its_place() {
+fn grants_only_supported_access_types() {
     let both = json!(["Token", "OIDC"]);
     let denied = ("Denied", "AccessTypeNotSupported");
     let granted = ("Granted", "Success");
-    let with = |name: &str, value: &str| {
+    let issuer_with = |name: &str, value: &str| {
         let mut issuer = issuer();
         issuer[name] = json!(value);
         issuer
     };
-    for (profile, types, asked, user, expect) in [
+    for (profile, types, requested, user, expect) in [
         (Value::Null, Value::Null, "Token", "jane", granted),
         (Value::Null, Value::Null, "OIDC", "jane", denied),
         (issuer(), Value::Null, "OIDC", "jane", denied),
@@ -51,203 +51,206 @@ fn what_a_profile_supports_is_given_and_nothing_in_its_place() {
         (issuer(), both.clone(), "Token", "jane", granted),
         (issuer(), both.clone(), "OIDC", "", denied),
         (issuer(), both.clone(), "OIDC", "system:serviceaccount:team:bot", denied),
-        (with("usernamePrefix", ""), both.clone(), "OIDC", "system:admin", denied),
-        (with("usernamePrefix", "system:"), both.clone(), "OIDC", "jane", denied),
-        (with("usernamePrefix", ""), both.clone(), "OIDC", "jane", granted),
-        (with("requesterPrefix", "sso:"), both.clone(), "OIDC", "jane", denied),
-        (with("requesterPrefix", "sso:"), both.clone(), "OIDC", "sso:", denied),
-        (with("requesterPrefix", "sso:"), both.clone(), "OIDC", "sso:system:admin", denied),
-        (with("requesterPrefix", "sso:"), both.clone(), "OIDC", "sso:jane", granted),
+        (issuer_with("usernamePrefix", ""), both.clone(), "OIDC", "system:admin", denied),
+        (issuer_with("usernamePrefix", "system:"), both.clone(), "OIDC", "jane", denied),
+        (issuer_with("usernamePrefix", ""), both.clone(), "OIDC", "jane", granted),
+        (issuer_with("requesterPrefix", "sso:"), both.clone(), "OIDC", "jane", denied),
+        (issuer_with("requesterPrefix", "sso:"), both.clone(), "OIDC", "sso:", denied),
+        (issuer_with("requesterPrefix", "sso:"), both.clone(), "OIDC", "sso:system:admin", denied),
+        (issuer_with("requesterPrefix", "sso:"), both.clone(), "OIDC", "sso:jane", granted),
     ] {
-        let mut world = trusting(profile.clone(), types.clone());
-        ask(&mut world, asked, user);
-        let status = world.expect("team", "a", expect);
+        let mut fixture = fixture_with_issuer(profile.clone(), types.clone());
+        request_access(&mut fixture, requested, user);
+        let status = fixture.expect("team", "a", expect);
         if expect == granted {
-            assert_eq!(status["access"]["type"], asked, "never another type than was asked for");
+            assert_eq!(status["access"]["type"], requested, "the granted type must match the request");
         } else {
-            assert!(world.inside.is_empty() && world.secrets.is_empty(), "{profile} {types} {asked} {user:?}");
+            assert!(fixture.remote.is_empty() && fixture.secrets.is_empty(), "{profile} {types} {requested} {user:?}");
         }
     }
 }
 
 #[test]
-fn rights_go_to_the_user_who_asked_and_to_no_group() {
-    let mut world = trusting(issuer(), json!(["OIDC"]));
-    ask(&mut world, "OIDC", "jane");
-    let status = world.expect("team", "a", ("Granted", "Success"));
-    assert!(status["access"].get("notAfter").is_none(), "nothing of it ends by itself: {status}");
-    let uid = cluster_of(&world, "own")["uid"].as_str().expect("a UID").to_owned();
-    let objects = &world.inside[&uid];
+fn binds_the_requester_but_no_groups() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["OIDC"]));
+    request_access(&mut fixture, "OIDC", "jane");
+    let status = fixture.expect("team", "a", ("Granted", "Success"));
+    assert!(status["access"].get("notAfter").is_none(), "OIDC access does not expire: {status}");
+    let uid = cluster_of(&fixture, "own")["uid"].as_str().expect("a UID").to_owned();
+    let objects = &fixture.remote[&uid];
     let subjects: Vec<&Value> = objects.values().filter_map(|object| object.get("subjects")).collect();
     assert_eq!(subjects, [&json!([{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "oidc:jane"}])]);
     assert!(objects.keys().all(|(kind, key)| kind != "ServiceAccount" && key.name != "allot-access"), "{objects:?}");
-    world.store.delete(&("AccessRequest".to_owned(), allotment_core::write::ObjectKey::new("team", "a")));
-    world.run("team", "a");
-    let left: Vec<&str> = world.inside[&uid].keys().map(|place| place.0.as_str()).collect();
-    assert_eq!(left, ["Namespace"], "rights went, the namespace stays");
-    assert!(world.secrets.is_empty());
+    fixture.store.delete(&("AccessRequest".to_owned(), allotment_core::write::ObjectKey::new("team", "a")));
+    fixture.run("team", "a");
+    let remaining: Vec<&str> = fixture.remote[&uid].keys().map(|namespace| namespace.0.as_str()).collect();
+    assert_eq!(remaining, ["Namespace"], "only the namespace remains");
+    assert!(fixture.secrets.is_empty());
 }
 
 #[test]
-fn another_type_takes_the_first_one_away_with_its_secret() {
-    let mut world = trusting(issuer(), json!(["Token", "OIDC"]));
-    ask(&mut world, "Token", "jane");
-    world.expect("team", "a", ("Granted", "Success"));
-    for (type_, then) in [("OIDC", "describe"), ("Token", "mint 500")] {
-        let before = world.done.len();
+fn changing_type_replaces_identity_and_secret() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["Token", "OIDC"]));
+    request_access(&mut fixture, "Token", "jane");
+    fixture.expect("team", "a", ("Granted", "Success"));
+    for (type_, secret_action) in [("OIDC", "describe"), ("Token", "mint 500")] {
+        let before = fixture.actions.len();
         let generation =
-            world.store.get("AccessRequest", "team", "a").expect("there")["metadata"]["generation"].clone();
+            fixture.store.get("AccessRequest", "team", "a").expect("exists")["metadata"]["generation"].clone();
         let generation = generation.as_i64().expect("a number") + 1;
         let patch = json!({"metadata": {"generation": generation}, "spec": {"type": type_}});
-        world.store.edit("AccessRequest", "team", "a", &patch);
-        let status = world.expect("team", "a", ("Granted", "Success"));
+        fixture.store.edit("AccessRequest", "team", "a", &patch);
+        let status = fixture.expect("team", "a", ("Granted", "Success"));
         assert_eq!(status["access"]["type"], type_);
-        let done = &world.done[before..];
-        let at = |what: &str| done.iter().position(|done| done == what);
-        assert!(at("delete Secret") < at(then) && at("delete Secret").is_some(), "{done:?}");
-        assert_eq!(done.iter().any(|done| done == "delete ServiceAccount"), type_ == "OIDC", "{done:?}");
-        assert_eq!(world.secrets.len(), 1);
+        let actions = &fixture.actions[before..];
+        let position = |expected: &str| actions.iter().position(|action| action == expected);
+        assert!(
+            position("delete Secret") < position(secret_action) && position("delete Secret").is_some(),
+            "{actions:?}"
+        );
+        assert_eq!(actions.iter().any(|action| action == "delete ServiceAccount"), type_ == "OIDC", "{actions:?}");
+        assert_eq!(fixture.secrets.len(), 1);
     }
 }
 
 #[test]
-fn another_issuer_is_named_in_the_secret_and_one_that_is_not_published_changes_nothing() {
-    let mut world = trusting(issuer(), json!(["OIDC"]));
-    ask(&mut world, "OIDC", "jane");
-    world.expect("team", "a", ("Granted", "Success"));
-    let mut provider = world.store.get("ClusterProvider", "", "local").expect("there").clone();
+fn updates_issuer_and_keeps_it_when_unpublished() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["OIDC"]));
+    request_access(&mut fixture, "OIDC", "jane");
+    fixture.expect("team", "a", ("Granted", "Success"));
+    let mut provider = fixture.store.get("ClusterProvider", "", "local").expect("exists").clone();
     provider["status"]["profiles"][0]["oidc"]["issuer"] = json!("https://other.example.com");
-    world.store.put(provider.clone());
-    world.expect("team", "a", ("Granted", "Success"));
-    let issuers: Vec<_> = world.secrets.values().filter_map(|secret| secret.issuer.clone()).collect();
+    fixture.store.put(provider.clone());
+    fixture.expect("team", "a", ("Granted", "Success"));
+    let issuers: Vec<_> = fixture.secrets.values().filter_map(|secret| secret.issuer.clone()).collect();
     assert_eq!(issuers, [("https://other.example.com".to_owned(), "clusters".to_owned())]);
-    let before = (world.inside.clone(), world.secrets.clone());
+    let before = (fixture.remote.clone(), fixture.secrets.clone());
     provider["status"]["profiles"] = json!([]);
-    world.store.put(provider);
-    world.expect("team", "a", ("Granted", "Success"));
-    world.store.edit("AccessRequest", "team", "a", &json!({"status": null}));
-    world.expect("team", "a", ("Granted", "Success"));
-    assert_eq!((world.inside.clone(), world.secrets.clone()), before);
+    fixture.store.put(provider);
+    fixture.expect("team", "a", ("Granted", "Success"));
+    fixture.store.edit("AccessRequest", "team", "a", &json!({"status": null}));
+    fixture.expect("team", "a", ("Granted", "Success"));
+    assert_eq!((fixture.remote.clone(), fixture.secrets.clone()), before);
 }
 
 #[test]
-fn a_cluster_that_moves_is_told_in_secrets_of_either_type_at_the_next_look() {
-    for (type_, then) in [("Token", "mint 500"), ("OIDC", "describe")] {
-        let mut world = trusting(issuer(), json!(["Token", "OIDC"]));
-        ask(&mut world, type_, "jane");
-        world.expect("team", "a", ("Granted", "Success"));
-        let before = world.done.len();
-        world.endpoint = "there".to_owned();
-        // Before a token would be renewed: at 400 s, and a look is due after 600.
-        world.looks.clear();
-        world.expect("team", "a", ("Granted", "Success"));
-        assert_eq!(world.done[before..], [then], "{type_}");
-        assert!(world.secrets.values().all(|secret| secret.endpoint == "there"));
-        let again = world.run("team", "a").expect("it is looked at again");
-        assert_eq!(world.done.len(), before + 1, "written once");
-        assert!(again.as_second() <= world.store.now + 600);
+fn drift_check_updates_endpoint_in_secret() {
+    for (type_, secret_action) in [("Token", "mint 500"), ("OIDC", "describe")] {
+        let mut fixture = fixture_with_issuer(issuer(), json!(["Token", "OIDC"]));
+        request_access(&mut fixture, type_, "jane");
+        fixture.expect("team", "a", ("Granted", "Success"));
+        let before = fixture.actions.len();
+        fixture.endpoint = "moved".to_owned();
+        // Force a drift check. The token would be renewed (400 s) before the next regular one (600 s).
+        fixture.drift_checks.clear();
+        fixture.expect("team", "a", ("Granted", "Success"));
+        assert_eq!(fixture.actions[before..], [secret_action], "{type_}");
+        assert!(fixture.secrets.values().all(|secret| secret.endpoint == "moved"));
+        let requeue_at = fixture.run("team", "a").expect("a requeue time");
+        assert_eq!(fixture.actions.len(), before + 1, "written once");
+        assert!(requeue_at.as_second() <= fixture.store.now + 600);
     }
 }
 
 #[test]
-fn other_scopes_are_told_in_the_secret_and_stay_while_nobody_tells_them() {
-    let mut world = trusting(issuer(), json!(["OIDC"]));
-    ask(&mut world, "OIDC", "jane");
-    world.expect("team", "a", ("Granted", "Success"));
-    let mut provider = world.store.get("ClusterProvider", "", "local").expect("there").clone();
+fn updates_scopes_and_keeps_them_when_unpublished() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["OIDC"]));
+    request_access(&mut fixture, "OIDC", "jane");
+    fixture.expect("team", "a", ("Granted", "Success"));
+    let mut provider = fixture.store.get("ClusterProvider", "", "local").expect("exists").clone();
     provider["status"]["profiles"][0]["oidc"]["extraScopes"] = json!(["email", "groups"]);
-    world.store.put(provider);
-    world.expect("team", "a", ("Granted", "Success"));
-    let scopes = |world: &World| world.secrets.values().next().expect("there").extra_scopes.clone();
-    assert_eq!(scopes(&world), ["email", "groups"]);
-    withdraw(&mut world);
-    world.endpoint = "there".to_owned();
-    world.looks.clear();
-    world.expect("team", "a", ("Granted", "Success"));
-    assert_eq!(scopes(&world), ["email", "groups"]);
-    assert!(world.secrets.values().all(|secret| secret.endpoint == "there"));
+    fixture.store.put(provider);
+    fixture.expect("team", "a", ("Granted", "Success"));
+    let scopes = |fixture: &Fixture| fixture.secrets.values().next().expect("exists").extra_scopes.clone();
+    assert_eq!(scopes(&fixture), ["email", "groups"]);
+    withdraw(&mut fixture);
+    fixture.endpoint = "moved".to_owned();
+    fixture.drift_checks.clear();
+    fixture.expect("team", "a", ("Granted", "Success"));
+    assert_eq!(scopes(&fixture), ["email", "groups"]);
+    assert!(fixture.secrets.values().all(|secret| secret.endpoint == "moved"));
 }
 
-/// The profile is published no more.
-fn withdraw(world: &mut World) {
-    let mut provider = world.store.get("ClusterProvider", "", "local").expect("there").clone();
+/// Unpublishes the profile.
+fn withdraw(fixture: &mut Fixture) {
+    let mut provider = fixture.store.get("ClusterProvider", "", "local").expect("exists").clone();
     provider["status"]["profiles"] = json!([]);
-    world.store.put(provider);
+    fixture.store.put(provider);
 }
 
-fn edit(world: &mut World, generation: i64, spec: &Value) {
+fn edit(fixture: &mut Fixture, generation: i64, spec: &Value) {
     let patch = json!({"metadata": {"generation": generation}, "spec": spec});
-    world.store.edit("AccessRequest", "team", "a", &patch);
+    fixture.store.edit("AccessRequest", "team", "a", &patch);
 }
 
 #[test]
-fn while_its_profile_is_not_published_access_follows_its_spec_for_the_user_who_has_it() {
-    let at = |place: &str, verbs: &[&str]| json!({"namespace": place, "rules": pods(verbs)});
-    for (asked, expect) in [
-        (json!([at("x", &["list"])]), vec!["x list"]),
-        (json!([at("y", &["get"])]), vec!["y get"]),
-        (json!([at("x", &["get", "list", "watch"])]), vec!["x get", "x list", "x watch"]),
+fn applies_spec_changes_while_profile_is_unpublished() {
+    let permission = |namespace: &str, verbs: &[&str]| json!({"namespace": namespace, "rules": pods(verbs)});
+    for (requested, expect) in [
+        (json!([permission("x", &["list"])]), vec!["x list"]),
+        (json!([permission("y", &["get"])]), vec!["y get"]),
+        (json!([permission("x", &["get", "list", "watch"])]), vec!["x get", "x list", "x watch"]),
         (json!([]), vec![]),
     ] {
-        let mut world = trusting(issuer(), json!(["OIDC"]));
-        ask(&mut world, "OIDC", "jane");
-        edit(&mut world, 1, &json!({"permissions": [at("x", &["get", "list"])]}));
-        world.expect("team", "a", ("Granted", "Success"));
-        withdraw(&mut world);
-        edit(&mut world, 2, &json!({ "permissions": asked }));
-        let status = world.expect("team", "a", ("Granted", "Success"));
+        let mut fixture = fixture_with_issuer(issuer(), json!(["OIDC"]));
+        request_access(&mut fixture, "OIDC", "jane");
+        edit(&mut fixture, 1, &json!({"permissions": [permission("x", &["get", "list"])]}));
+        fixture.expect("team", "a", ("Granted", "Success"));
+        withdraw(&mut fixture);
+        edit(&mut fixture, 2, &json!({ "permissions": requested }));
+        let status = fixture.expect("team", "a", ("Granted", "Success"));
         assert_eq!(status["observedGeneration"], 2);
-        let uid = cluster_of(&world, "own")["uid"].as_str().expect("a UID").to_owned();
-        let rights: Vec<String> = world
+        let uid = cluster_of(&fixture, "own")["uid"].as_str().expect("a UID").to_owned();
+        let permissions: Vec<String> = fixture
             .effective(&uid)
             .into_iter()
-            .flat_map(|(place, rule)| rule.verbs.into_iter().map(move |verb| format!("{place} {verb}")))
+            .flat_map(|(namespace, rule)| rule.verbs.into_iter().map(move |verb| format!("{namespace} {verb}")))
             .collect();
-        assert_eq!(rights, expect, "{asked}");
-        let users = world.inside[&uid].values().filter_map(|object| object.get("subjects"));
-        assert!(users.into_iter().all(|subjects| subjects[0]["name"] == "oidc:jane"), "nobody else");
+        assert_eq!(permissions, expect, "{requested}");
+        let users = fixture.remote[&uid].values().filter_map(|object| object.get("subjects"));
+        assert!(users.into_iter().all(|subjects| subjects[0]["name"] == "oidc:jane"), "no other user is bound");
     }
 }
 
 #[test]
-fn another_type_of_which_nobody_knows_the_issuer_takes_away_what_there_was() {
-    let mut world = trusting(issuer(), json!(["Token", "OIDC"]));
-    ask(&mut world, "Token", "jane");
-    world.expect("team", "a", ("Granted", "Success"));
-    withdraw(&mut world);
-    edit(&mut world, 2, &json!({"type": "OIDC"}));
-    let status = world.expect("team", "a", ("Denied", "AccessTypeNotSupported"));
-    assert!(status.get("access").is_none() && world.secrets.is_empty(), "{status}");
-    let uid = cluster_of(&world, "own")["uid"].as_str().expect("a UID").to_owned();
-    let left: Vec<&str> =
-        world.inside[&uid].keys().map(|place| place.0.as_str()).filter(|kind| *kind != "Namespace").collect();
-    assert!(left.is_empty(), "{left:?}");
+fn switching_to_unknown_issuer_revokes_access() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["Token", "OIDC"]));
+    request_access(&mut fixture, "Token", "jane");
+    fixture.expect("team", "a", ("Granted", "Success"));
+    withdraw(&mut fixture);
+    edit(&mut fixture, 2, &json!({"type": "OIDC"}));
+    let status = fixture.expect("team", "a", ("Denied", "AccessTypeNotSupported"));
+    assert!(status.get("access").is_none() && fixture.secrets.is_empty(), "{status}");
+    let uid = cluster_of(&fixture, "own")["uid"].as_str().expect("a UID").to_owned();
+    let remaining: Vec<&str> =
+        fixture.remote[&uid].keys().map(|namespace| namespace.0.as_str()).filter(|kind| *kind != "Namespace").collect();
+    assert!(remaining.is_empty(), "{remaining:?}");
 }
 
 #[test]
-fn a_lost_status_says_nothing_of_a_cluster_that_does_not_answer() {
-    let mut world = trusting(issuer(), json!(["OIDC"]));
-    ask(&mut world, "OIDC", "jane");
-    world.expect("team", "a", ("Granted", "Success"));
-    withdraw(&mut world);
-    let uid = cluster_of(&world, "own")["uid"].as_str().expect("a UID").to_owned();
-    world.silent.insert(uid.clone());
-    edit(&mut world, 2, &json!({"permissions": []}));
-    let status = world.expect("team", "a", ("Granted", "Success"));
-    assert_eq!(status["observedGeneration"], 1, "what was granted, and not what nobody did");
-    world.store.edit("AccessRequest", "team", "a", &json!({"status": null}));
-    world.expect("team", "a", ("Pending", "NoAdminAccess"));
-    world.silent.clear();
-    let status = world.expect("team", "a", ("Granted", "Success"));
-    assert!(status["observedGeneration"] == 2 && world.effective(&uid).is_empty(), "{status}");
+fn does_not_report_unapplied_changes_as_granted() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["OIDC"]));
+    request_access(&mut fixture, "OIDC", "jane");
+    fixture.expect("team", "a", ("Granted", "Success"));
+    withdraw(&mut fixture);
+    let uid = cluster_of(&fixture, "own")["uid"].as_str().expect("a UID").to_owned();
+    fixture.unreachable.insert(uid.clone());
+    edit(&mut fixture, 2, &json!({"permissions": []}));
+    let status = fixture.expect("team", "a", ("Granted", "Success"));
+    assert_eq!(status["observedGeneration"], 1, "generation 2 was not applied");
+    fixture.store.edit("AccessRequest", "team", "a", &json!({"status": null}));
+    fixture.expect("team", "a", ("Pending", "NoAdminAccess"));
+    fixture.unreachable.clear();
+    let status = fixture.expect("team", "a", ("Granted", "Success"));
+    assert!(status["observedGeneration"] == 2 && fixture.effective(&uid).is_empty(), "{status}");
 }
 
 #[test]
-fn on_a_shared_cluster_a_tenant_has_identities_of_its_own_only() {
-    let mut world = trusting(issuer(), json!(["Token", "OIDC"]));
+fn denies_oidc_for_tenants_of_shared_clusters() {
+    let mut fixture = fixture_with_issuer(issuer(), json!(["Token", "OIDC"]));
     let spec = json!({"requestRef": {"name": "shared"}, "type": "OIDC", "requestedBy": {"username": "jane"},
         "permissions": [{"namespace": "foo-x", "rules": pods(&["get"])}]});
-    world.store.put(access("team", "a", spec));
-    let status = world.expect("team", "a", ("Denied", "AccessTypeNotSupported"));
+    fixture.store.put(access("team", "a", spec));
+    let status = fixture.expect("team", "a", ("Denied", "AccessTypeNotSupported"));
     assert!(status["message"].as_str().is_some_and(|text| text.contains("prefix")), "{status}");
 }
