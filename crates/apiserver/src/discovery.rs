@@ -10,8 +10,8 @@ use allotment_pki::token_digest;
 use base64::Engine;
 use bytes::Bytes;
 
+use crate::lru::Recent;
 use crate::negotiation::{self, Asked, Clause};
-use crate::recent::Recent;
 use crate::registry::{Kind, Registry, Version};
 
 /// The media type of the aggregated form.

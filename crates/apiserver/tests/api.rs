@@ -3,13 +3,13 @@
 
 mod disk;
 mod evictions;
+mod fixture;
+mod flow_control;
 mod hostile;
 mod kinds;
 mod openapi;
-mod shares;
 mod tenants;
 mod tokens;
-mod world;
 
 use std::io::Read as _;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Number, Value, parse};
 use allotment_store::conformance::noise;
 use allotment_store::{Faults, Store as _, Tenant};
+use fixture::{Reply, World};
 use http_body_util::BodyExt as _;
-use world::{Reply, World};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
@@ -63,10 +63,10 @@ async fn a_watch_from_before_the_history_is_told_so_in_a_frame() {
     world.store.compact(world.revision().await);
     let from = created.text(&["metadata", "resourceVersion"]).parse::<u64>().expect("a revision") - 1;
     let mut watch = world.watch(&format!("{CONFIG_MAPS}?watch=1&resourceVersion={from}")).await;
-    let frame = world::next(&mut watch).await.expect("a frame");
+    let frame = fixture::next(&mut watch).await.expect("a frame");
     assert_eq!(frame.at(&["type"]), Some(&Value::from("ERROR")));
     assert_eq!(frame.at(&["object", "code"]).and_then(Value::as_i64), Some(410));
-    assert!(world::next(&mut watch).await.is_none(), "the watch ends");
+    assert!(fixture::next(&mut watch).await.is_none(), "the watch ends");
 }
 
 #[tokio::test]
@@ -342,10 +342,10 @@ async fn a_watch_list_from_a_version_to_come_ends_with_an_event() {
     let to_come = world.revision().await.0 + 1_000;
     let query = format!("watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&resourceVersion={to_come}");
     let mut watch = world.watch(&format!("{CONFIG_MAPS}?{query}&allowWatchBookmarks=true")).await;
-    let frame = world::next(&mut watch).await.expect("a frame");
+    let frame = fixture::next(&mut watch).await.expect("a frame");
     assert_eq!(frame.at(&["type"]), Some(&Value::from("ERROR")));
     assert_eq!(frame.at(&["object", "code"]).and_then(Value::as_i64), Some(504));
-    assert!(world::next(&mut watch).await.is_none(), "the watch ends");
+    assert!(fixture::next(&mut watch).await.is_none(), "the watch ends");
 }
 
 #[tokio::test]
@@ -412,7 +412,7 @@ async fn a_watch_sees_objects_come_into_and_go_out_of_its_selection() {
     }
     let mut seen = Vec::new();
     for _ in 0..2 {
-        let frame = world::next(&mut watch).await.expect("a frame");
+        let frame = fixture::next(&mut watch).await.expect("a frame");
         let text = |path: &[&str]| frame.at(path).and_then(Value::as_str).unwrap_or_default().to_owned();
         seen.push((text(&["type"]), text(&["object", "metadata", "labels", "color"])));
     }
@@ -432,19 +432,19 @@ async fn a_watch_that_is_not_read_is_dropped_by_the_history_and_nobody_else_feel
     let text = |number: usize| format!("{number} {}", noise(100_000, 1));
     for number in 0..UPDATES {
         world.patch(&format!("{CONFIG_MAPS}/a"), &json!({"data": {"text": (text(number))}})).await;
-        let event = world::next(&mut quick).await.expect("goes on");
+        let event = fixture::next(&mut quick).await.expect("goes on");
         assert_eq!(event.at(&["object", "data", "text"]), Some(&Value::from(text(number))));
     }
     let mut seen = 0;
     let end = loop {
-        let event = world::next(&mut slow).await.expect("an error before the end");
+        let event = fixture::next(&mut slow).await.expect("an error before the end");
         match event.at(&["type"]).and_then(Value::as_str) {
             Some("MODIFIED") => seen += 1,
             _ => break event,
         }
     };
     assert_eq!(end.at(&["object", "code"]).and_then(Value::as_i64), Some(410), "{end}");
-    assert!(world::next(&mut slow).await.is_none(), "the watch ends");
+    assert!(fixture::next(&mut slow).await.is_none(), "the watch ends");
     assert_eq!(seen, 0, "nothing was kept for it");
 }
 
@@ -473,7 +473,7 @@ async fn large_objects_that_are_held_packed_are_shown_as_all_others() {
         assert_eq!(items.iter().map(shown).collect::<Vec<_>>(), wanted, "{query}");
         let mut watch = world.watch(&format!("{CONFIG_MAPS}?watch=1&resourceVersion={from}&{query}")).await;
         for text in &wanted {
-            let event = world::next(&mut watch).await.expect("goes on");
+            let event = fixture::next(&mut watch).await.expect("goes on");
             assert_eq!(event.get("object").map(shown).as_ref(), Some(text), "{query}");
         }
     }
@@ -482,7 +482,7 @@ async fn large_objects_that_are_held_packed_are_shown_as_all_others() {
     let mut watch = world.watch(&path).await;
     let small = json!({"metadata": {"labels": {"of": null}}, "data": {"text": "small"}});
     let changed = world.patch(&format!("{CONFIG_MAPS}/a"), &small).await.body;
-    let event = world::next(&mut watch).await.expect("goes on");
+    let event = fixture::next(&mut watch).await.expect("goes on");
     let object = event.get("object").expect("an object");
     assert_eq!((event.at(&["type"]), shown(object)), (Some(&Value::from("DELETED")), wanted[0].clone()));
     let revision = ["metadata", "resourceVersion"];

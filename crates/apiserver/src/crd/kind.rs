@@ -12,7 +12,7 @@ use allotment_pki::token_digest;
 use allotment_store::Entry;
 use base64::Engine;
 
-use super::scaled;
+use super::scale;
 use super::schema::{CustomSchema, Source};
 use super::spec::{self, VersionSpec};
 use super::status::is_terminating;
@@ -72,7 +72,7 @@ impl Strategy for CustomStrategy {
     fn validate(&self, operation: Operation<'_>, object: &Map) -> Vec<FieldError> {
         let api_version = spec::text(object, "apiVersion");
         let Some((_, scale)) = self.scales.iter().find(|(have, _)| have == api_version) else { return Vec::new() };
-        scaled::check(scale, matches!(operation, Operation::Update { subresource: "status", .. }), object)
+        scale::check(scale, matches!(operation, Operation::Update { subresource: "status", .. }), object)
     }
 
     fn prepare(&self, operation: Operation<'_>, object: &mut Map) {

@@ -2,20 +2,20 @@
 //! registry that it makes. All pure; writing definitions, deleting instances and keeping the registry are
 //! left to the server.
 
-mod definition;
 mod kind;
-mod scaled;
+mod scale;
 mod schema;
 mod spec;
 mod status;
+mod strategy;
 #[cfg(test)]
 mod tests;
 mod validation;
 
-pub use definition::DefinitionStrategy;
 pub use kind::{CustomStrategy, kind_from_definition};
 pub use status::{
     CLEANUP_FINALIZER, NamesInUse, begin_deletion, establish, finish_deletion, is_established, is_terminating,
     note_deletion,
 };
 pub(crate) use status::{forget_observed, wants_names};
+pub use strategy::DefinitionStrategy;

@@ -4,9 +4,9 @@
 //! its messages: `spec.validation.openAPIV3Schema` is the schema that all versions share.
 
 mod columns;
+mod go_format;
 mod names;
 mod selectable;
-mod shown;
 mod versions;
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};

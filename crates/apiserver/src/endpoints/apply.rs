@@ -9,8 +9,8 @@ use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_machinery::schema::normalise_numbers;
 use allotment_machinery::yaml;
 
+use super::managed_fields::{self, KindVersions};
 use super::options::{FieldValidation, WriteOptions};
-use super::ownership::{self, KindVersions};
 use super::store::{self, about};
 use super::update::{ATTEMPTS, MODIFIED, Revision, replace_owned};
 use super::{Call, Reply, create, decode, metadata};
@@ -62,7 +62,7 @@ impl Configuration {
 
     /// Who owns what is not for the configuration to say.
     pub(super) fn check_unmanaged(&mut self) -> Result<(), ApiError> {
-        match ownership::take_entries(&mut self.object) {
+        match managed_fields::take_entries(&mut self.object) {
             Some(Value::Array(_)) => Err(ApiError::bad_request("metadata.managedFields must be nil")),
             _ => Ok(()),
         }
@@ -144,13 +144,13 @@ pub(super) async fn apply(call: &Call<'_>) -> Result<Reply, ApiError> {
 /// What applying makes of an object, or of none, with its owners, brought into shape.
 fn applied(call: &Call<'_>, config: &Configuration, old: Option<&Map>, force: bool) -> Result<Map, ApiError> {
     let Call { cx, row, .. } = call;
-    let empty = ownership::empty_object(row);
+    let empty = managed_fields::empty_object(row);
     let mut live = old.unwrap_or(&empty).clone();
-    let entries = ownership::take_entries(&mut live);
+    let entries = managed_fields::take_entries(&mut live);
     let managers = Managers::decode(entries.as_ref())
         .map_err(|error| failed(format!("failed to decode managed fields: {error}")))?;
-    let (versions, api_version, now) = (KindVersions::new(cx, row), row.api_version(), ownership::now(cx));
-    let writer = ownership::writer(cx, &versions as &dyn Versions, &api_version, &now);
+    let (versions, api_version, now) = (KindVersions::new(cx, row), row.api_version(), managed_fields::now(cx));
+    let writer = managed_fields::writer(cx, &versions as &dyn Versions, &api_version, &now);
     let done = writer.apply(&live, &empty, &config.object, managers, force).map_err(refused)?;
     let Applied { mut object, changed, managers } = done;
     if changed {

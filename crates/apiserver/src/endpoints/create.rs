@@ -11,7 +11,7 @@ use super::admission::{Admission, check_namespace};
 use super::metadata::{drop_repeated_owners, drop_self_link, format_time};
 use super::options::WriteOptions;
 use super::store::{self, Refused, about};
-use super::{Call, Reply, decode, definitions, ownership, pods, services};
+use super::{Call, Reply, crds, decode, managed_fields, pods, services};
 use crate::auth::{self, Attributes, Decision, check_escalation};
 use crate::registry::{Operation, Row};
 use crate::request::RequestInfo;
@@ -49,7 +49,7 @@ pub(super) fn own(cx: &Context, row: &Row, object: &mut Map) {
             metadata.remove(field);
         }
     }
-    ownership::own_created(cx, row, object);
+    managed_fields::own_created(cx, row, object);
     row.version().schema.settle_numbers(object);
 }
 
@@ -200,7 +200,7 @@ async fn attempt(admission: &Admission<'_>, mut object: Map, dry_run: bool) -> R
     row.kind.strategy.canonicalise(&mut object);
     pods::check_overhead(cx, row, &object).await?;
     let mut object = admission.validate(object, None).await?;
-    let _turn = definitions::before_write(cx, row, &mut object).await?;
+    let _turn = crds::before_write(cx, row, &mut object).await?;
     let encoded = if dry_run { store::encode(row, &object) } else { store::encode_to_write(row, &mut object) }?;
     let name = metadata_str(&object, "name").unwrap_or_default();
     let key = store::key(cx, row, metadata_str(&object, "namespace").unwrap_or_default(), name);
@@ -210,11 +210,11 @@ async fn attempt(admission: &Admission<'_>, mut object: Map, dry_run: bool) -> R
     if dry_run {
         return match store::find(cx, &key).await? {
             Some(current) => Err(Taken::Yes(already_exists(row, &object, Some(&current.body())))),
-            None => Ok(definitions::as_created(row, unstored(&object, encoded)?)?),
+            None => Ok(crds::as_created(row, unstored(&object, encoded)?)?),
         };
     }
     match store::put(cx, key, Expect::Absent, encoded).await {
-        Ok(entry) => Ok(definitions::as_created(row, entry.body().into_owned())?),
+        Ok(entry) => Ok(crds::as_created(row, entry.body().into_owned())?),
         Err(Refused::Conflict(current)) => {
             let current = current.as_ref().map(|entry| entry.body());
             Err(Taken::Yes(already_exists(row, &object, current.as_ref().map(|body| &***body))))

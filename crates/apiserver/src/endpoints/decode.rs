@@ -9,7 +9,7 @@ use allotment_machinery::yaml;
 use bytes::Bytes;
 
 use super::options::FieldValidation;
-use super::{metadata, order};
+use super::{field_order, metadata};
 use crate::builtin;
 use crate::negotiation::BodyMedia;
 use crate::protobuf;
@@ -138,7 +138,7 @@ fn sort_as_they_stand(body: &[u8], complaints: &mut [String]) {
         (again, complaint.split_once('"').map_or("", |(_, rest)| rest.trim_end_matches('"')).to_owned())
     };
     let paths: Vec<String> = complaints.iter().map(|complaint| path_of(complaint).1).collect();
-    let places = order::places(body, paths.iter().map(String::as_str));
+    let places = field_order::places(body, paths.iter().map(String::as_str));
     complaints.sort_by_cached_key(|complaint| {
         let (again, path) = path_of(complaint);
         places.get(path.as_str()).map_or(usize::MAX, |places| if again { places.second } else { places.first })

@@ -15,7 +15,7 @@ use super::metadata::format_time;
 use super::options::{DeleteOptions, ListOptions, Propagation};
 use super::store::{self, Refused, about};
 use super::update::ATTEMPTS;
-use super::{Call, Reply, decode, definitions};
+use super::{Call, Reply, crds, decode};
 use crate::negotiation::BodyMedia;
 use crate::registry::Row;
 use crate::server::{AdmissionOperation, Context};
@@ -207,7 +207,7 @@ async fn attempt(
     let key = current.key(&cx.tenant.tenant);
     let propagation = options.propagation.or_else(|| unasked(row, &object));
     set_finalizers(&mut object, propagation);
-    definitions::before_deletion(cx, row, &mut object);
+    crds::before_deletion(cx, row, &mut object);
     let uid = metadata_str(&object, "uid").unwrap_or_default().to_owned();
     let finalizers = object.get("metadata").and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
     if finalizers.unwrap_or_default().is_empty() && !row.kind.strategy.holds_deletion(&object) {

@@ -2,16 +2,16 @@
 
 mod admission;
 mod apply;
+mod crds;
 mod create;
 mod decode;
-mod definitions;
 mod delete;
+mod field_order;
 mod get;
 mod list;
+mod managed_fields;
 pub(crate) mod metadata;
 mod options;
-mod order;
-mod ownership;
 mod patch;
 pub(crate) mod pods;
 pub(crate) mod render;
@@ -37,8 +37,8 @@ use crate::status::ApiError;
 
 pub(crate) use delete::delete_entry;
 pub(crate) use list::ListPage;
+pub(crate) use managed_fields::manager_name;
 pub(crate) use options::Propagation;
-pub(crate) use ownership::manager_name;
 pub(crate) use pods::await_account;
 pub(crate) use route::negotiate;
 pub(crate) use store::api_error;

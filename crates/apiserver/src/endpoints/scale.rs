@@ -15,7 +15,7 @@ use super::get::check_revision;
 use super::options::WriteOptions;
 use super::store::{self, about};
 use super::update::{ATTEMPTS, Revision, check_uid, replace_owned};
-use super::{Call, Reply, decode, metadata, ownership, patch};
+use super::{Call, Reply, decode, managed_fields, metadata, patch};
 use crate::builtin;
 use crate::negotiation::BodyMedia;
 use crate::registry::{Row, Scale};
@@ -99,7 +99,7 @@ enum Change {
 fn scaled(call: &Call<'_>, scale: &Scale, old: &Map, change: &Change) -> Result<Map, ApiError> {
     let Call { cx, row, .. } = call;
     let mut object = old.clone();
-    let entries = ownership::take_entries(&mut object);
+    let entries = managed_fields::take_entries(&mut object);
     let managers = Managers::decode(entries.as_ref()).unwrap_or_default();
     let paths = replicas_paths(row);
     let of_scale = paths.to_scale(&managers);
@@ -110,8 +110,8 @@ fn scaled(call: &Call<'_>, scale: &Scale, old: &Map, change: &Change) -> Result<
         spec.insert("replicas", NO_REPLICAS);
     }
     let live = live.as_object().cloned().unwrap_or_default();
-    let (versions, now) = (ScaleVersions(builtin::scale_schema()), ownership::now(cx));
-    let writer = ownership::writer(cx, &versions, SCALE_VERSION, &now);
+    let (versions, now) = (ScaleVersions(builtin::scale_schema()), managed_fields::now(cx));
+    let writer = managed_fields::writer(cx, &versions, SCALE_VERSION, &now);
     let (wanted, of_scale) = match change {
         Change::Apply(config, force) => {
             let done = writer.apply(&live, &empty_scale(), &config.object, of_scale, *force).map_err(refused)?;

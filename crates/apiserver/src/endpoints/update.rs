@@ -11,10 +11,10 @@ use allotment_store::{Entry, Expect, Key};
 use bytes::Bytes;
 
 use super::admission::{Admission, Turns};
-use super::definitions::Turn;
+use super::crds::Turn;
 use super::options::WriteOptions;
 use super::store::{self, Refused, about};
-use super::{Call, Reply, create, decode, definitions, metadata, ownership, services};
+use super::{Call, Reply, crds, create, decode, managed_fields, metadata, services};
 use crate::auth::check_escalation;
 use crate::registry::{Operation, Row};
 use crate::server::{AdmissionOperation, Context, Held};
@@ -43,7 +43,7 @@ pub(super) async fn update(call: &Call<'_>) -> Result<Reply, ApiError> {
                     metadata.remove("resourceVersion");
                 }
                 // Unlike a POST, it may say that the object is being deleted.
-                ownership::own_created(cx, row, &mut object);
+                managed_fields::own_created(cx, row, &mut object);
                 let body = create::store_new(cx, row, object, options.dry_run).await?;
                 return Ok(Reply::Object { code: 201, body });
             }
@@ -181,8 +181,8 @@ pub(super) async fn replace(
     revision: Revision,
 ) -> Result<Bytes, Raced> {
     let mut old = store::object_of(row, &current.body())?;
-    let entries = ownership::take_entries(&mut old);
-    ownership::own_updated(cx, row, &old, entries.as_ref(), &mut object);
+    let entries = managed_fields::take_entries(&mut old);
+    managed_fields::own_updated(cx, row, &old, entries.as_ref(), &mut object);
     let options = WriteOptions { retyped: row.version().schema.settle_numbers(&mut object), ..options };
     if let (Some(metadata), Some(entries)) = (metadata_mut(&mut old), entries) {
         metadata.insert("managedFields", entries);
@@ -277,9 +277,9 @@ async fn prepared(
         cx.warn(text);
     }
     row.kind.strategy.canonicalise(&mut object);
-    ownership::keep_times(old, &mut object);
+    managed_fields::keep_times(old, &mut object);
     let mut object = admission.validate(object, Some(before)).await?;
-    let turn = definitions::before_write(cx, row, &mut object).await?;
+    let turn = crds::before_write(cx, row, &mut object).await?;
     Ok((object, held, (turns, turn)))
 }
 
@@ -287,7 +287,7 @@ async fn prepared(
 fn with_status_of(row: &Row, old: &Map, mut new: Map) -> Map {
     let keeps_metadata = row.kind.custom || row.kind.strategy.status_keeps_metadata();
     let members: &[&str] = if keeps_metadata { &["status"] } else { &["metadata", "status"] };
-    let entries = ownership::take_entries(&mut new);
+    let entries = managed_fields::take_entries(&mut new);
     // What is replaced may be nearly all of it, and is not copied before.
     let kept = old.iter().filter(|(name, _)| !members.contains(name));
     let mut object: Map = kept.map(|(name, value)| (name.to_owned(), value.clone())).collect();

@@ -4,10 +4,10 @@
 //! time for a handshake, for a request's head, for an idle connection, for a reply that nobody reads. When all
 //! connections are taken, those whose client nobody knows go first ([`places`]).
 
+mod connection;
 mod limits;
-mod patience;
-mod places;
-mod visit;
+mod slots;
+mod write_timeout;
 
 use std::convert::Infallible;
 use std::io;
@@ -36,12 +36,12 @@ use crate::body::ResponseBody;
 use crate::service::{ApiService, ConnectionTenant};
 use crate::tls::Peer;
 
+pub use connection::Visit;
 pub use limits::Limits;
-pub use visit::Visit;
 
-use patience::Patience;
-use places::{Places, Seat};
-use visit::{Reply, Standing, Verdict};
+use connection::{Reply, Standing, Verdict};
+use slots::{Places, Seat};
+use write_timeout::Patience;
 
 /// Streams that a client may open and reset before they were looked at (CVE-2023-44487).
 const MAX_PENDING_RESETS: usize = 32;

@@ -10,7 +10,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
 use super::document::{Document, Encoding};
-use crate::recent::Recent;
+use crate::lru::Recent;
 
 /// Cache capacity in bytes: about ten times the documents of a tenant without CRDs. It limits memory use even if
 /// thousands of tenants have distinct documents.

@@ -1,13 +1,13 @@
 //! The server's shared state: store, clock, tenants, admission chain, readiness.
 
 mod admission;
-mod claims;
+mod cache_sync;
 mod context;
-mod follow;
-mod shares;
+mod flow_control;
+mod service_allocator;
 mod template;
 mod tenant;
-mod turns;
+mod tenant_locks;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,17 +23,17 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use admission::{AdmissionOperation, AdmissionRequest, AdmissionTurn, InProcessAdmission};
-pub(crate) use claims::{Claims, Held, Outcome};
 pub use context::Context;
-pub(crate) use shares::Share;
-use shares::Shares;
+pub(crate) use flow_control::Share;
+use flow_control::Shares;
+pub(crate) use service_allocator::{Claims, Held, Outcome};
 pub use template::bootstrap_template;
 pub use tenant::{TenantConfig, TenantState};
 
 use crate::auth::{Aggregation, run_aggregation};
+use crate::controllers;
 use crate::discovery;
 use crate::health::ReadinessCheck;
-use crate::loops;
 use crate::metrics::Metrics;
 use crate::openapi::Documents;
 use crate::registry::Registry;
@@ -84,7 +84,7 @@ impl WeakApiServer {
 struct Shared {
     config: ServerConfig,
     tenants: RwLock<BTreeMap<Tenant, Arc<TenantState>>>,
-    turns: turns::Turns,
+    turns: tenant_locks::Turns,
     shares: Shares,
     long_replies: Shares,
     tasks: TaskTracker,
@@ -92,7 +92,7 @@ struct Shared {
     /// Cancelled once a part broke that everything depends on, and which.
     broken: CancellationToken,
     broke: OnceLock<&'static str>,
-    followed: follow::Followed,
+    followed: cache_sync::Followed,
     /// Schemas of all tenants' definitions: equal ones are kept once.
     interner: Arc<Interner>,
     metrics: Metrics,
@@ -117,14 +117,14 @@ impl ApiServer {
             shared: Arc::new(Shared {
                 config,
                 tenants: RwLock::default(),
-                turns: turns::Turns::default(),
+                turns: tenant_locks::Turns::default(),
                 shares: Shares::default(),
                 long_replies: Shares::of_long_replies(),
                 tasks: TaskTracker::new(),
                 stop: CancellationToken::new(),
                 broken: CancellationToken::new(),
                 broke: OnceLock::new(),
-                followed: follow::Followed::default(),
+                followed: cache_sync::Followed::default(),
                 interner: Arc::default(),
                 metrics: Metrics::default(),
                 aggregation: Aggregation::default(),
@@ -134,7 +134,7 @@ impl ApiServer {
         };
         server.spawn_part("what follows the store", server.clone().follow());
         server.spawn_part("what aggregates roles", run_aggregation(server.clone()));
-        server.spawn_part("the loops of the tenants", loops::run(server.clone()));
+        server.spawn_part("the loops of the tenants", controllers::run(server.clone()));
         server
     }
 

@@ -11,8 +11,8 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::claims::Claims;
-use super::shares::WATCHES;
+use super::flow_control::WATCHES;
+use super::service_allocator::Claims;
 use crate::auth::{Access, AccessConfig};
 use crate::registry::Registry;
 

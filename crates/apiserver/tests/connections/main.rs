@@ -2,12 +2,12 @@
 //!
 //! A program of its own, whose tests run one after another: some judge by the memory of the process.
 
+#[path = "../fixture/env.rs"]
+mod env;
 mod floods;
-mod held;
 mod http2;
 mod memory;
-#[path = "../world/seams.rs"]
-mod seams;
+mod slow_clients;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
-use seams::{Counter, Still};
+use env::{Counter, Still};
 
 /// How long anything may take.
 const PATIENCE: Duration = Duration::from_secs(20);

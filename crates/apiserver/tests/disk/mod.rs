@@ -8,7 +8,7 @@ use allotment_machinery::json::Value;
 use allotment_store::{Disk, DiskFaults, Embedded, Options};
 use http_body_util::BodyExt as _;
 
-use crate::world::{self, Reply, World};
+use crate::fixture::{self, Reply, World};
 use crate::{CONFIG_MAPS, config_map};
 
 /// A server over a simulated disk.
@@ -77,7 +77,7 @@ async fn check_failure(faults: impl FnOnce(&Disk) -> DiskFaults, code: u16, reas
     assert_eq!((read.code, read.text(&["data", "text"]).as_str()), (200, "as it was"));
     assert_eq!(world.get(CONFIG_MAPS).await.code, 200, "lists go on");
     let mut watch = world.watch(&format!("{CONFIG_MAPS}?watch=1&resourceVersion=0")).await;
-    let frame = world::next(&mut watch).await.expect("watches go on");
+    let frame = fixture::next(&mut watch).await.expect("watches go on");
     assert_eq!(frame.at(&["type"]), Some(&Value::from("ADDED")));
     for absent in ["first", "later"] {
         assert_eq!(world.get(&format!("{CONFIG_MAPS}/{absent}")).await.code, 404, "{absent} is not there");

@@ -10,7 +10,7 @@ use allotment_store::{
     WatchScope, Write,
 };
 
-use crate::world::World;
+use crate::fixture::World;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const BUDGET: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/b";

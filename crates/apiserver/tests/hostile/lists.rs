@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use allotment_machinery::json::Value;
 use http_body_util::BodyExt as _;
 
-use crate::world::World;
+use crate::fixture::World;
 
 /// How long a list is, in bytes: what a body holds. Less of it in builds that are not optimised, which still is some
 /// ten thousand elements, of which each two would be looked at for far longer than an answer may take.

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Request};
 use http_body_util::{BodyExt as _, Full};
 
+use super::fixture::World;
 use super::tokens;
-use super::world::World;
 
 /// The stack that all of it has to do with, in bytes: frames of builds that are not optimised are several times
 /// as large.

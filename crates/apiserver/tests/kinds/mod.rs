@@ -7,7 +7,7 @@ use std::path::Path;
 use allotment_machinery::json;
 use allotment_machinery::json::{Value, parse};
 
-use crate::world::World;
+use crate::fixture::World;
 
 /// Members that the server gives: any value of the right form does.
 const GIVEN: [&str; 5] = ["clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort", "lastPhaseTransitionTime"];

@@ -7,7 +7,7 @@ use allotment_machinery::json::{Map, Value, parse};
 use http::HeaderMap;
 use http_body_util::BodyExt as _;
 
-use crate::world::World;
+use crate::fixture::World;
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 

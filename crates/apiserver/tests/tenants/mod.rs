@@ -12,7 +12,7 @@ use http::Request;
 use http_body_util::{BodyExt as _, Full};
 use rustls::pki_types::CertificateDer;
 
-use super::world::{Reply, World, next};
+use super::fixture::{Reply, World, next};
 
 /// Stands in the name of everything that the other tenant has.
 const MARK: &str = "onlyhere";

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::Request;
 use http_body_util::Full;
 
-use super::world::{Reply, World};
+use super::fixture::{Reply, World};
 
 const ROOT: &str = "/clusters/a";
 

@@ -1,7 +1,7 @@
 //! Being taken for somebody else, and whether the one who asks may.
 
+mod headers;
 mod mode;
-mod wanted;
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ pub(crate) async fn impersonate(
     parts: &Parts,
     info: &RequestInfo,
 ) -> Result<Arc<UserInfo>, ApiError> {
-    let Some(wanted) = wanted::wanted_user(&parts.headers)? else { return Ok(user) };
+    let Some(wanted) = headers::wanted_user(&parts.headers)? else { return Ok(user) };
     let remembered = &tenant.access.impersonated;
     let last = remembered.get(&user.name);
     let mut refused = None;

@@ -5,7 +5,7 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names::dns1035_label;
 use allotment_machinery::schema::{Schema, read_structural};
 
-use super::{columns, selectable, shown};
+use super::{columns, go_format, selectable};
 use crate::crd::spec::{self, VersionSpec};
 
 /// Checks `spec.versions` of a definition whose `spec` is at `path`.
@@ -24,7 +24,7 @@ pub(super) fn check(definition: &Map, path: &Path, errors: &mut Vec<FieldError>)
             errors.push(FieldError::required(&path.child("schema").child("openAPIV3Schema"), ""));
         }
     }
-    let shown = || shown::versions(&versions, |part| is_shared(&versions, part));
+    let shown = || go_format::versions(&versions, |part| is_shared(&versions, part));
     let unique = (1..versions.len()).all(|at| versions[..at].iter().all(|other| other.name() != versions[at].name()));
     if !unique {
         errors.push(FieldError::invalid(&versions_path, shown(), "must contain unique version names"));
@@ -147,7 +147,7 @@ fn check_root(schema: &Value, path: &Path) -> Option<FieldError> {
             "only [{}] fields are allowed at the root of the schema if the status subresource is enabled",
             names.join(" ")
         );
-        FieldError::invalid(path, shown::schema(schema), detail)
+        FieldError::invalid(path, go_format::schema(schema), detail)
     })
 }
 

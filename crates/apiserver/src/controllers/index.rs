@@ -9,7 +9,7 @@ use allotment_store::{Entry, Event, EventKind, Resource, Tenant};
 
 use super::defaults::{DEFAULT_ACCOUNT, ROOT_CERTIFICATES};
 use super::graph::{self, Graph, Place};
-use super::published;
+use super::kubernetes_service;
 use super::queue::Work;
 use super::token_secrets::{self, annotation_of};
 
@@ -155,7 +155,7 @@ impl Objects {
             }
             // Others are free to change it; where it leads is looked at again when the server starts.
             ("services" | "endpoints" | "endpointslices.discovery.k8s.io", None)
-                if **name == *published::NAME && *entry.namespace == *published::NAMESPACE =>
+                if **name == *kubernetes_service::NAME && *entry.namespace == *kubernetes_service::NAMESPACE =>
             {
                 work.push(Work::Defaults(Arc::clone(&entry.namespace)));
             }

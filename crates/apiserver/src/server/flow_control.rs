@@ -23,7 +23,7 @@ use std::time::Duration;
 use allotment_store::Tenant;
 use tokio::sync::oneshot;
 
-use crate::rounds::Rounds;
+use crate::round_robin::Rounds;
 use crate::status::ApiError;
 
 /// The bounds that [`Shares`] keeps.

@@ -8,7 +8,7 @@ use allotment_store::Tenant;
 use tokio::time::Instant;
 
 use super::graph::Place;
-use crate::rounds::Rounds;
+use crate::round_robin::Rounds;
 
 /// The wait after the first failure; doubled by each further one.
 const FIRST_DELAY: Duration = Duration::from_millis(20);

@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::FAREWELL_TIMEOUT;
+use super::connection::{Standing, Visit};
 use super::limits::Limits;
-use super::visit::{Standing, Visit};
 
 /// How often to look for somebody to go while nobody can.
 const LOOK_PERIOD: Duration = Duration::from_millis(100);

@@ -14,7 +14,7 @@ use http::Request;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::world::World;
+use crate::fixture::World;
 use crate::{CONFIG_MAPS, config_map};
 
 /// How many requests are served at once, and how many of them may be one tenant's.

@@ -13,14 +13,14 @@
 //! - A piece of work that panics is one that failed. The index is changed by the task that follows the store alone, whose panic ends
 //!   the process.
 
-mod collector;
+mod crds;
 mod defaults;
-mod definitions;
+mod garbage_collector;
 mod graph;
 mod index;
+mod kubernetes_service;
 mod namespaces;
 mod objects;
-mod published;
 mod queue;
 #[cfg(test)]
 mod tests;
@@ -193,11 +193,11 @@ async fn do_work(server: &ApiServer, known: &Known, item: &Item) -> Result<(), F
         match &item.work {
             Work::Defaults(namespace) => defaults::ensure(&objects, namespace).await,
             Work::Namespace(namespace) => namespaces::empty(&objects, namespace).await,
-            Work::Definition(name) => definitions::clean_up(&objects, name).await,
-            Work::Names(group) => definitions::give_names(&objects, group).await,
+            Work::Definition(name) => crds::clean_up(&objects, name).await,
+            Work::Names(group) => crds::give_names(&objects, group).await,
             Work::TokenSecret(place) => token_secrets::ensure(&objects, place).await,
-            Work::Dependent(place) => collector::check_dependent(&objects, known, place).await,
-            Work::Owner(place) => collector::release_owner(&objects, known, place).await,
+            Work::Dependent(place) => garbage_collector::check_dependent(&objects, known, place).await,
+            Work::Owner(place) => garbage_collector::release_owner(&objects, known, place).await,
         }
     };
     tenant.within(work).await.unwrap_or(Err(Failure::NotServed))

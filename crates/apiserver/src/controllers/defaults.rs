@@ -9,8 +9,8 @@ use allotment_machinery::object::metadata_mut;
 use allotment_store::Resource;
 
 use super::graph::Place;
+use super::kubernetes_service;
 use super::objects::{Failure, Objects};
-use super::published;
 
 /// The account that is there without being asked for.
 pub(super) const DEFAULT_ACCOUNT: &str = "default";
@@ -32,8 +32,8 @@ pub(super) async fn ensure(objects: &Objects, namespace: &Arc<str>) -> Result<()
         Some(found) if !found.is_deleting() => {}
         _ => return Ok(()),
     }
-    if **namespace == *published::NAMESPACE {
-        published::ensure(objects).await?;
+    if **namespace == *kubernetes_service::NAMESPACE {
+        kubernetes_service::ensure(objects).await?;
     }
     let account = place("serviceaccounts", namespace, DEFAULT_ACCOUNT);
     if objects.get(&account).await?.is_none() {
