@@ -1,9 +1,10 @@
-//! How long an empty logical cluster takes to begin, and what it costs in memory, without anything that asks for
-//! it: `cargo run --release -p allotment-apiserver --example tenants -- 1000`. Writes into a temporary folder, with
-//! a sync for each.
+//! Measures the creation latency and memory cost of empty logical clusters, without the platform's controllers.
+//!
+//! Run it with `cargo run --release -p allotment-apiserver --example tenants -- 1000`. It writes to a temporary
+//! directory and syncs once per cluster.
 
-#![expect(clippy::print_stdout, reason = "its output is the report")]
-#![expect(clippy::disallowed_methods, reason = "it measures real time, with real randomness")]
+#![expect(clippy::print_stdout, reason = "the report goes to stdout")]
+#![expect(clippy::disallowed_methods, reason = "the benchmark uses the system clock and random source")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -35,8 +36,8 @@ impl Entropy for Random {
     }
 }
 
-/// Resident memory in KiB.
-fn resident() -> Option<u64> {
+/// Returns the resident set size in KiB.
+fn resident_kib() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find(|line| line.starts_with("VmRSS:"))?.split_whitespace().nth(1)?.parse().ok()
 }
@@ -44,8 +45,8 @@ fn resident() -> Option<u64> {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let count: usize = std::env::args().nth(1).map_or(Ok(1000), |count| count.parse())?;
-    let dir = std::env::temp_dir().join(format!("allot-tenants-{}", std::process::id()));
-    let store: Arc<dyn Store> = Arc::new(Embedded::open(&dir, Options::default()).await?);
+    let dir = tempfile::Builder::new().prefix("allot-tenants-").tempdir()?;
+    let store: Arc<dyn Store> = Arc::new(Embedded::open(dir.path(), Options::default()).await?);
     let server = ApiServer::start(ServerConfig {
         store: Arc::clone(&store),
         clock: Arc::new(WallClock),
@@ -55,7 +56,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         readiness: Vec::new(),
     });
     let template = Arc::new(bootstrap_template(WallClock.now()));
-    let before = resident().unwrap_or_default();
+    let before = resident_kib().unwrap_or_default();
     let mut times: Vec<Duration> = Vec::new();
     for number in 0..count {
         let config = TenantConfig {
@@ -66,11 +67,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             access: AccessConfig::default(),
             template: Arc::clone(&template),
         };
-        let begun = Instant::now();
+        let start = Instant::now();
         server.ensure_tenant(config).await.map_err(|error| error.message)?;
-        times.push(begun.elapsed());
+        times.push(start.elapsed());
     }
-    // The loops give each its accounts and certificates.
+    // Wait for the built-in controllers to create the default ServiceAccounts and root CA ConfigMaps.
     let last = Tenant::logical(&format!("t{}", count.saturating_sub(1)));
     let accounts = |counts: Vec<(Resource, usize)>| {
         counts.iter().any(|(resource, count)| resource.as_str() == "serviceaccounts" && *count == 4)
@@ -78,15 +79,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     while !accounts(store.resources(&last).await?) {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    for (what, part) in
+    for (label, part) in
         [("first", &mut times.clone()[..count.min(100)]), ("last", &mut times[count.saturating_sub(100)..])]
     {
         part.sort();
-        println!("the {what} {}: p50 {:.2?}, max {:.2?}", part.len(), part[part.len() / 2], part[part.len() - 1]);
+        println!("the {label} {}: p50 {:.2?}, max {:.2?}", part.len(), part[part.len() / 2], part[part.len() - 1]);
     }
-    let each = resident().unwrap_or_default().saturating_sub(before) / count.max(1) as u64;
-    println!("{each} KiB each, their history included");
+    let per_cluster = resident_kib().unwrap_or_default().saturating_sub(before) / count.max(1) as u64;
+    println!("{per_cluster} KiB per cluster, including its event history");
     server.stop().await;
-    std::fs::remove_dir_all(&dir)?;
+    dir.close()?;
     Ok(())
 }

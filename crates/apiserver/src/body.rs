@@ -1,4 +1,4 @@
-//! Bodies of replies: bytes at hand, many pieces that are sent in sensible portions, or a stream.
+//! Response bodies: a single buffer, a sequence of segments sent in chunks, or a stream.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -15,100 +15,99 @@ use flate2::write::GzEncoder;
 use futures::Stream;
 use http_body::{Body, Frame, SizeHint};
 
-/// Pieces are gathered into portions of about this size: large enough that a list of small objects costs
-/// few writes, small enough that a big list is not copied whole.
-pub(crate) const PORTION: usize = 64 * 1024;
+/// Target chunk size in bytes. A list of small objects needs few writes, and a large list is never copied at once.
+pub(crate) const CHUNK_SIZE: usize = 64 * 1024;
 
 type FrameStream = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
 
-/// The body of a reply.
+/// The body of a response.
 pub struct ResponseBody(Inner);
 
 /// A part of a body.
-pub(crate) enum Piece {
+pub(crate) enum Segment {
     Bytes(Bytes),
-    /// The stored form of an object from this byte on. What is held packed is unpacked when its turn comes, so that a
-    /// long list of large objects is never there whole.
+    /// A stored object, starting at a byte offset. It is decompressed just before it is sent, so a long list of large
+    /// objects is never fully in memory.
     Stored(Arc<Entry>, usize),
 }
 
-impl Piece {
-    /// The stored form of an object, from the byte `from` on.
-    pub(crate) fn of(entry: &Arc<Entry>, from: usize) -> Self {
+impl Segment {
+    /// Returns the stored bytes of `entry`, starting at offset `from`.
+    pub(crate) fn from_entry(entry: &Arc<Entry>, from: usize) -> Self {
         match entry.plain_body() {
-            Some(body) => Piece::Bytes(body.slice(from..)),
-            None => Piece::Stored(Arc::clone(entry), from),
+            Some(body) => Segment::Bytes(body.slice(from..)),
+            None => Segment::Stored(Arc::clone(entry), from),
         }
     }
 
     fn len(&self) -> usize {
         match self {
-            Piece::Bytes(bytes) => bytes.len(),
-            Piece::Stored(entry, from) => entry.body_len() - from,
+            Segment::Bytes(bytes) => bytes.len(),
+            Segment::Stored(entry, from) => entry.body_len() - from,
         }
     }
 
     fn into_bytes(self) -> Bytes {
         match self {
-            Piece::Bytes(bytes) => bytes,
-            Piece::Stored(entry, from) => entry.body().slice(from..),
+            Segment::Bytes(bytes) => bytes,
+            Segment::Stored(entry, from) => entry.body().slice(from..),
         }
     }
 }
 
-impl From<Bytes> for Piece {
+impl From<Bytes> for Segment {
     fn from(bytes: Bytes) -> Self {
-        Piece::Bytes(bytes)
+        Segment::Bytes(bytes)
     }
 }
 
 enum Inner {
-    /// Pieces and how many bytes are left.
-    Pieces(VecDeque<Piece>, usize),
-    /// The same, compressed on the way.
-    Gzip(VecDeque<Piece>, Option<GzEncoder<Vec<u8>>>),
-    /// Frames as they come.
+    /// The remaining segments and their total length.
+    Segments(VecDeque<Segment>, usize),
+    /// Segments that are compressed as they are sent.
+    Gzip(VecDeque<Segment>, Option<GzEncoder<Vec<u8>>>),
     Stream(FrameStream),
 }
 
 impl ResponseBody {
-    /// No body.
+    /// Returns an empty body.
     pub fn empty() -> Self {
-        ResponseBody::pieces([Bytes::new()])
+        ResponseBody::segments([Bytes::new()])
     }
 
-    /// Bytes at hand.
+    /// Returns a body that consists of one buffer.
     pub fn full(bytes: impl Into<Bytes>) -> Self {
-        ResponseBody::pieces([bytes.into()])
+        ResponseBody::segments([bytes.into()])
     }
 
-    /// Many pieces, one after the other.
-    pub(crate) fn pieces(pieces: impl IntoIterator<Item = impl Into<Piece>>) -> Self {
-        let pieces: VecDeque<Piece> = pieces.into_iter().map(Into::into).filter(|piece| piece.len() > 0).collect();
-        let left = pieces.iter().map(Piece::len).sum();
-        ResponseBody(Inner::Pieces(pieces, left))
+    /// Returns a body that sends `segments` in order.
+    pub(crate) fn segments(segments: impl IntoIterator<Item = impl Into<Segment>>) -> Self {
+        let segments: VecDeque<Segment> =
+            segments.into_iter().map(Into::into).filter(|segment| segment.len() > 0).collect();
+        let remaining = segments.iter().map(Segment::len).sum();
+        ResponseBody(Inner::Segments(segments, remaining))
     }
 
-    /// Frames as they come.
+    /// Returns a body that sends each frame as it arrives.
     pub(crate) fn stream(frames: impl Stream<Item = Bytes> + Send + 'static) -> Self {
         ResponseBody(Inner::Stream(Box::pin(frames)))
     }
 
-    /// The number of bytes, where it is known.
+    /// Returns the remaining length in bytes, if known.
     pub(crate) fn len(&self) -> Option<usize> {
         match &self.0 {
-            Inner::Pieces(_, left) => Some(*left),
+            Inner::Segments(_, remaining) => Some(*remaining),
             Inner::Gzip(..) | Inner::Stream(_) => None,
         }
     }
 
-    /// The same body, compressed (RFC 1952) while it is sent. Streams are left as they are.
+    /// Compresses the body with gzip (RFC 1952) as it is sent. Streams are not compressed.
     #[must_use]
     pub(crate) fn gzip(self) -> Self {
         match self.0 {
-            // The fastest level, as kube-apiserver takes for lists.
-            Inner::Pieces(pieces, _) => {
-                ResponseBody(Inner::Gzip(pieces, Some(GzEncoder::new(Vec::new(), Compression::fast()))))
+            // kube-apiserver also uses the fastest level for lists.
+            Inner::Segments(segments, _) => {
+                ResponseBody(Inner::Gzip(segments, Some(GzEncoder::new(Vec::new(), Compression::fast()))))
             }
             other => ResponseBody(other),
         }
@@ -116,7 +115,7 @@ impl ResponseBody {
 }
 
 impl fmt::Debug for ResponseBody {
-    /// Bodies may hold secrets; they are never shown.
+    /// Omits the content, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ResponseBody").field("len", &self.len()).finish_non_exhaustive()
     }
@@ -128,40 +127,40 @@ impl Default for ResponseBody {
     }
 }
 
-/// Takes about one portion off the front.
-fn take_portion(pieces: &mut VecDeque<Piece>) -> Option<Bytes> {
-    let first = pieces.pop_front()?.into_bytes();
-    let next = pieces.front().map_or(0, Piece::len);
-    if next == 0 || first.len() + next > PORTION {
+/// Removes and returns about one chunk from the front.
+fn take_chunk(segments: &mut VecDeque<Segment>) -> Option<Bytes> {
+    let first = segments.pop_front()?.into_bytes();
+    let next = segments.front().map_or(0, Segment::len);
+    if next == 0 || first.len() + next > CHUNK_SIZE {
         return Some(first);
     }
     let mut len = first.len();
-    let fits = |piece: &&Piece| {
-        len += piece.len();
-        len <= PORTION
+    let fits = |segment: &&Segment| {
+        len += segment.len();
+        len <= CHUNK_SIZE
     };
-    let count = pieces.iter().take_while(fits).count();
-    let portion: usize = pieces.iter().take(count).map(Piece::len).sum();
-    let mut portion = Vec::with_capacity(first.len() + portion);
-    portion.extend_from_slice(&first);
-    pieces.drain(..count).for_each(|piece| portion.extend_from_slice(&piece.into_bytes()));
-    Some(Bytes::from(portion))
+    let count = segments.iter().take_while(fits).count();
+    let chunk: usize = segments.iter().take(count).map(Segment::len).sum();
+    let mut chunk = Vec::with_capacity(first.len() + chunk);
+    chunk.extend_from_slice(&first);
+    segments.drain(..count).for_each(|segment| chunk.extend_from_slice(&segment.into_bytes()));
+    Some(Bytes::from(chunk))
 }
 
-/// Compresses portions until there is something to send; `None` when everything has been sent.
-fn take_compressed(pieces: &mut VecDeque<Piece>, encoder: &mut Option<GzEncoder<Vec<u8>>>) -> Option<Bytes> {
+/// Compresses chunks until the encoder produces output. Returns `None` at the end of the body.
+fn take_compressed(segments: &mut VecDeque<Segment>, encoder: &mut Option<GzEncoder<Vec<u8>>>) -> Option<Bytes> {
     loop {
-        let Some(portion) = take_portion(pieces) else {
+        let Some(chunk) = take_chunk(segments) else {
             // Writing into memory cannot fail.
             return encoder.take().and_then(|encoder| encoder.finish().ok()).map(Bytes::from);
         };
-        // A piece is as large as it was stored; what is compressed at once is not.
-        let rest = portion.len().saturating_sub(PORTION);
+        // A segment can be as large as a stored object. Compress at most one chunk at a time.
+        let rest = chunk.len().saturating_sub(CHUNK_SIZE);
         if rest > 0 {
-            pieces.push_front(portion.slice(PORTION..).into());
+            segments.push_front(chunk.slice(CHUNK_SIZE..).into());
         }
         let writer = encoder.as_mut()?;
-        writer.write_all(portion.get(..portion.len() - rest)?).ok()?;
+        writer.write_all(chunk.get(..chunk.len() - rest)?).ok()?;
         if !writer.get_ref().is_empty() {
             return Some(Bytes::from(std::mem::take(writer.get_mut())));
         }
@@ -174,12 +173,12 @@ impl Body for ResponseBody {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let frame = match &mut self.get_mut().0 {
-            Inner::Pieces(pieces, left) => {
-                let portion = take_portion(pieces);
-                *left -= portion.as_ref().map_or(0, Bytes::len);
-                portion
+            Inner::Segments(segments, remaining) => {
+                let chunk = take_chunk(segments);
+                *remaining -= chunk.as_ref().map_or(0, Bytes::len);
+                chunk
             }
-            Inner::Gzip(pieces, encoder) => take_compressed(pieces, encoder),
+            Inner::Gzip(segments, encoder) => take_compressed(segments, encoder),
             Inner::Stream(frames) => match frames.as_mut().poll_next(cx) {
                 Poll::Ready(frame) => frame,
                 Poll::Pending => return Poll::Pending,
@@ -190,7 +189,7 @@ impl Body for ResponseBody {
 
     fn is_end_stream(&self) -> bool {
         match &self.0 {
-            Inner::Pieces(pieces, _) => pieces.is_empty(),
+            Inner::Segments(segments, _) => segments.is_empty(),
             Inner::Gzip(_, encoder) => encoder.is_none(),
             Inner::Stream(_) => false,
         }
@@ -216,44 +215,44 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pieces_arrive_whole_and_in_order_whatever_their_sizes() {
-        let pieces: Vec<Bytes> =
+    async fn sends_segments_of_any_size_in_order() {
+        let segments: Vec<Bytes> =
             [1, 70_000, 3, 64 * 1024, 0, 5].iter().enumerate().map(|(n, len)| vec![n as u8; *len].into()).collect();
-        let expect = pieces.concat();
-        let body = ResponseBody::pieces(pieces.clone());
+        let expect = segments.concat();
+        let body = ResponseBody::segments(segments.clone());
         assert_eq!(body.size_hint().exact(), Some(expect.len() as u64));
         assert_eq!(collect(body).await, expect);
 
-        assert_eq!(unpacked(ResponseBody::pieces(pieces)).await, expect);
+        assert_eq!(gzip_round_trip(ResponseBody::segments(segments)).await, expect);
     }
 
-    async fn unpacked(body: ResponseBody) -> Vec<u8> {
-        let packed = collect(body.gzip()).await;
+    async fn gzip_round_trip(body: ResponseBody) -> Vec<u8> {
+        let compressed = collect(body.gzip()).await;
         let mut plain = Vec::new();
-        flate2::read::GzDecoder::new(packed.as_slice()).read_to_end(&mut plain).expect("is gzip");
+        flate2::read::GzDecoder::new(compressed.as_slice()).read_to_end(&mut plain).expect("is gzip");
         plain
     }
 
     #[tokio::test]
-    async fn objects_that_are_held_packed_arrive_whole() {
-        let pieces = || {
+    async fn decompresses_stored_objects() {
+        let segments = || {
             let lengths = [0, 20_000, 300_000, 100, 70_000];
             let entries = lengths.map(|len| {
                 let key = key("t", "n", &len.to_string());
                 Arc::new(Entry::of(key, Revision(1234), conformance::body(&"x".repeat(len))))
             });
-            assert!(entries.iter().any(|entry| entry.plain_body().is_none()), "something is packed");
+            assert!(entries.iter().any(|entry| entry.plain_body().is_none()), "at least one entry must be compressed");
             entries
                 .into_iter()
                 .enumerate()
-                .map(|(index, entry)| (Piece::of(&entry, index % 2), entry))
+                .map(|(index, entry)| (Segment::from_entry(&entry, index % 2), entry))
                 .collect::<Vec<_>>()
         };
         let expect: Vec<u8> =
-            pieces().iter().enumerate().flat_map(|(index, (_, entry))| entry.body()[index % 2..].to_vec()).collect();
-        let body = || ResponseBody::pieces(pieces().into_iter().map(|(piece, _)| piece));
+            segments().iter().enumerate().flat_map(|(index, (_, entry))| entry.body()[index % 2..].to_vec()).collect();
+        let body = || ResponseBody::segments(segments().into_iter().map(|(segment, _)| segment));
         assert_eq!(body().size_hint().exact(), Some(expect.len() as u64));
         assert_eq!(collect(body()).await, expect);
-        assert_eq!(unpacked(body()).await, expect);
+        assert_eq!(gzip_round_trip(body()).await, expect);
     }
 }

@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz` and `/healthz`: whether the server works, check by check.
+//! The `/livez`, `/readyz` and `/healthz` endpoints.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -13,25 +13,24 @@ use crate::query::Query;
 use crate::server::{ApiServer, Context};
 use crate::service::plain_not_found;
 
-/// How long the store may take to answer before it counts as failed.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A check of readiness that others add: whether controllers have synced, say.
+/// An additional readiness check, such as whether controller caches have synced.
 #[async_trait]
 pub trait ReadinessCheck: Debug + Send + Sync + 'static {
-    /// Its name in `/readyz?verbose`.
+    /// Returns the name shown in `/readyz?verbose`.
     fn name(&self) -> &str;
 
-    /// Why it fails; the text is shown to whoever may ask.
+    /// Runs the check. The error is visible to every client that can read the endpoint.
     async fn check(&self) -> Result<(), String>;
 }
 
-/// Answers `/readyz`, `/readyz/NAME` and the like.
-pub(crate) async fn answer(cx: &Context, segments: &[&str], query: &Query) -> Response<ResponseBody> {
+/// Handles a health endpoint, or a single check such as `/readyz/NAME`.
+pub(crate) async fn handle(cx: &Context, segments: &[&str], query: &Query) -> Response<ResponseBody> {
     let endpoint = segments[0];
     let excluded: Vec<&str> = query.all("exclude").collect();
     let mut results = vec![("ping".to_owned(), Ok(()))];
-    // Liveness is the process alone: restarting it heals no store.
+    // Liveness covers only the process, because a restart does not fix the store.
     if endpoint != "livez" {
         results.push(("store".to_owned(), store(&cx.server).await));
         for check in cx.server.readiness_checks() {
@@ -39,7 +38,7 @@ pub(crate) async fn answer(cx: &Context, segments: &[&str], query: &Query) -> Re
         }
     }
     if let Some(name) = segments.get(1) {
-        return match results.iter().find(|(have, _)| have == name) {
+        return match results.iter().find(|(check, _)| check == name) {
             Some((_, Ok(()))) => plain(200, "ok"),
             Some((_, Err(reason))) => plain(500, format!("internal server error: {reason}\n")),
             None => plain_not_found(),
@@ -57,21 +56,23 @@ pub(crate) async fn answer(cx: &Context, segments: &[&str], query: &Query) -> Re
             Err(reason) => format!("[-]{name} failed: {reason}\n"),
         });
     }
-    let verdict = if failed { "failed" } else { "passed" };
-    text.push_str(&format!("{endpoint} check {verdict}\n"));
+    let outcome = if failed { "failed" } else { "passed" };
+    text.push_str(&format!("{endpoint} check {outcome}\n"));
     plain(if failed { 500 } else { 200 }, text)
 }
 
 async fn store(server: &ApiServer) -> Result<(), String> {
-    let answer = async {
+    let probe = async {
         server.store().revision().await?;
         server.store().writable().await
     };
-    match tokio::time::timeout(STORE_TIMEOUT, answer).await {
+    match tokio::time::timeout(STORE_TIMEOUT, probe).await {
         Ok(Ok(())) => Ok(()),
-        // Who takes no writes any more is nobody to send clients to, although reads go on.
-        Ok(Err(error @ StoreError::ReadOnly { .. })) => Err(format!("{error}; mend the disk and start it again")),
-        Ok(Err(_)) => Err("the store does not answer".to_owned()),
-        Err(_) => Err(format!("the store has not answered for {} s", STORE_TIMEOUT.as_secs())),
+        // A read-only server should not receive traffic, although reads still work.
+        Ok(Err(error @ StoreError::ReadOnly { .. })) => {
+            Err(format!("{error}; fix the disk problem and restart the server"))
+        }
+        Ok(Err(_)) => Err("the store is unavailable".to_owned()),
+        Err(_) => Err(format!("the store check timed out after {} s", STORE_TIMEOUT.as_secs())),
     }
 }

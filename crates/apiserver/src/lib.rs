@@ -1,13 +1,14 @@
-//! A Kubernetes API over a store: many tenants, one process, no nodes.
+//! A multi-tenant Kubernetes API server that runs in one process and has no nodes.
 //!
-//! A request goes through [`service`]: path to [`request::RequestInfo`], tenant, authentication,
-//! authorization, then one of the generic handlers in `endpoints` on a row of the [`registry`].
+//! [`service`] parses each request into a [`request::RequestInfo`], resolves the tenant, authenticates and authorizes
+//! it. A generic handler in `endpoints` then serves the resource found in the [`registry`].
 
 pub mod auth;
 mod body;
 pub mod builtin;
 mod controllers;
 pub mod crd;
+mod deprecated;
 mod discovery;
 mod endpoints;
 mod health;

@@ -1,5 +1,5 @@
-//! A few counters in Prometheus' text form. Labels are verbs and classes of status codes alone, so that
-//! their number is bounded whatever clients ask for.
+//! Server metrics in the Prometheus text format. The only labels are the verb and the status class, so clients cannot
+//! increase cardinality.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -16,7 +16,7 @@ pub(crate) struct Metrics {
     panics: AtomicU64,
 }
 
-/// Counts a request as running until it is dropped.
+/// A guard that counts a request as in flight until it is dropped.
 pub(crate) struct InFlight<'a>(&'a Metrics);
 
 impl Drop for InFlight<'_> {
@@ -26,25 +26,25 @@ impl Drop for InFlight<'_> {
 }
 
 impl Metrics {
-    /// Counts a request that begins.
+    /// Records the start of a request.
     pub(crate) fn begin(&self) -> InFlight<'_> {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         InFlight(self)
     }
 
-    /// Counts an answered request.
-    pub(crate) fn answered(&self, verb: &str, code: u16) {
-        let verb = VERBS.iter().position(|have| *have == verb).unwrap_or(VERBS.len() - 1);
+    /// Records a completed request.
+    pub(crate) fn record_response(&self, verb: &str, code: u16) {
+        let verb = VERBS.iter().position(|candidate| *candidate == verb).unwrap_or(VERBS.len() - 1);
         let class = usize::from(code / 100).clamp(2, CLASSES + 1) - 2;
         self.requests[verb][class].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a request whose handling went wrong in a way that nobody thought of.
+    /// Records a request whose handler panicked.
     pub(crate) fn panicked(&self) {
         self.panics.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// All counters in Prometheus' text form.
+    /// Renders all metrics in the Prometheus text format.
     pub(crate) fn text(&self, tenants: usize, revision: u64) -> String {
         let mut out = String::new();
         let mut line = |text: std::fmt::Arguments<'_>| {
@@ -84,11 +84,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_counted_by_verb_and_class() {
+    fn counts_requests_by_verb_and_class() {
         let metrics = Metrics::default();
-        metrics.answered("get", 200);
-        metrics.answered("get", 404);
-        metrics.answered("brew", 599);
+        metrics.record_response("get", 200);
+        metrics.record_response("get", 404);
+        metrics.record_response("brew", 599);
         let running = metrics.begin();
         let text = metrics.text(3, 7);
         for line in [
@@ -99,7 +99,7 @@ mod tests {
             "apiserver_tenants 3",
             "apiserver_store_revision 7",
         ] {
-            assert!(text.lines().any(|have| have == line), "{line} in\n{text}");
+            assert!(text.lines().any(|candidate| candidate == line), "{line} in\n{text}");
         }
         drop(running);
         assert!(metrics.text(0, 0).contains("inflight_requests 0"));

@@ -1,9 +1,8 @@
-//! Which form a client wants its reply in, and which form its body has
-//! (`k8s.io/apiserver/pkg/endpoints/handlers/negotiation`).
+//! Content negotiation for requests and responses (`k8s.io/apiserver/pkg/endpoints/handlers/negotiation`).
 
 use crate::status::ApiError;
 
-/// How a reply is written.
+/// The media type of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Media {
     Json,
@@ -19,37 +18,36 @@ impl Media {
     }
 }
 
-/// What a reply shows of an object.
+/// The representation of objects in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// All of it.
-    Whole,
+    /// The full object.
+    Full,
     /// A table (`meta.k8s.io`, Table).
     Table,
-    /// Type and metadata (`meta.k8s.io`, PartialObjectMetadata), asked for one object or for a list.
+    /// PartialObjectMetadata or PartialObjectMetadataList.
     Partial { list: bool },
 }
 
-/// What a client accepts.
+/// The negotiated response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Accept {
     pub(crate) media: Media,
     pub(crate) form: Form,
-    /// `v1` of `meta.k8s.io`; older clients ask for `v1beta1` and are answered in it.
+    /// The version of `meta.k8s.io`: `v1`, or `v1beta1` for older clients.
     pub(crate) meta_version: &'static str,
     pub(crate) pretty: bool,
 }
 
 impl Default for Accept {
     fn default() -> Self {
-        Accept { media: Media::Json, form: Form::Whole, meta_version: "v1", pretty: false }
+        Accept { media: Media::Json, form: Form::Full, meta_version: "v1", pretty: false }
     }
 }
 
-/// The most media ranges of an `Accept` header that are looked at. Clients send a handful. To put them in order
-/// takes time that grows with the square of their number, and is taken before anybody knows who asks: a header
-/// as long as the listener lets in would have some 20,000.
-const MOST_CLAUSES: usize = 64;
+/// Maximum media ranges read from an `Accept` header. Real clients send a handful. Sorting is quadratic and can run for
+/// unauthenticated requests, and a header of maximum size holds about 20,000 ranges.
+const MAX_CLAUSES: usize = 64;
 
 /// One media range of an `Accept` header.
 #[derive(Debug)]
@@ -60,40 +58,40 @@ pub(crate) struct Clause<'a> {
 }
 
 impl Clause<'_> {
-    /// The value of a parameter; the last one, if it stands there again.
+    /// Returns a parameter's value. The last occurrence wins.
     pub(crate) fn param(&self, name: &str) -> Option<&str> {
-        self.params.iter().rev().find(|(have, _)| *have == name).map(|(_, value)| *value)
+        self.params.iter().rev().find(|(candidate, _)| *candidate == name).map(|(_, value)| *value)
     }
 
     pub(crate) fn matches(&self, media: &str) -> bool {
-        let of_type = |range: &str| range.strip_suffix('*').is_some_and(|prefix| media.starts_with(prefix));
-        self.media == media || self.media == "*/*" || (self.media.ends_with("/*") && of_type(self.media))
+        let matches_type = |range: &str| range.strip_suffix('*').is_some_and(|prefix| media.starts_with(prefix));
+        self.media == media || self.media == "*/*" || (self.media.ends_with("/*") && matches_type(self.media))
     }
 
-    /// Whether it goes before `other`. No order in the strict sense: both may go before each other.
+    /// Returns whether this clause sorts before `other`. This is not a strict order: each may precede the other.
     fn precedes(&self, other: &Clause<'_>) -> bool {
-        let (kind, of) = self.media.split_once('/').unwrap_or_default();
-        let (other_kind, other_of) = other.media.split_once('/').unwrap_or_default();
-        self.quality > other.quality || (kind != "*" && other_kind == "*") || (of != "*" && other_of == "*")
+        let (kind, subtype) = self.media.split_once('/').unwrap_or_default();
+        let (other_kind, other_subtype) = other.media.split_once('/').unwrap_or_default();
+        self.quality > other.quality || (kind != "*" && other_kind == "*") || (subtype != "*" && other_subtype == "*")
     }
 }
 
-/// Whether a client takes `media`; one that does not say takes anything.
+/// Returns whether the client accepts `media`. A missing header accepts everything.
 pub(crate) fn accepts(header: Option<&str>, media: &str) -> bool {
     let Some(header) = header.filter(|text| !text.trim().is_empty()) else { return true };
     clauses(header).iter().any(|clause| clause.matches(media))
 }
 
-/// The media ranges of an `Accept` header in the order in which Kubernetes tries them
-/// (`github.com/munnerz/goautoneg`); of a header with more than [`MOST_CLAUSES`], the first ones.
+/// Parses the first [`MAX_CLAUSES`] media ranges of an `Accept` header, and sorts them like Kubernetes
+/// (`github.com/munnerz/goautoneg`).
 pub(crate) fn clauses(header: &str) -> Vec<Clause<'_>> {
-    let mut clauses: Vec<Clause<'_>> = header.split(',').filter_map(clause).take(MOST_CLAUSES).collect();
-    // By insertion, since where no order is right this is the one that clients know.
+    let mut clauses: Vec<Clause<'_>> = header.split(',').filter_map(clause).take(MAX_CLAUSES).collect();
+    // The comparison is inconsistent, so use insertion sort to get the same order as Go.
     for next in 1..clauses.len() {
-        let mut at = next;
-        while at > 0 && clauses[at].precedes(&clauses[at - 1]) {
-            clauses.swap(at, at - 1);
-            at -= 1;
+        let mut index = next;
+        while index > 0 && clauses[index].precedes(&clauses[index - 1]) {
+            clauses.swap(index, index - 1);
+            index -= 1;
         }
     }
     clauses
@@ -105,8 +103,8 @@ fn clause(text: &str) -> Option<Clause<'_>> {
         "*" => "*/*",
         media => media,
     };
-    let (_, of) = media.split_once('/')?;
-    if of.is_empty() || of.contains('/') {
+    let (_, subtype) = media.split_once('/')?;
+    if subtype.is_empty() || subtype.contains('/') {
         return None;
     }
     let mut clause = Clause { media, params: Vec::new(), quality: 1.0 };
@@ -122,29 +120,28 @@ fn clause(text: &str) -> Option<Clause<'_>> {
     Some(clause)
 }
 
-/// What every refusal lists: all that requests and replies may have.
+/// The media types listed in 406 and 415 errors.
 const MEDIA_TYPES: &str = "application/json, application/yaml, application/vnd.kubernetes.protobuf";
-/// What it lists of watches.
+/// The media types listed in errors for watches.
 const STREAM_TYPES: &str = "application/json;stream=watch, application/vnd.kubernetes.protobuf;stream=watch";
 const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 
-/// What is asked for.
+/// The type of content that an endpoint returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
-    /// Objects, which can be had as tables and the like.
+pub(crate) enum ContentKind {
+    /// API objects, which can be converted to Tables or PartialObjectMetadata.
     Objects,
-    /// Anything else: it comes in its one form.
+    /// A document that has only one representation.
     Document,
 }
 
-/// What the client accepts of what there is; 406 where it accepts nothing
-/// (`negotiation.NegotiateOutputMediaType`).
-pub(crate) fn accept(header: Option<&str>, asked: Asked) -> Result<Accept, ApiError> {
+/// Negotiates the response format, or fails with 406 (`negotiation.NegotiateOutputMediaType`).
+pub(crate) fn accept(header: Option<&str>, content: ContentKind) -> Result<Accept, ApiError> {
     let Some(header) = header.filter(|text| !text.is_empty()) else { return Ok(Accept::default()) };
     for clause in clauses(header) {
         for media in [Media::Json, Media::Yaml] {
             if clause.matches(media.content_type())
-                && let Some((form, meta_version)) = form(&clause, media, asked)
+                && let Some((form, meta_version)) = form(&clause, media, content)
             {
                 let pretty = clause.param("pretty").is_some_and(|value| value == "1");
                 return Ok(Accept { media, form, meta_version, pretty });
@@ -154,7 +151,7 @@ pub(crate) fn accept(header: Option<&str>, asked: Asked) -> Result<Accept, ApiEr
     Err(not_acceptable(MEDIA_TYPES))
 }
 
-/// Refuses streams of what cannot be streamed.
+/// Rejects a media type that cannot be streamed.
 pub(crate) fn check_streams(accept: Accept) -> Result<(), ApiError> {
     if accept.media == Media::Json { Ok(()) } else { Err(not_acceptable(STREAM_TYPES)) }
 }
@@ -163,18 +160,18 @@ fn not_acceptable(accepted: &str) -> ApiError {
     ApiError::new(406, "NotAcceptable", format!("only the following media types are accepted: {accepted}"))
 }
 
-/// The form that a clause asks for; `None` where it cannot be had.
-fn form(clause: &Clause<'_>, media: Media, asked: Asked) -> Option<(Form, &'static str)> {
+/// Returns the representation that a clause requests, or `None` if it is unsupported.
+fn form(clause: &Clause<'_>, media: Media, content: ContentKind) -> Option<(Form, &'static str)> {
     let streams = clause.param("stream").is_none_or(|value| value == "watch" && media == Media::Json);
-    let of_version = clause.param("sv").is_none_or(|value| value == "v1" && asked == Asked::Objects);
-    if !streams || !of_version {
+    let version_matches = clause.param("sv").is_none_or(|value| value == "v1" && content == ContentKind::Objects);
+    if !streams || !version_matches {
         return None;
     }
     let (kind, group, version) = (clause.param("as"), clause.param("g"), clause.param("v"));
     if kind.is_none() && group.is_none() && version.is_none() {
-        return Some((Form::Whole, "v1"));
+        return Some((Form::Full, "v1"));
     }
-    if group != Some("meta.k8s.io") || asked == Asked::Document {
+    if group != Some("meta.k8s.io") || content == ContentKind::Document {
         return None;
     }
     let version = match version {
@@ -190,19 +187,19 @@ fn form(clause: &Clause<'_>, media: Media, asked: Asked) -> Option<(Form, &'stat
     }
 }
 
-/// What most paths produce.
+/// The media types of most routes.
 pub(crate) const ONE_BODY: &[&str] = &[MEDIA_TYPES];
-/// What paths produce that can be watched as well.
+/// The media types of routes that support watch.
 pub(crate) const BODY_OR_STREAM: &[&str] = &[MEDIA_TYPES, STREAM_TYPES];
 
-/// Refuses a client that accepts nothing of what a path produces, before anything is looked at closer:
-/// ranges such as `application/*` are nothing there (`github.com/emicklei/go-restful`).
+/// Applies the router's Accept check, which precedes negotiation (`github.com/emicklei/go-restful`). It does not
+/// understand ranges such as `application/*`.
 pub(crate) fn check_produced(header: Option<&str>, produced: &[&str]) -> Result<(), ApiError> {
     let Some(header) = header.filter(|text| !text.is_empty()) else { return Ok(()) };
     let produced = produced.join(", ");
     let exact = |clause: &str| {
         let media = clause.split(';').next().unwrap_or_default().trim_matches(' ');
-        media == "*/*" || produced.split(", ").any(|have| have == media)
+        media == "*/*" || produced.split(", ").any(|candidate| candidate == media)
     };
     if header.split(',').any(exact) {
         return Ok(());
@@ -211,7 +208,7 @@ pub(crate) fn check_produced(header: Option<&str>, produced: &[&str]) -> Result<
     Err(ApiError::new(406, "NotAcceptable", message).with_details())
 }
 
-/// How the body of a request is written.
+/// The media type of a request body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BodyMedia {
     Json,
@@ -219,12 +216,12 @@ pub(crate) enum BodyMedia {
     Protobuf,
 }
 
-/// The media type of a `Content-Type` header, without its parameters, in lower case.
+/// Returns the lowercase media type of a `Content-Type` header, without parameters.
 pub(crate) fn media_type(header: Option<&str>) -> String {
     header.unwrap_or_default().split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-/// How a body is written; no header means JSON. 415 for what cannot be read.
+/// Returns the media type of a request body, which defaults to JSON. Fails with 415 if it is unsupported.
 pub(crate) fn body_media(header: Option<&str>) -> Result<BodyMedia, ApiError> {
     match media_type(header).as_str() {
         "" | "application/json" => Ok(BodyMedia::Json),
@@ -234,7 +231,7 @@ pub(crate) fn body_media(header: Option<&str>) -> Result<BodyMedia, ApiError> {
     }
 }
 
-/// 415, listing what is accepted.
+/// Builds a 415 error that lists the accepted types.
 pub(crate) fn unsupported_media(accepted: &str) -> ApiError {
     let message =
         format!("the body of the request was in an unknown format - accepted media types include: {accepted}");
@@ -247,22 +244,22 @@ mod tests {
 
     #[track_caller]
     fn check(header: &str, expect: (Media, Form)) {
-        let accept = accept(Some(header), Asked::Objects).expect(header);
+        let accept = accept(Some(header), ContentKind::Objects).expect(header);
         assert_eq!((accept.media, accept.form), expect, "{header}");
     }
 
     #[test]
-    fn the_first_acceptable_clause_wins() {
-        check("application/json", (Media::Json, Form::Whole));
-        check("*/*", (Media::Json, Form::Whole));
-        check("application/*, application/yaml;q=0.1", (Media::Yaml, Form::Whole));
-        check("application/vnd.kubernetes.protobuf,application/json", (Media::Json, Form::Whole));
-        check("application/json;q=0.5, application/yaml", (Media::Yaml, Form::Whole));
-        check("*/*, application/yaml", (Media::Yaml, Form::Whole));
-        check("application/json;q=x, application/yaml;q=0.1", (Media::Yaml, Form::Whole));
-        check("application/json;stream=other, application/yaml", (Media::Yaml, Form::Whole));
+    fn first_acceptable_clause_wins() {
+        check("application/json", (Media::Json, Form::Full));
+        check("*/*", (Media::Json, Form::Full));
+        check("application/*, application/yaml;q=0.1", (Media::Yaml, Form::Full));
+        check("application/vnd.kubernetes.protobuf,application/json", (Media::Json, Form::Full));
+        check("application/json;q=0.5, application/yaml", (Media::Yaml, Form::Full));
+        check("*/*, application/yaml", (Media::Yaml, Form::Full));
+        check("application/json;q=x, application/yaml;q=0.1", (Media::Yaml, Form::Full));
+        check("application/json;stream=other, application/yaml", (Media::Yaml, Form::Full));
         check("application/json;as=Table;v=v1;g=meta.k8s.io,application/json", (Media::Json, Form::Table));
-        check("application/json;as=Table;v=v9;g=meta.k8s.io,application/json", (Media::Json, Form::Whole));
+        check("application/json;as=Table;v=v9;g=meta.k8s.io,application/json", (Media::Json, Form::Full));
         check(
             "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
             (Media::Json, Form::Partial { list: true }),
@@ -270,29 +267,29 @@ mod tests {
     }
 
     #[test]
-    fn a_header_of_thousands_of_clauses_costs_no_more_than_one_of_some() {
-        // Each `a/b` goes before each `*` that stands before it.
+    fn limits_the_number_of_clauses() {
+        // The worst case for the sort: each `a/b` moves past every `*`.
         let hostile = format!("{}{}", "*,".repeat(15 * 1024), "a/b,".repeat(7 * 1024));
         let found = clauses(&hostile);
-        assert_eq!(found.len(), MOST_CLAUSES);
-        assert!(found.iter().all(|clause| clause.media == "*/*"), "the first ones are looked at");
-        check(&hostile, (Media::Json, Form::Whole));
+        assert_eq!(found.len(), MAX_CLAUSES);
+        assert!(found.iter().all(|clause| clause.media == "*/*"), "only the first clauses are read");
+        check(&hostile, (Media::Json, Form::Full));
         assert!(!accepts(Some(&"a/b,".repeat(15 * 1024)), "application/json"));
         let noise = "x,".repeat(15 * 1024);
-        check(&format!("{noise}application/yaml"), (Media::Yaml, Form::Whole));
+        check(&format!("{noise}application/yaml"), (Media::Yaml, Form::Full));
     }
 
     #[test]
-    fn what_nobody_serves_is_refused() {
+    fn rejects_unsupported_media_types() {
         for header in ["image/png", "text/*", "json", "application/json;as=Nope;v=v1;g=meta.k8s.io", PROTOBUF] {
-            assert_eq!(accept(Some(header), Asked::Objects).expect_err(header).code, 406);
+            assert_eq!(accept(Some(header), ContentKind::Objects).expect_err(header).code, 406);
         }
         let table = "application/json;as=Table;v=v1;g=meta.k8s.io";
         for header in [table, "application/yaml;stream=watch", "application/json;sv=v1"] {
-            assert_eq!(accept(Some(header), Asked::Document).expect_err(header).code, 406);
+            assert_eq!(accept(Some(header), ContentKind::Document).expect_err(header).code, 406);
         }
-        let yaml = accept(Some("application/yaml, application/json"), Asked::Objects).expect("YAML comes first");
-        assert!(check_streams(yaml).is_err(), "what comes first is taken, though it cannot be streamed");
+        let yaml = accept(Some("application/yaml, application/json"), ContentKind::Objects).expect("YAML comes first");
+        assert!(check_streams(yaml).is_err(), "the first match wins, even if it cannot be streamed");
         for (header, fits) in [("application/*", false), ("text/plain, */*;q=0.1", true), (PROTOBUF, true), ("", true)]
         {
             assert_eq!(check_produced(Some(header), ONE_BODY).is_ok(), fits, "{header}");

@@ -1,4 +1,4 @@
-//! Paths that are not about objects: discovery, version, health, OpenAPI, metrics.
+//! Non-resource URLs: discovery, version, health, OpenAPI and metrics.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::body::ResponseBody;
 use crate::discovery;
 use crate::endpoints::render::encoded;
 use crate::health;
-use crate::negotiation::{self, Accept, Asked, Media};
+use crate::negotiation::{self, Accept, ContentKind, Media};
 use crate::openapi;
 use crate::query::Query;
 use crate::server::Context;
@@ -22,27 +22,27 @@ use crate::status::ApiError;
 
 const PLAIN: &str = "text/plain; charset=utf-8";
 
-/// Whether a path tells how the server is, which has to be told above all when it has much to do.
-pub(crate) fn is_urgent(path: &str) -> bool {
+/// Returns whether a path bypasses flow control. Health and metrics matter most under overload.
+pub(crate) fn bypasses_flow_control(path: &str) -> bool {
     let first = path.trim_start_matches('/').split('/').next().unwrap_or_default();
     matches!(first, "healthz" | "livez" | "readyz" | "metrics")
 }
 
-/// Answers a request to a path that is not about objects.
-pub(crate) async fn answer(cx: &Context, parts: &Parts, query: &Query) -> Response<ResponseBody> {
+/// Handles a request to a non-resource URL.
+pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Response<ResponseBody> {
     let path = cx.info.path.trim_matches('/').to_owned();
     let segments: Vec<&str> = path.split('/').collect();
-    let known = match segments.as_slice() {
-        ["healthz" | "livez" | "readyz", ..] => Some(health::answer(cx, &segments, query).await),
-        // They tell of all tenants, and so are the platform's alone.
+    let handled = match segments.as_slice() {
+        ["healthz" | "livez" | "readyz", ..] => Some(health::handle(cx, &segments, query).await),
+        // Metrics cover all tenants, so only the platform serves them.
         ["metrics"] if cx.tenant.tenant.is_platform() => Some(metrics(cx).await),
         [".well-known" | "openid", ..] => {
             auth::openid_document(&cx.tenant, &cx.info.path).map(|document| openid(parts, document))
         }
-        ["openapi", rest @ ..] => openapi::answer(cx, parts, query, rest).await,
+        ["openapi", rest @ ..] => openapi::serve(cx, parts, query, rest).await,
         _ => None,
     };
-    if let Some(response) = known {
+    if let Some(response) = handled {
         return read_only(parts, response);
     }
     match document(cx, parts, &segments) {
@@ -52,7 +52,7 @@ pub(crate) async fn answer(cx: &Context, parts: &Parts, query: &Query) -> Respon
     }
 }
 
-/// A document for those who verify tokens. It comes in one form, and only to those who take that.
+/// Serves an OpenID document, or 406 if the client does not accept its media type.
 fn openid(parts: &Parts, document: auth::OpenIdDocument) -> Response<ResponseBody> {
     let media = document.content_type;
     if negotiation::accepts(text(&parts.headers, &header::ACCEPT), media) {
@@ -62,7 +62,7 @@ fn openid(parts: &Parts, document: auth::OpenIdDocument) -> Response<ResponseBod
     status_response(&ApiError::new(406, "NotAcceptable", message), Accept::default())
 }
 
-/// These paths are only read.
+/// Replaces the response with 405 unless the method is GET or HEAD.
 fn read_only(parts: &Parts, response: Response<ResponseBody>) -> Response<ResponseBody> {
     if matches!(parts.method, Method::GET | Method::HEAD) {
         response
@@ -71,43 +71,42 @@ fn read_only(parts: &Parts, response: Response<ResponseBody>) -> Response<Respon
     }
 }
 
-/// A document of discovery, or the version.
+/// Serves a discovery document or the version. Returns `None` for unknown paths.
 fn document(cx: &Context, parts: &Parts, segments: &[&str]) -> Result<Option<Response<ResponseBody>>, ApiError> {
     let registry = cx.tenant.registry();
     let accept_header = text(&parts.headers, &header::ACCEPT);
-    // A DELETE, say, of a document that is there is refused; kube-apiserver answers a PUT of some of
-    // them like a GET, and so do we.
-    let refused = !matches!(parts.method, Method::GET | Method::HEAD | Method::PUT);
-    let not_put = parts.method == Method::PUT;
-    let kept = |write: &dyn Fn() -> Option<Value>| {
-        cx.server.discovered().plain(&registry, &segments.join("/"), write).map(Told::Written)
+    // kube-apiserver treats PUT like GET on some of these paths, and rejects other methods.
+    let bad_method = !matches!(parts.method, Method::GET | Method::HEAD | Method::PUT);
+    let is_put = parts.method == Method::PUT;
+    let cached = |build: &dyn Fn() -> Option<Value>| {
+        cx.server.discovery_cache().plain(&registry, &segments.join("/"), build).map(Document::Cached)
     };
-    let told = match segments {
-        ["api" | "apis"] if !refused && discovery::wants_aggregated(accept_header) => {
-            let document = cx.server.discovered().aggregated(&registry, segments == ["api"]);
+    let content = match segments {
+        ["api" | "apis"] if !bad_method && discovery::wants_aggregated(accept_header) => {
+            let document = cx.server.discovery_cache().aggregated(&registry, segments == ["api"]);
             return Ok(Some(with_etag(parts, &document)));
         }
-        ["api"] => Some(Told::Value(discovery::api_versions(server_address(cx)))),
-        ["apis"] => kept(&|| Some(discovery::api_group_list(&registry))),
-        ["apis", group] => kept(&|| discovery::api_group(&registry, group)),
+        ["api"] => Some(Document::Value(discovery::api_versions(server_address(cx)))),
+        ["apis"] => cached(&|| Some(discovery::api_group_list(&registry))),
+        ["apis", group] => cached(&|| discovery::api_group(&registry, group)),
         ["api", version] => {
-            let list = kept(&|| discovery::api_resource_list(&registry, "", version));
+            let list = cached(&|| discovery::api_resource_list(&registry, "", version));
             Some(list.ok_or_else(ApiError::unknown_resource)?)
         }
         ["apis", group, version] => {
-            let list = kept(&|| discovery::api_resource_list(&registry, group, version));
+            let list = cached(&|| discovery::api_resource_list(&registry, group, version));
             if list.is_none() && registry.has_builtin_group(group) {
                 return Err(ApiError::unknown_resource());
             }
             list
         }
-        ["version"] if not_put => return Err(ApiError::method_not_allowed()),
-        ["version"] => Some(Told::Value(version(&cx.tenant.version))),
-        [""] => Some(Told::Value(paths(cx))),
+        ["version"] if is_put => return Err(ApiError::method_not_allowed()),
+        ["version"] => Some(Document::Value(version(&cx.tenant.version))),
+        [""] => Some(Document::Value(paths(cx))),
         _ => None,
     };
-    let Some(told) = told else { return Ok(None) };
-    if refused {
+    let Some(content) = content else { return Ok(None) };
+    if bad_method {
         return Err(ApiError::method_not_allowed());
     }
     match segments {
@@ -118,55 +117,54 @@ fn document(cx: &Context, parts: &Parts, segments: &[&str]) -> Result<Option<Res
         }
         _ => {}
     }
-    let accept = negotiation::accept(accept_header, Asked::Document)?;
-    Ok(Some(response(200, accept.media.content_type(), told.encoded(accept))))
+    let accept = negotiation::accept(accept_header, ContentKind::Document)?;
+    Ok(Some(response(200, accept.media.content_type(), content.encoded(accept))))
 }
 
-/// What a path tells.
-enum Told {
-    /// This.
+/// The content of a discovery or version response.
+enum Document {
     Value(Value),
-    /// What was written once, in JSON.
-    Written(Arc<discovery::Written>),
+    /// Pre-encoded JSON from the cache.
+    Cached(Arc<discovery::EncodedDocument>),
 }
 
-impl Told {
+impl Document {
     fn encoded(&self, accept: Accept) -> ResponseBody {
         match self {
-            Told::Value(value) => encoded(value, accept),
-            Told::Written(document) if accept.media == Media::Json && !accept.pretty => {
+            Document::Value(value) => encoded(value, accept),
+            Document::Cached(document) if accept.media == Media::Json && !accept.pretty => {
                 ResponseBody::full(document.body.clone())
             }
-            Told::Written(document) => encoded(&json::parse(&document.body).unwrap_or_default(), accept),
+            Document::Cached(document) => encoded(&json::parse(&document.body).unwrap_or_default(), accept),
         }
     }
 }
 
-/// Host and port of the tenant's URL.
+/// Returns the host and port of the tenant's URL.
 fn server_address(cx: &Context) -> &str {
     let url = cx.tenant.server_url.as_str();
     let host = url.split_once("://").map_or(url, |(_, rest)| rest);
     host.split('/').next().unwrap_or_default()
 }
 
-/// The aggregated document; 304 without a body to those who have it already.
-fn with_etag(parts: &Parts, document: &discovery::Written) -> Response<ResponseBody> {
+/// Serves an aggregated document with its ETag, or 304 if the client's copy is current.
+fn with_etag(parts: &Parts, document: &discovery::EncodedDocument) -> Response<ResponseBody> {
     let etag = document.etag.as_str();
-    let mut answer = response(200, discovery::AGGREGATED, ResponseBody::full(document.body.clone()));
-    if openapi::has(parts, etag) {
-        answer = response(304, discovery::AGGREGATED, ResponseBody::empty());
-        answer.headers_mut().remove(header::CONTENT_TYPE);
+    let mut reply = response(200, discovery::AGGREGATED, ResponseBody::full(document.body.clone()));
+    if openapi::matches_etag(parts, etag) {
+        reply = response(304, discovery::AGGREGATED, ResponseBody::empty());
+        reply.headers_mut().remove(header::CONTENT_TYPE);
     }
-    let headers = answer.headers_mut();
+    let headers = reply.headers_mut();
     if let Ok(value) = HeaderValue::from_str(etag) {
         headers.insert(header::ETAG, value);
     }
     headers.insert(header::VARY, HeaderValue::from_static("Accept"));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("public"));
-    answer
+    reply
 }
 
-/// `/version` (`k8s.io/apimachinery/pkg/version.Info`).
+/// Builds the document for `/version` (`k8s.io/apimachinery/pkg/version.Info`).
 fn version(version: &str) -> Value {
     let mut parts = version.split('.');
     let (major, minor) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
@@ -177,7 +175,7 @@ fn version(version: &str) -> Value {
     })
 }
 
-/// The architecture as Go calls it, which clients expect.
+/// Returns Go's name for the CPU architecture, which clients expect.
 fn go_architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -186,7 +184,7 @@ fn go_architecture() -> &'static str {
     }
 }
 
-/// `/`: the paths there are.
+/// Builds the list of paths for `/`.
 fn paths(cx: &Context) -> Value {
     let registry = cx.tenant.registry();
     let mut paths: Vec<String> = [
@@ -220,7 +218,7 @@ async fn metrics(cx: &Context) -> Response<ResponseBody> {
     response(200, "text/plain; version=0.0.4; charset=utf-8", ResponseBody::full(text))
 }
 
-/// Plain text.
+/// Builds a plain text response.
 pub(crate) fn plain(code: u16, text: impl Into<String>) -> Response<ResponseBody> {
     response(code, PLAIN, ResponseBody::full(text.into()))
 }

@@ -26,7 +26,7 @@ use http::request::Parts;
 use http::{Response, StatusCode};
 use jiff::ToSpan;
 
-pub(crate) use cache::Documents;
+pub(crate) use cache::DocumentCache;
 
 use crate::body::ResponseBody;
 use crate::negotiation::clauses;
@@ -50,7 +50,7 @@ const PROTOBUF_V3: [&str; 2] = [
 ];
 
 /// Serves a path below `/openapi`. Returns `None` if the path is unknown.
-pub(crate) async fn answer(
+pub(crate) async fn serve(
     cx: &Context,
     parts: &Parts,
     query: &Query,
@@ -159,7 +159,7 @@ async fn serve_document(
         return res;
     };
     let etag = format!("\"{digest}\"");
-    let mut res = if has(parts, &etag) {
+    let mut res = if matches_etag(parts, &etag) {
         let mut res = response(304, media, ResponseBody::empty());
         res.headers_mut().remove(header::CONTENT_TYPE);
         res
@@ -173,7 +173,7 @@ async fn serve_document(
 }
 
 /// Returns whether the `If-None-Match` header matches `etag`.
-pub(crate) fn has(parts: &Parts, etag: &str) -> bool {
+pub(crate) fn matches_etag(parts: &Parts, etag: &str) -> bool {
     text(&parts.headers, &header::IF_NONE_MATCH)
         .is_some_and(|tags| tags.split(',').any(|tag| tag.trim().trim_start_matches("W/") == etag || tag.trim() == "*"))
 }

@@ -1,41 +1,41 @@
-//! What a request asks for, read off its method, path and query, before anything is looked up
+//! Parses a request's method, path and query, without consulting the registry
 //! (`k8s.io/apiserver/pkg/endpoints/request.RequestInfo`).
 
 use http::Method;
 
 use crate::query::{Query, decode_percent};
 
-/// A request, taken apart.
+/// The API attributes of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestInfo {
-    /// Whether it is about objects of the API (`/api/v1/…`, `/apis/GROUP/VERSION/…`).
+    /// Whether this is a resource request (`/api/v1/…`, `/apis/GROUP/VERSION/…`).
     pub is_resource: bool,
     /// The path below the tenant's prefix, decoded.
     pub path: String,
-    /// The API verb, as RBAC knows it: get, list, watch, create, update, patch, delete,
-    /// deletecollection; for other paths the method in lower case. Empty for methods that are no verb.
+    /// The RBAC verb: get, list, watch, create, update, patch, delete or deletecollection. For non-resource URLs, the
+    /// lowercase HTTP method. Empty for unsupported methods.
     pub verb: &'static str,
     /// API group; empty for the core group.
     pub group: String,
     /// API version.
     pub version: String,
-    /// Namespace; empty where there is none.
+    /// The namespace, or empty.
     pub namespace: String,
     /// Plural resource name.
     pub resource: String,
-    /// Subresource; empty where there is none.
+    /// The subresource, or empty.
     pub subresource: String,
-    /// Object name; empty where there is none. Of a list or watch, the name that its field selector asks
-    /// for, so that access to one name suffices.
+    /// The object name, or empty. A list or watch takes it from a `metadata.name` field selector, so a rule with
+    /// `resourceNames` can authorize it.
     pub name: String,
-    /// Whether the path itself names an object, so that it is not about a collection.
+    /// Whether the path names an object rather than a collection.
     pub names_object: bool,
-    /// Whether the path has more segments than the API knows.
+    /// Whether the path has extra or empty segments.
     pub has_surplus: bool,
 }
 
 impl RequestInfo {
-    /// Takes a request apart; `path` is as it came, without the tenant's prefix.
+    /// Parses a request. `path` is still percent-encoded and excludes the tenant prefix.
     pub fn parse(method: &Method, path: &str, query: &Query) -> Self {
         let path = decode_percent(path);
         let mut info = RequestInfo { verb: method_verb(method), path, ..RequestInfo::default() };
@@ -56,7 +56,7 @@ impl RequestInfo {
         };
         self.is_resource = true;
         (self.group, self.version) = (group.0.to_owned(), group.1.to_owned());
-        // `/api/v1/watch/…` is the old way to write `?watch=1`, of one object too.
+        // `/api/v1/watch/…` is the legacy form of `?watch=1`. It also works for a single object.
         if let (["watch", rest @ ..], &Method::GET) = (rest, method)
             && !rest.is_empty()
         {
@@ -71,16 +71,16 @@ impl RequestInfo {
         }
     }
 
-    /// What follows the version: `[namespaces/NS/]RESOURCE[/NAME[/SUBRESOURCE]]`.
+    /// Parses the segments after the version: `[namespaces/NS/]RESOURCE[/NAME[/SUBRESOURCE]]`.
     fn parse_resource(&mut self, segments: &[&str]) {
-        const OF_NAMESPACES: [&str; 2] = ["status", "finalize"];
+        const NAMESPACE_SUBRESOURCES: [&str; 2] = ["status", "finalize"];
         let rest = match segments {
-            // The namespace itself and its subresources, not things in it.
+            // The Namespace object and its subresources.
             ["namespaces", name] => {
                 self.namespace = (*name).to_owned();
                 segments
             }
-            ["namespaces", name, subresource, ..] if OF_NAMESPACES.contains(subresource) => {
+            ["namespaces", name, subresource, ..] if NAMESPACE_SUBRESOURCES.contains(subresource) => {
                 self.namespace = (*name).to_owned();
                 segments
             }
@@ -95,7 +95,7 @@ impl RequestInfo {
         self.name = segment(1).unwrap_or_default();
         self.names_object = !self.name.is_empty();
         self.subresource = segment(2).unwrap_or_default();
-        // An empty segment (`//`) names nothing, and there are no namespaces in namespaces.
+        // Empty segments (`//`) and nested namespaces are invalid.
         let nested = rest.len() < segments.len() && self.resource == "namespaces";
         self.has_surplus = nested || rest.len() > 3 || rest.iter().any(|text| text.is_empty());
     }
@@ -128,7 +128,7 @@ fn object_verb(method: &Method, names_object: bool, query: &Query) -> &'static s
     }
 }
 
-/// The name in `metadata.name=NAME`, where that is a part of the selector.
+/// Returns the name from a selector's `metadata.name=NAME` term, if any.
 fn selected_name(selector: &str) -> Option<&str> {
     selector.split(',').find_map(|term| {
         let value = term.strip_prefix("metadata.name=")?;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_of_the_api_are_taken_apart() {
+    fn parses_resource_paths() {
         check("GET", "/api/v1/pods", ("list", "", "v1", "", "pods", "", ""));
         check("GET", "/api/v1/namespaces/n/pods/p", ("get", "", "v1", "n", "pods", "p", ""));
         check(
@@ -180,14 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn other_paths_have_the_method_as_verb() {
+    fn non_resource_verb_is_the_method() {
         for path in ["/", "/api", "/apis", "/apis/g", "/apis/g/v1", "/version", "/healthz/ping"] {
             check("GET", path, ("get", "", "", "", "", "", ""));
         }
     }
 
     #[test]
-    fn empty_and_surplus_segments_are_seen() {
+    fn detects_empty_and_extra_segments() {
         for (path, surplus) in [
             ("/api/v1/namespaces/n/pods//a", true),
             ("/api/v1/namespaces/n/pods/a/b/c", true),

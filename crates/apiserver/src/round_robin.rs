@@ -1,70 +1,69 @@
-//! A fair order: those who have something waiting take turns, one piece each, so that how much one of them
-//! has is nothing to the others.
+//! A round-robin queue. Each key gets one item per round, so a large backlog under one key does not starve the others.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// What waits, by whose it is.
+/// One FIFO queue per key.
 ///
-/// Invariant: whoever is in the ring has a line that is not empty, and the other way round.
+/// Invariant: a key is in the ring if and only if its queue is not empty.
 #[derive(Debug)]
-pub(crate) struct Rounds<K, T> {
-    /// Who has something waiting, the next one first.
+pub(crate) struct RoundRobin<K, T> {
+    /// The keys in service order.
     ring: VecDeque<K>,
-    lines: BTreeMap<K, VecDeque<T>>,
+    queues: BTreeMap<K, VecDeque<T>>,
     len: usize,
 }
 
-impl<K, T> Default for Rounds<K, T> {
+impl<K, T> Default for RoundRobin<K, T> {
     fn default() -> Self {
-        Rounds { ring: VecDeque::new(), lines: BTreeMap::new(), len: 0 }
+        RoundRobin { ring: VecDeque::new(), queues: BTreeMap::new(), len: 0 }
     }
 }
 
-impl<K: Ord + Clone, T> Rounds<K, T> {
-    /// How many pieces wait.
+impl<K: Ord + Clone, T> RoundRobin<K, T> {
+    /// Returns the total number of items.
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    /// How many of one's pieces wait.
-    pub(crate) fn len_of(&self, whose: &K) -> usize {
-        self.lines.get(whose).map_or(0, VecDeque::len)
+    /// Returns the number of items under `key`.
+    pub(crate) fn len_of(&self, key: &K) -> usize {
+        self.queues.get(key).map_or(0, VecDeque::len)
     }
 
-    /// Adds a piece behind those of the same one.
-    pub(crate) fn push(&mut self, whose: &K, piece: T) {
+    /// Appends an item to the queue of `key`.
+    pub(crate) fn push(&mut self, key: &K, item: T) {
         self.len += 1;
-        match self.lines.get_mut(whose) {
-            Some(line) => line.push_back(piece),
+        match self.queues.get_mut(key) {
+            Some(queue) => queue.push_back(item),
             None => {
-                self.ring.push_back(whose.clone());
-                self.lines.insert(whose.clone(), VecDeque::from([piece]));
+                self.ring.push_back(key.clone());
+                self.queues.insert(key.clone(), VecDeque::from([item]));
             }
         }
     }
 
-    /// The first piece of whoever is next, who is last from now on.
+    /// Removes the first item of the next key, and moves that key to the back.
     pub(crate) fn pop(&mut self) -> Option<T> {
-        let whose = self.ring.pop_front()?;
-        let line = self.lines.get_mut(&whose)?;
-        let piece = line.pop_front()?;
+        let key = self.ring.pop_front()?;
+        let queue = self.queues.get_mut(&key)?;
+        let item = queue.pop_front()?;
         self.len -= 1;
-        if line.is_empty() {
-            self.lines.remove(&whose);
+        if queue.is_empty() {
+            self.queues.remove(&key);
         } else {
-            self.ring.push_back(whose);
+            self.ring.push_back(key);
         }
-        Some(piece)
+        Some(item)
     }
 
-    /// Keeps the pieces for which `keep` holds.
+    /// Removes the items that `keep` rejects.
     pub(crate) fn retain(&mut self, keep: impl Fn(&T) -> bool) {
-        self.lines.retain(|_, line| {
-            line.retain(&keep);
-            !line.is_empty()
+        self.queues.retain(|_, queue| {
+            queue.retain(&keep);
+            !queue.is_empty()
         });
-        self.ring.retain(|whose| self.lines.contains_key(whose));
-        self.len = self.lines.values().map(VecDeque::len).sum();
+        self.ring.retain(|key| self.queues.contains_key(key));
+        self.len = self.queues.values().map(VecDeque::len).sum();
     }
 }
 
@@ -73,26 +72,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_much_and_who_has_little_take_turns() {
-        let mut rounds = Rounds::default();
-        (0..1000).for_each(|n| rounds.push(&"noisy", ("noisy", n)));
-        rounds.push(&"quiet", ("quiet", 0));
-        rounds.push(&"quiet", ("quiet", 1));
-        let first: Vec<_> = std::iter::from_fn(|| rounds.pop()).take(5).collect();
+    fn alternates_between_keys() {
+        let mut queue = RoundRobin::default();
+        (0..1000).for_each(|n| queue.push(&"noisy", ("noisy", n)));
+        queue.push(&"quiet", ("quiet", 0));
+        queue.push(&"quiet", ("quiet", 1));
+        let first: Vec<_> = std::iter::from_fn(|| queue.pop()).take(5).collect();
         assert_eq!(first, [("noisy", 0), ("quiet", 0), ("noisy", 1), ("quiet", 1), ("noisy", 2)]);
-        assert_eq!((rounds.len(), rounds.len_of(&"noisy"), rounds.len_of(&"quiet")), (997, 997, 0));
+        assert_eq!((queue.len(), queue.len_of(&"noisy"), queue.len_of(&"quiet")), (997, 997, 0));
     }
 
     #[test]
-    fn what_is_not_kept_takes_no_turn() {
-        let mut rounds = Rounds::default();
-        for (whose, piece) in [("a", 1), ("b", 2), ("a", 3), ("c", 4)] {
-            rounds.push(&whose, piece);
+    fn retain_removes_emptied_keys() {
+        let mut queue = RoundRobin::default();
+        for (key, item) in [("a", 1), ("b", 2), ("a", 3), ("c", 4)] {
+            queue.push(&key, item);
         }
-        rounds.retain(|piece| piece % 2 == 0);
-        assert_eq!(rounds.len(), 2);
-        assert_eq!(std::iter::from_fn(|| rounds.pop()).collect::<Vec<_>>(), [2, 4]);
-        rounds.push(&"a", 5);
-        assert_eq!(rounds.pop(), Some(5));
+        queue.retain(|item| item % 2 == 0);
+        assert_eq!(queue.len(), 2);
+        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<Vec<_>>(), [2, 4]);
+        queue.push(&"a", 5);
+        assert_eq!(queue.pop(), Some(5));
     }
 }

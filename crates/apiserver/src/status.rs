@@ -1,4 +1,4 @@
-//! Errors as Kubernetes answers them: a `Status` object with reason, details and causes.
+//! API errors, serialized as a Kubernetes `Status` with reason, details and causes.
 
 use std::collections::BTreeSet;
 
@@ -7,24 +7,27 @@ use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-/// The most bytes of faults that one answer lists; each of them may show a large value.
+#[expect(deprecated, reason = "keeps the former public path")]
+pub use crate::deprecated::About;
+
+/// Maximum total size of the field errors in one response. Each can include a large value.
 const MAX_ERROR_BYTES: usize = 1 << 20;
 
-/// An error that a client is answered with.
+/// An error to return to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
     /// The HTTP status.
     pub code: u16,
-    /// The machine-readable reason; empty where Kubernetes gives none.
+    /// The machine-readable reason. Empty if Kubernetes sets none.
     pub reason: &'static str,
-    /// What a person reads.
+    /// A human-readable description.
     pub message: String,
-    /// What it is about; boxed since most of the program passes errors on.
+    /// Boxed to keep `Result`s small.
     pub details: Option<Box<Details>>,
 }
 
-/// What an error is about.
+/// The `details` of a Status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     /// The object's name.
@@ -35,20 +38,20 @@ pub struct Details {
     pub kind: String,
     /// Its UID.
     pub uid: String,
-    /// What exactly is wrong.
+    /// The individual errors.
     pub causes: Vec<Cause>,
-    /// Seconds after which to try again.
+    /// The number of seconds to wait before retrying.
     pub retry_after_seconds: u32,
-    /// A token to go on listing with, though not consistently; it stands in the Status' metadata.
+    /// A token that continues an expired list without consistency. Serialized in the Status metadata.
     pub continue_token: String,
 }
 
-/// One thing that is wrong.
+/// One cause of an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cause {
     /// The machine-readable reason.
     pub reason: String,
-    /// What a person reads.
+    /// A human-readable description.
     pub message: String,
     /// The field, as a path.
     pub field: String,
@@ -56,7 +59,7 @@ pub struct Cause {
 
 /// The resource that an error names: `roles.rbac.authorization.k8s.io "x" not found`.
 #[derive(Clone, Copy, Debug)]
-pub struct About<'a> {
+pub struct ErrorSubject<'a> {
     /// API group; empty for the core group.
     pub group: &'a str,
     /// Plural resource name, or the kind where Kubernetes names kinds.
@@ -65,7 +68,7 @@ pub struct About<'a> {
     pub name: &'a str,
 }
 
-impl About<'_> {
+impl ErrorSubject<'_> {
     fn qualified(&self) -> String {
         if self.group.is_empty() { self.resource.to_owned() } else { format!("{}.{}", self.resource, self.group) }
     }
@@ -81,77 +84,77 @@ impl About<'_> {
 }
 
 impl ApiError {
-    /// 429: somebody asks for more than is his share; to be tried again in a second.
+    /// Builds a 429 error that asks the client to retry after one second.
     pub(crate) fn too_many_requests(message: &str) -> Self {
         let details = Details { retry_after_seconds: 1, ..Details::default() };
         ApiError { details: Some(Box::new(details)), ..ApiError::new(429, "TooManyRequests", message) }
     }
 
-    /// An error without details.
+    /// Builds an error without details.
     pub fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
         ApiError { code, reason, message: message.into(), details: None }
     }
 
-    /// The same error with details, though there is nothing to say in them: `details: {}`.
+    /// Adds an empty `details: {}` if the error has no details.
     #[must_use]
     pub(crate) fn with_details(mut self) -> Self {
         self.details.get_or_insert_default();
         self
     }
 
-    fn about(code: u16, reason: &'static str, about: About<'_>, message: String) -> Self {
-        ApiError { code, reason, message, details: Some(Box::new(about.details())) }
+    fn with_subject(code: u16, reason: &'static str, subject: ErrorSubject<'_>, message: String) -> Self {
+        ApiError { code, reason, message, details: Some(Box::new(subject.details())) }
     }
 
-    /// 404: no such object.
-    pub fn not_found(about: About<'_>) -> Self {
-        let message = format!("{} {} not found", about.qualified(), go_quote(about.name));
-        ApiError::about(404, "NotFound", about, message)
+    /// Builds a 404 error for a missing object.
+    pub fn not_found(subject: ErrorSubject<'_>) -> Self {
+        let message = format!("{} {} not found", subject.qualified(), go_quote(subject.name));
+        ApiError::with_subject(404, "NotFound", subject, message)
     }
 
-    /// 409: the name is taken.
-    pub fn already_exists(about: About<'_>) -> Self {
-        let message = format!("{} {} already exists", about.qualified(), go_quote(about.name));
-        ApiError::about(409, "AlreadyExists", about, message)
+    /// Builds a 409 error for a name that is in use.
+    pub fn already_exists(subject: ErrorSubject<'_>) -> Self {
+        let message = format!("{} {} already exists", subject.qualified(), go_quote(subject.name));
+        ApiError::with_subject(409, "AlreadyExists", subject, message)
     }
 
-    /// 409: somebody else was faster, or a precondition does not hold.
-    pub fn conflict(about: About<'_>, why: &str) -> Self {
-        let (what, name) = (about.qualified(), go_quote(about.name));
-        let message = format!("Operation cannot be fulfilled on {what} {name}: {why}");
-        ApiError::about(409, "Conflict", about, message)
+    /// Builds a 409 error for a concurrent modification or a failed precondition.
+    pub fn conflict(subject: ErrorSubject<'_>, detail: &str) -> Self {
+        let (resource, name) = (subject.qualified(), go_quote(subject.name));
+        let message = format!("Operation cannot be fulfilled on {resource} {name}: {detail}");
+        ApiError::with_subject(409, "Conflict", subject, message)
     }
 
-    /// 403.
-    pub fn forbidden(about: About<'_>, why: &str) -> Self {
-        let message = match (about.resource, about.name) {
-            ("", _) => format!("forbidden: {why}"),
-            (_, "") => format!("{} is forbidden: {why}", about.qualified()),
-            (_, name) => format!("{} {} is forbidden: {why}", about.qualified(), go_quote(name)),
+    /// Builds a 403 error.
+    pub fn forbidden(subject: ErrorSubject<'_>, detail: &str) -> Self {
+        let message = match (subject.resource, subject.name) {
+            ("", _) => format!("forbidden: {detail}"),
+            (_, "") => format!("{} is forbidden: {detail}", subject.qualified()),
+            (_, name) => format!("{} {} is forbidden: {detail}", subject.qualified(), go_quote(name)),
         };
-        ApiError::about(403, "Forbidden", about, message)
+        ApiError::with_subject(403, "Forbidden", subject, message)
     }
 
-    /// 422: fields are wrong. `kind` is the kind, not the resource.
+    /// Builds a 422 error from field errors. `kind` is the kind, not the resource.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: &[FieldError]) -> Self {
-        let about = About { group, resource: kind, name };
-        let (list, causes) = shown_errors(errors);
-        let message = format!("{} {} is invalid: {list}", about.qualified(), go_quote(name));
-        let details = Details { causes, ..about.details() };
+        let subject = ErrorSubject { group, resource: kind, name };
+        let (list, causes) = format_errors(errors);
+        let message = format!("{} {} is invalid: {list}", subject.qualified(), go_quote(name));
+        let details = Details { causes, ..subject.details() };
         ApiError { code: 422, reason: "Invalid", message, details: Some(Box::new(details)) }
     }
 
-    /// 400.
+    /// Builds a 400 error.
     pub fn bad_request(message: impl Into<String>) -> Self {
         ApiError::new(400, "BadRequest", message)
     }
 
-    /// 401.
+    /// Builds a 401 error.
     pub fn unauthorized() -> Self {
         ApiError::new(401, "Unauthorized", "Unauthorized")
     }
 
-    /// 500: our fault. The message must not hold secrets.
+    /// Builds a 500 error. The message must not contain secrets.
     pub fn internal(message: impl Into<String>) -> Self {
         let text = message.into();
         let details =
@@ -164,34 +167,34 @@ impl ApiError {
         }
     }
 
-    /// 404: the path names no resource.
+    /// Builds a 404 error for a path that matches no resource.
     pub fn unknown_resource() -> Self {
         ApiError::new(404, "NotFound", "the server could not find the requested resource").with_details()
     }
 
-    /// 405.
+    /// Builds a 405 error.
     pub fn method_not_allowed() -> Self {
         let message = "the server does not allow this method on the requested resource";
         ApiError::new(405, "MethodNotAllowed", message).with_details()
     }
 
-    /// 410: the history asked for is gone.
+    /// Builds a 410 error for a compacted revision.
     pub fn expired(message: impl Into<String>) -> Self {
         ApiError::new(410, "Expired", message)
     }
 
-    /// 413.
+    /// Builds a 413 error.
     pub fn too_large(message: impl std::fmt::Display) -> Self {
         ApiError::new(413, "RequestEntityTooLarge", format!("Request entity too large: {message}"))
     }
 
-    /// 503: try again in a second.
+    /// Builds a 503 error that asks the client to retry after one second.
     pub fn unavailable(message: impl Into<String>) -> Self {
         let details = Details { retry_after_seconds: 1, ..Details::default() };
         ApiError { details: Some(Box::new(details)), ..ApiError::new(503, "ServiceUnavailable", message) }
     }
 
-    /// The `Status` object.
+    /// Returns the error as a `Status` object.
     pub fn to_value(&self) -> Value {
         let mut status = json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
@@ -212,11 +215,11 @@ impl ApiError {
     }
 }
 
-/// Errors as the message lists them and as causes, as many as are worth an answer.
-fn shown_errors(errors: &[FieldError]) -> (String, Vec<Cause>) {
-    // One text stands once, however many causes have it.
+/// Formats field errors as a message and a list of causes, truncated to the limits.
+fn format_errors(errors: &[FieldError]) -> (String, Vec<Cause>) {
+    // Deduplicate the message, but keep every cause.
     let mut seen = BTreeSet::new();
-    let mut texts = Vec::new();
+    let mut messages = Vec::new();
     let mut causes = Vec::new();
     let mut bytes = 0;
     for error in errors.iter().take(MAX_ERRORS) {
@@ -227,13 +230,13 @@ fn shown_errors(errors: &[FieldError]) -> (String, Vec<Cause>) {
         }
         causes.push(Cause { reason: error.reason().to_owned(), message: error.body(), field: error.path.to_string() });
         if seen.insert(text.clone()) {
-            texts.push(text);
+            messages.push(text);
         }
     }
     if causes.len() < errors.len() {
-        texts.push(format!("and {} more", errors.len() - causes.len()));
+        messages.push(format!("and {} more", errors.len() - causes.len()));
     }
-    let list = if texts.len() == 1 { texts.remove(0) } else { format!("[{}]", texts.join(", ")) };
+    let list = if messages.len() == 1 { messages.remove(0) } else { format!("[{}]", messages.join(", ")) };
     (if errors.is_empty() { String::new() } else { list }, causes)
 }
 
@@ -261,8 +264,8 @@ impl Details {
 
 impl Cause {
     fn to_value(&self) -> Value {
-        let members = [("reason", &self.reason), ("message", &self.message), ("field", &self.field)];
-        let present = members.into_iter().filter(|(_, text)| !text.is_empty());
+        let fields = [("reason", &self.reason), ("message", &self.message), ("field", &self.field)];
+        let present = fields.into_iter().filter(|(_, text)| !text.is_empty());
         Value::Object(present.map(|(key, text)| (key.to_owned(), Value::from(text.as_str()))).collect())
     }
 }
@@ -274,26 +277,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_stays_small_however_much_is_wrong() {
+    fn truncates_long_error_lists() {
         let long = "x".repeat(60_000);
-        for (value, most) in [("short", 100_000), (long.as_str(), 3 << 20)] {
+        for (value, max_size) in [("short", 100_000), (long.as_str(), 3 << 20)] {
             let path = |index| Path::new("spec").child("list").index(index);
             let errors: Vec<FieldError> =
                 (0..50_000).map(|index| FieldError::invalid(&path(index), value, "is wrong")).collect();
             let error = ApiError::invalid("", "ConfigMap", "c", &errors);
             let size = error.to_value().to_vec().len();
-            assert!(size < most, "{size} bytes");
-            assert!(error.message.contains("spec.list[0]: Invalid value"), "the first faults are told");
-            let told = error.details.expect("has details").causes.len();
-            assert!(error.message.ends_with(&format!("and {} more]", 50_000 - told)), "the rest is counted");
+            assert!(size < max_size, "{size} bytes");
+            assert!(error.message.contains("spec.list[0]: Invalid value"), "the first errors are reported");
+            let reported = error.details.expect("has details").causes.len();
+            assert!(
+                error.message.ends_with(&format!("and {} more]", 50_000 - reported)),
+                "the omitted errors are counted"
+            );
         }
     }
 
     #[test]
-    fn one_text_stands_once_however_many_causes_have_it() {
+    fn deduplicates_the_message_but_not_the_causes() {
         let error = FieldError::required(&Path::new("a"), "");
-        let answer = ApiError::invalid("g", "K", "n", &[error.clone(), error]);
-        assert_eq!(answer.message, "K.g \"n\" is invalid: a: Required value");
-        assert_eq!(answer.details.expect("has details").causes.len(), 2);
+        let status = ApiError::invalid("g", "K", "n", &[error.clone(), error]);
+        assert_eq!(status.message, "K.g \"n\" is invalid: a: Required value");
+        assert_eq!(status.details.expect("has details").causes.len(), 2);
     }
 }

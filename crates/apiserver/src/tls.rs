@@ -1,9 +1,8 @@
-//! TLS of the shared listener: which certificate is served to whom, and what a client has to prove.
+//! TLS for the shared listener: serving certificate selection and client certificates.
 //!
-//! One listener serves all tenants. Which tenant a request is for stands in its path, which the handshake
-//! does not know; so a client certificate is asked for, never required, and the handshake checks only that
-//! the client has its private key. Who issued it is checked for each request, against the CA of the tenant
-//! that it names ([`crate::auth`]).
+//! One listener serves all tenants, and the request path selects the tenant after the handshake. The handshake
+//! therefore requests an optional client certificate and checks only that the client holds its private key.
+//! [`crate::auth`] verifies the chain against the tenant's CA on each request.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,33 +19,33 @@ use rustls::{DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureSc
 
 use crate::auth::PeerCertificates;
 
-/// What comes behind a tenant's id in the server name that selects its own certificate.
+/// The SNI suffix that, appended to a tenant's ID, selects the tenant's serving certificate.
 pub const TENANT_DOMAIN: &str = ".clusters.allotment.internal";
 
-/// Sessions that clients may resume; the oldest are forgotten. A session takes about 2 KiB.
+/// Maximum resumable sessions. The oldest are evicted. Each takes about 2 KiB.
 const MAX_SESSIONS: usize = 1024;
-/// Certificates that a client may send: a leaf and the intermediates of a real chain.
+/// Maximum length of a client certificate chain, including the leaf.
 const MAX_CHAIN: usize = 8;
 
-/// Why a certificate cannot be served.
+/// An error in the TLS configuration.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The library does not take it.
+    /// rustls rejected the certificate or its key.
     #[error("the serving certificate of {whose} cannot be used")]
     Certificate {
         /// `the platform`, or the tenant's id.
         whose: String,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: rustls::Error,
     },
-    /// The protocol versions that we want are not available.
-    #[error("TLS cannot be set up")]
+    /// The required protocol versions are not available.
+    #[error("failed to configure TLS")]
     Configuration(#[source] rustls::Error),
 }
 
-/// The certificates that are served: the platform's to everybody, a tenant's own to who asks for it by
-/// name. They can be replaced at any time; handshakes from then on see the new one.
+/// The serving certificates: the platform's by default, and a tenant's if SNI selects it. A replaced certificate takes
+/// effect at the next handshake.
 pub struct ServingCertificates {
     provider: Arc<CryptoProvider>,
     platform: RwLock<Arc<CertifiedKey>>,
@@ -60,7 +59,7 @@ impl fmt::Debug for ServingCertificates {
 }
 
 impl ServingCertificates {
-    /// Begins with the platform's certificate.
+    /// Creates the set with only the platform's certificate.
     pub fn new(platform: &CertificatePair) -> Result<Self, TlsError> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let key = certified(&provider, platform, "the platform")?;
@@ -74,23 +73,23 @@ impl ServingCertificates {
         Ok(())
     }
 
-    /// Serves `pair` to who asks for the tenant `id` by name.
+    /// Serves `pair` to clients whose SNI selects the tenant `id`.
     pub fn set_tenant(&self, id: &str, pair: &CertificatePair) -> Result<(), TlsError> {
         let key = certified(&self.provider, pair, id)?;
         self.tenants.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_ascii_lowercase(), key);
         Ok(())
     }
 
-    /// Serves the tenant's own certificate no longer.
+    /// Removes a tenant's certificate.
     pub fn remove_tenant(&self, id: &str) {
         self.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(&id.to_ascii_lowercase());
     }
 
     fn select(&self, server_name: Option<&str>) -> Arc<CertifiedKey> {
-        let own = server_name
+        let tenant_key = server_name
             .and_then(tenant_of_server_name)
             .and_then(|id| self.tenants.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned());
-        own.unwrap_or_else(|| Arc::clone(&self.platform.read().unwrap_or_else(PoisonError::into_inner)))
+        tenant_key.unwrap_or_else(|| Arc::clone(&self.platform.read().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
@@ -100,21 +99,21 @@ impl ResolvesServerCert for ServingCertificates {
     }
 }
 
-fn certified(provider: &CryptoProvider, pair: &CertificatePair, whose: &str) -> Result<Arc<CertifiedKey>, TlsError> {
+fn certified(provider: &CryptoProvider, pair: &CertificatePair, owner: &str) -> Result<Arc<CertifiedKey>, TlsError> {
     let chain = pair.chain().iter().map(|certificate| CertificateDer::from(certificate.der().to_vec())).collect();
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(pair.key().pkcs8().to_vec()));
-    let made = CertifiedKey::from_der(chain, key, provider);
-    made.map(Arc::new).map_err(|source| TlsError::Certificate { whose: whose.to_owned(), source })
+    let result = CertifiedKey::from_der(chain, key, provider);
+    result.map(Arc::new).map_err(|source| TlsError::Certificate { whose: owner.to_owned(), source })
 }
 
-/// The tenant that a server name selects, in lower case; `None` for every other name.
+/// Returns the lowercase ID of the tenant that a server name selects, if any.
 pub fn tenant_of_server_name(server_name: &str) -> Option<String> {
     let name = server_name.to_ascii_lowercase();
     let id = name.strip_suffix(TENANT_DOMAIN)?;
     (!id.is_empty() && !id.contains('.')).then(|| id.to_owned())
 }
 
-/// TLS 1.2 and 1.3 over HTTP/2 and 1.1 with these certificates.
+/// Builds a server configuration for TLS 1.2 and 1.3, with ALPN for HTTP/2 and HTTP/1.1.
 pub fn server_config(certificates: Arc<ServingCertificates>) -> Result<Arc<ServerConfig>, TlsError> {
     let provider = Arc::clone(&certificates.provider);
     let verifier = Arc::new(PossessionVerifier { algorithms: provider.signature_verification_algorithms });
@@ -124,23 +123,23 @@ pub fn server_config(certificates: Arc<ServingCertificates>) -> Result<Arc<Serve
     let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(certificates);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     config.session_storage = ServerSessionMemoryCache::new(MAX_SESSIONS);
-    // Clients of the API keep connections; one ticket each is enough to come back with.
+    // API clients reuse their connections, so one resumption ticket is enough.
     config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
 }
 
-/// What the handshake told about a client.
+/// The client's attributes from the TLS handshake.
 #[derive(Clone, Debug, Default)]
 pub struct Peer {
-    /// The certificate chain whose private key the client has, if it showed one.
+    /// The client's certificate chain, if it presented one.
     pub certificates: Option<PeerCertificates>,
-    /// The tenant that the server name selected; only this one may be asked for then.
+    /// The tenant that SNI selected. The connection can then reach only this tenant.
     pub tenant: Option<String>,
 }
 
 impl Peer {
-    /// Reads it off a connection whose handshake is done.
-    pub fn of(connection: &rustls::ServerConnection) -> Self {
+    /// Reads the attributes from a connection that has completed its handshake.
+    pub fn from_connection(connection: &rustls::ServerConnection) -> Self {
         let chain = connection.peer_certificates().filter(|chain| !chain.is_empty());
         Peer {
             certificates: chain.map(PeerCertificates::new),
@@ -149,7 +148,7 @@ impl Peer {
     }
 }
 
-/// Lets every certificate pass whose private key the client has.
+/// A verifier that accepts any certificate whose private key the client holds.
 #[derive(Debug)]
 struct PossessionVerifier {
     algorithms: WebPkiSupportedAlgorithms,

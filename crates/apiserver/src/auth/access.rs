@@ -1,4 +1,4 @@
-//! What decides who a tenant's clients are and what they may: authenticators, keys, the RBAC index.
+//! Per-tenant authentication and authorization state: authenticators, keys and the RBAC index.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -7,39 +7,39 @@ use allotment_pki::{CaBundle, ServiceAccountKeys, token_digest};
 use allotment_store::Event;
 use rustls_pki_types::CertificateDer;
 
-use super::authenticate::Verified;
-use super::impersonate::Remembered;
+use super::authenticate::CredentialCache;
+use super::impersonate::ModeCache;
 use super::rbac::RbacIndex;
 use super::user::{GROUP_AUTHENTICATED, GROUP_MASTERS};
 use super::{Action, Attributes, Decision, UserInfo};
 use crate::server::{ApiServer, TenantState};
 
-/// Certificates, keys and tokens that a tenant is made with. Never shown.
+/// A tenant's authentication settings. Contains secrets and must never be logged.
 #[derive(Clone, Default)]
 pub struct AccessConfig {
-    /// Bearer tokens that are known from the start, and whose they are.
+    /// Static bearer tokens and their users.
     pub static_tokens: Vec<(String, UserInfo)>,
-    /// The CAs whose client certificates count; none count where there is none.
+    /// The CAs trusted for client certificates. If empty, all client certificates are rejected.
     pub client_authorities: CaBundle,
-    /// Who issues the tokens of service accounts; without one there are no such tokens.
+    /// The issuer of service account tokens. `None` disables these tokens.
     pub service_accounts: Option<ServiceAccountIssuer>,
-    /// Whether requests without credentials are let through as `system:anonymous`.
+    /// Whether requests without credentials are authenticated as `system:anonymous`.
     pub anonymous: bool,
 }
 
 /// The issuer of a tenant's service-account tokens.
 #[derive(Clone, Debug)]
 pub struct ServiceAccountIssuer {
-    /// The `iss` of tokens: an https URL.
+    /// The `iss` claim, an HTTPS URL.
     pub issuer: String,
-    /// The keys: one signs, all verify.
+    /// The signing key and the verification keys.
     pub keys: ServiceAccountKeys,
-    /// The audiences of this API; the issuer where empty.
+    /// The API audiences. Defaults to the issuer if empty.
     pub audiences: Vec<String>,
 }
 
 impl ServiceAccountIssuer {
-    /// The audiences of this API: what a token has to be for, and is for unless asked otherwise.
+    /// Returns the audiences that this API accepts. They are also the default audiences of new tokens.
     pub fn api_audiences(&self) -> Vec<String> {
         if self.audiences.is_empty() { vec![self.issuer.clone()] } else { self.audiences.clone() }
     }
@@ -47,13 +47,13 @@ impl ServiceAccountIssuer {
 
 /// A tenant's authenticators and access rules.
 pub struct Access {
-    /// By SHA-256 of the token, so that no comparison of secrets takes a time that tells something.
+    /// Keyed by the token's SHA-256 digest, so comparison timing does not leak the token.
     static_tokens: Vec<([u8; 32], UserInfo)>,
     anonymous: bool,
     authorities: RwLock<Arc<CaBundle>>,
     issuer: RwLock<Option<Arc<ServiceAccountIssuer>>>,
-    pub(super) verified: Verified,
-    pub(super) impersonated: Remembered,
+    pub(super) verified: CredentialCache,
+    pub(super) impersonation_modes: ModeCache,
     pub(super) rbac: RbacIndex,
 }
 
@@ -63,8 +63,9 @@ impl fmt::Debug for Access {
     }
 }
 
-/// The certificate chain that the peer of a connection proved to possess, leaf first; in the extensions
-/// of each request that came over it. Nothing has checked yet who signed it.
+/// The client certificate chain of a connection, leaf first. The listener adds it to each request's extensions.
+///
+/// The peer has proved that it holds the private key, but the chain has not been verified against a CA.
 #[derive(Clone, Debug)]
 pub struct PeerCertificates {
     chain: Arc<[CertificateDer<'static>]>,
@@ -72,19 +73,18 @@ pub struct PeerCertificates {
 }
 
 impl PeerCertificates {
-    /// The chain of a connection.
+    /// Copies a connection's certificate chain.
     pub fn new(chain: &[CertificateDer<'_>]) -> Self {
-        let whole: Vec<u8> = chain.iter().flat_map(|certificate| certificate.iter().copied()).collect();
+        let concatenated: Vec<u8> = chain.iter().flat_map(|certificate| certificate.iter().copied()).collect();
         let owned = chain.iter().map(|certificate| certificate.clone().into_owned());
-        PeerCertificates { chain: owned.collect(), digest: token_digest(&whole) }
+        PeerCertificates { chain: owned.collect(), digest: token_digest(&concatenated) }
     }
 
-    /// The certificates.
     pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
         &self.chain
     }
 
-    /// Names the chain: SHA-256 of its certificates, one after the other.
+    /// Returns the SHA-256 digest of the concatenated certificates.
     pub(super) fn digest(&self) -> &[u8; 32] {
         &self.digest
     }
@@ -101,35 +101,34 @@ impl Access {
             anonymous: config.anonymous,
             authorities: RwLock::new(Arc::new(config.client_authorities)),
             issuer: RwLock::new(config.service_accounts.map(Arc::new)),
-            verified: Verified::default(),
-            impersonated: Remembered::default(),
+            verified: CredentialCache::default(),
+            impersonation_modes: ModeCache::default(),
             rbac: RbacIndex::default(),
         }
     }
 
-    /// Follows one change of a role, binding or whatever else access depends on. Called for every event
-    /// of the tenant, in order.
+    /// Updates the RBAC index. Must be called for each of the tenant's events, in order.
     pub(crate) fn apply(&self, event: &Event) {
         self.rbac.apply(event);
     }
 
-    /// Events were missed: what is known of roles and bindings is read again when it is next needed.
+    /// Invalidates the RBAC index after missed events. It is reloaded on next use.
     pub(crate) fn reset(&self) {
         self.rbac.reset();
     }
 
-    /// The CAs whose client certificates count.
+    /// Returns the CAs trusted for client certificates.
     pub fn client_authorities(&self) -> Arc<CaBundle> {
         Arc::clone(&self.authorities.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Replaces the CAs whose client certificates count.
+    /// Replaces the CAs trusted for client certificates.
     pub fn set_client_authorities(&self, authorities: CaBundle) {
         *self.authorities.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(authorities);
-        self.verified.forget();
+        self.verified.clear();
     }
 
-    /// Who issues the tokens of service accounts.
+    /// Returns the issuer of service account tokens.
     pub fn service_account_issuer(&self) -> Option<Arc<ServiceAccountIssuer>> {
         self.issuer.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -137,15 +136,14 @@ impl Access {
     /// Replaces the issuer of service-account tokens, or its keys.
     pub fn set_service_account_issuer(&self, issuer: Option<ServiceAccountIssuer>) {
         *self.issuer.write().unwrap_or_else(PoisonError::into_inner) = issuer.map(Arc::new);
-        self.verified.forget();
+        self.verified.clear();
     }
 
-    /// Whether requests without credentials are let through.
     pub(super) fn allows_anonymous(&self) -> bool {
         self.anonymous
     }
 
-    /// Whose a bearer token from the configuration is.
+    /// Returns the user of a static bearer token.
     pub(super) fn static_token(&self, token: &str) -> Option<&UserInfo> {
         if self.static_tokens.is_empty() {
             return None;
@@ -155,20 +153,21 @@ impl Access {
     }
 }
 
-/// Whether the action is allowed.
+/// Authorizes a request.
 pub(crate) async fn authorize(server: &ApiServer, tenant: &TenantState, attributes: &Attributes<'_>) -> Decision {
-    decide(server, tenant, attributes.user, &Action::of(attributes.request, attributes.verb)).await
+    decide(server, tenant, attributes.user, &Action::from_request(attributes.request, attributes.verb)).await
 }
 
-/// Whether `user` may do it.
+/// Decides whether `user` may perform `action`.
 pub(crate) async fn decide(server: &ApiServer, tenant: &TenantState, user: &UserInfo, action: &Action<'_>) -> Decision {
     if user.is_in(GROUP_MASTERS) {
         return Decision::Allow { reason: String::new() };
     }
-    let decided = tenant.access.rbac.ask(server.store(), &tenant.tenant, |policy| policy.decide(user, action)).await;
-    // Whoever wrote roles before may have ended before their aggregates were brought up to date.
+    let decision =
+        tenant.access.rbac.with_policy(server.store(), &tenant.tenant, |policy| policy.decide(user, action)).await;
+    // An earlier process may have exited after writing roles but before aggregating them.
     if tenant.access.rbac.take_fresh() {
-        server.aggregation().mark(&tenant.tenant);
+        server.aggregation().enqueue(&tenant.tenant);
     }
-    decided.unwrap_or_else(|error| Decision::NoOpinion { reason: format!("RBAC: {error}") })
+    decision.unwrap_or_else(|error| Decision::NoOpinion { reason: format!("RBAC: {error}") })
 }

@@ -1,32 +1,33 @@
-//! What somebody wants to do, as the rules look at it. Unlike a request it may name any verb.
+//! The input to RBAC evaluation. Unlike a request, an action can have any verb.
 
 use allotment_machinery::rbac::{PolicyRule, ResourceRequest};
 
 use crate::request::RequestInfo;
 
-/// One action.
+/// An action to authorize.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Action<'a> {
-    /// Where; empty for the whole cluster.
+    /// Empty at the cluster scope.
     pub(crate) namespace: &'a str,
-    /// What.
-    pub(crate) what: What<'a>,
+    pub(crate) target: ActionTarget<'a>,
 }
 
-/// What an action is about.
+/// The target of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum What<'a> {
-    /// An object of the API.
+pub(crate) enum ActionTarget<'a> {
     Resource(ResourceRequest<'a>),
-    /// Any other path.
-    Path { verb: &'a str, path: &'a str },
+    /// A non-resource URL.
+    Path {
+        verb: &'a str,
+        path: &'a str,
+    },
 }
 
 impl<'a> Action<'a> {
-    /// What a request does, or what `verb` does to the same thing.
-    pub(crate) fn of(request: &'a RequestInfo, verb: &'a str) -> Self {
-        let what = if request.is_resource {
-            What::Resource(ResourceRequest {
+    /// Returns the action of applying `verb` to the target of `request`.
+    pub(crate) fn from_request(request: &'a RequestInfo, verb: &'a str) -> Self {
+        let target = if request.is_resource {
+            ActionTarget::Resource(ResourceRequest {
                 verb,
                 api_group: &request.group,
                 resource: &request.resource,
@@ -34,15 +35,15 @@ impl<'a> Action<'a> {
                 name: &request.name,
             })
         } else {
-            What::Path { verb, path: &request.path }
+            ActionTarget::Path { verb, path: &request.path }
         };
-        Action { namespace: &request.namespace, what }
+        Action { namespace: &request.namespace, target }
     }
 
     pub(crate) fn is_allowed_by(&self, rule: &PolicyRule) -> bool {
-        match &self.what {
-            What::Resource(request) => rule.allows(request),
-            What::Path { verb, path } => rule.allows_path(verb, path),
+        match &self.target {
+            ActionTarget::Resource(request) => rule.allows(request),
+            ActionTarget::Path { verb, path } => rule.allows_path(verb, path),
         }
     }
 }

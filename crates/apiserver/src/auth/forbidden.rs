@@ -1,17 +1,17 @@
-//! What a client is told that may not do what it asked for
-//! (`k8s.io/apiserver/pkg/endpoints/handlers/responsewriters`).
+//! The error for a denied request (`k8s.io/apiserver/pkg/endpoints/handlers/responsewriters`).
 
 use allotment_machinery::gotext::go_quote;
 
 use super::Attributes;
-use crate::status::{About, ApiError};
+use crate::status::{ApiError, ErrorSubject};
 
-/// 403: `configmaps is forbidden: User "x" cannot list resource "configmaps" in API group "" in the
-/// namespace "y"`, with what was in the way of deciding behind it.
+/// Builds a 403 error and appends the authorizer's `reason`, if any.
+///
+/// Example: `configmaps is forbidden: User "x" cannot list resource "configmaps" in API group "" in the namespace "y"`.
 pub(crate) fn forbidden(attributes: &Attributes<'_>, reason: &str) -> ApiError {
     let request = attributes.request;
     let user = go_quote(&attributes.user.name);
-    let mut why = if request.is_resource {
+    let mut message = if request.is_resource {
         let resource = if request.subresource.is_empty() {
             request.resource.clone()
         } else {
@@ -27,19 +27,19 @@ pub(crate) fn forbidden(attributes: &Attributes<'_>, reason: &str) -> ApiError {
     } else {
         format!("User {user} cannot {} path {}", attributes.verb, go_quote(&request.path))
     };
-    why = without_markup(&why);
+    message = escape_html(&message);
     if !reason.is_empty() {
-        why = format!("{why}: {reason}");
+        message = format!("{message}: {reason}");
     }
-    let about = if request.is_resource {
-        About { group: &request.group, resource: &request.resource, name: &request.name }
+    let subject = if request.is_resource {
+        ErrorSubject { group: &request.group, resource: &request.resource, name: &request.name }
     } else {
-        About { group: "", resource: "", name: "" }
+        ErrorSubject { group: "", resource: "", name: "" }
     };
-    ApiError::forbidden(about, &why)
+    ApiError::forbidden(subject, &message)
 }
 
-/// Paths and names come from the client; they must not read as HTML where a browser shows the error.
-fn without_markup(text: &str) -> String {
+/// Escapes client-supplied paths and names, so a browser cannot render the error as HTML.
+fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

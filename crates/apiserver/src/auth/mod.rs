@@ -1,8 +1,8 @@
-//! Who asks, and may they: authentication and authorization.
+//! Authentication and authorization.
 //!
-//! A request carries a client certificate, a bearer token or nothing; [`authenticate()`] says whose it is,
-//! [`impersonate()`] whom it is to be taken for, [`authorize`] whether the tenant's roles allow it. What
-//! clients can ask about that (reviews) and get (tokens) stands in [`reviews`] and [`token`].
+//! [`authenticate()`] identifies the user from a client certificate or bearer token. [`impersonate()`] applies the
+//! impersonation headers. [`authorize`] checks the request against the tenant's RBAC rules. [`reviews`] and [`token`]
+//! serve the review and TokenRequest APIs.
 
 mod access;
 mod action;
@@ -17,7 +17,7 @@ mod user;
 
 pub use access::{Access, AccessConfig, PeerCertificates, ServiceAccountIssuer};
 pub(crate) use access::{authorize, decide};
-pub(crate) use action::{Action, What};
+pub(crate) use action::{Action, ActionTarget};
 pub(crate) use authenticate::authenticate;
 pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;
@@ -35,29 +35,29 @@ pub use user::{
 
 use crate::request::RequestInfo;
 
-/// What authorization says.
+/// An authorization decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Yes.
+    /// A rule allows the action.
     Allow {
-        /// Which rule says so.
+        /// The binding that allows it.
         reason: String,
     },
-    /// Nothing says yes.
+    /// No rule allows the action.
     NoOpinion {
-        /// What was in the way of looking everything up; usually empty.
+        /// Errors from resolving the rules. Usually empty.
         reason: String,
     },
 }
 
-/// What is to be authorized: one action, mostly that of a request.
+/// The attributes of a request to authorize.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attributes<'a> {
-    /// Who.
+    /// The requesting user.
     pub user: &'a UserInfo,
-    /// With what.
+    /// The requested resource or path.
     pub request: &'a RequestInfo,
-    /// What: the request's verb, or another one that it takes a right to.
+    /// The request's verb, or another verb that the request requires.
     pub verb: &'a str,
 }
 

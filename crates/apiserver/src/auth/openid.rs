@@ -1,19 +1,18 @@
-//! What others need to verify a tenant's service-account tokens: the documents of OpenID Connect Discovery.
+//! OpenID Connect Discovery documents, which let relying parties verify a tenant's service account tokens.
 
 use allotment_pki::{ISSUER_DISCOVERY_PATH, JWKS_PATH, issuer_metadata, jwks};
 
 use crate::server::TenantState;
 
-/// A document and what it is.
+/// A discovery document or key set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OpenIdDocument {
     /// The media type; a client that does not accept it gets 406.
     pub(crate) content_type: &'static str,
-    /// The document.
     pub(crate) body: String,
 }
 
-/// The document at `path`; `None` for other paths, and where the tenant issues no tokens.
+/// Returns the document at `path`, or `None` if there is none or the tenant issues no tokens.
 pub(crate) fn openid_document(tenant: &TenantState, path: &str) -> Option<OpenIdDocument> {
     let path = path.strip_suffix('/').unwrap_or(path);
     if path != ISSUER_DISCOVERY_PATH && path != JWKS_PATH {

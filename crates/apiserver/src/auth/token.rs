@@ -1,4 +1,4 @@
-//! Tokens of service accounts: TokenRequest, and the way for this process itself.
+//! Issues service account tokens, through the TokenRequest API or directly for in-process callers.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;
@@ -8,18 +8,17 @@ use async_trait::async_trait;
 use jiff::{SignedDuration, Timestamp};
 
 use super::ServiceAccountIssuer;
-use super::authenticate::{Refusal, Standing, look_up};
+use super::authenticate::{StoredObject, TokenRejection, get_object};
 use super::user::service_account_user;
 use crate::registry::Connect;
 use crate::server::{ApiServer, Context, TenantState};
-use crate::status::{About, ApiError};
+use crate::status::{ApiError, ErrorSubject};
 
 const DEFAULT_LIFETIME_SECS: i64 = 3600;
 const MIN_LIFETIME_SECS: i64 = 600;
 const MAX_LIFETIME_SECS: i64 = 1 << 32;
 
-/// Answers a create of `serviceaccounts/token`. Parts of this process may ask for tokens shorter than the
-/// ten minutes that others have to take at least.
+/// The handler for `serviceaccounts/token`. In-process users are exempt from the minimum lifetime of ten minutes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokenRequest;
 
@@ -33,8 +32,8 @@ impl Connect for TokenRequest {
         let issuer = issuer(&cx.tenant)?;
         let spec = object.get("spec");
         let text = |value: &Value| value.as_str().map(str::to_owned);
-        let asked = spec.and_then(|spec| spec.get("audiences")).and_then(Value::as_array).unwrap_or_default();
-        let mut audiences: Vec<String> = asked.iter().filter_map(text).collect();
+        let requested = spec.and_then(|spec| spec.get("audiences")).and_then(Value::as_array).unwrap_or_default();
+        let mut audiences: Vec<String> = requested.iter().filter_map(text).collect();
         if audiences.is_empty() {
             audiences = issuer.api_audiences();
         }
@@ -76,22 +75,22 @@ impl Connect for TokenRequest {
 pub struct TokenSpec<'a> {
     /// The account's namespace.
     pub namespace: &'a str,
-    /// The account.
+    /// The account's name.
     pub name: &'a str,
-    /// Whom the token is for; the tenant's API where empty.
+    /// The token's audiences. Defaults to the tenant's API audiences if empty.
     pub audiences: &'a [String],
-    /// How long it holds, in seconds, from now on; any positive number.
+    /// The lifetime in seconds. Must be positive.
     pub lifetime_secs: i64,
 }
 
 /// A minted token.
 #[derive(Clone)]
 pub struct MintedToken {
-    /// The token.
+    /// The signed JWT.
     pub token: Zeroizing<String>,
-    /// Its `iat`.
+    /// The `iat` claim.
     pub issued: Timestamp,
-    /// Its `exp`.
+    /// The `exp` claim.
     pub expires: Timestamp,
 }
 
@@ -101,7 +100,7 @@ impl std::fmt::Debug for MintedToken {
     }
 }
 
-/// Mints a token for an account of a tenant. For parts of this process only: nothing is authorized.
+/// Mints a token for a tenant's service account. Performs no authorization, so it is for in-process callers only.
 ///
 /// # Errors
 /// The account does not exist (404), the tenant issues no tokens, or the lifetime is out of range (422).
@@ -124,7 +123,7 @@ pub async fn mint_service_account_token(
     mint(server, &issuer, bound, audiences, spec.lifetime_secs)
 }
 
-/// The token for a Secret of an account; `None` where the tenant issues no tokens.
+/// Mints a legacy token for a service account token Secret. Returns `None` if the tenant issues no tokens.
 pub(crate) fn mint_secret_token(
     tenant: &TenantState,
     namespace: &str,
@@ -151,7 +150,7 @@ fn mint(
     lifetime_secs: i64,
 ) -> Result<MintedToken, ApiError> {
     let now = server.clock().now();
-    let out_of_range = |_| ApiError::internal("the lifetime of a token is out of range");
+    let out_of_range = |_| ApiError::internal("the token lifetime is out of range");
     let issued = Timestamp::from_second(now.as_second()).map_err(out_of_range)?;
     let expires = issued.checked_add(SignedDuration::from_secs(lifetime_secs)).map_err(out_of_range)?;
     let claims = Claims {
@@ -170,7 +169,7 @@ fn mint(
 
 fn issuer(tenant: &TenantState) -> Result<std::sync::Arc<ServiceAccountIssuer>, ApiError> {
     let issuer = tenant.access.service_account_issuer();
-    issuer.ok_or_else(|| ApiError::internal("no keys for tokens of service accounts are set up"))
+    issuer.ok_or_else(|| ApiError::internal("no service account signing key is configured"))
 }
 
 async fn service_account(
@@ -178,53 +177,53 @@ async fn service_account(
     tenant: &TenantState,
     namespace: &str,
     name: &str,
-) -> Result<Standing, ApiError> {
-    existing(server, tenant, "serviceaccounts", namespace, name).await
+) -> Result<StoredObject, ApiError> {
+    get_required(server, tenant, "serviceaccounts", namespace, name).await
 }
 
-async fn existing(
+async fn get_required(
     server: &ApiServer,
     tenant: &TenantState,
     resource: &str,
     namespace: &str,
     name: &str,
-) -> Result<Standing, ApiError> {
-    match look_up(server, tenant, resource, namespace, name).await {
+) -> Result<StoredObject, ApiError> {
+    match get_object(server, tenant, resource, namespace, name).await {
         Ok(Some(found)) => Ok(found),
-        Ok(None) => Err(ApiError::not_found(About { group: "", resource, name })),
-        Err(Refusal::Failed(error)) => Err(error),
+        Ok(None) => Err(ApiError::not_found(ErrorSubject { group: "", resource, name })),
+        Err(TokenRejection::Failed(error)) => Err(error),
         Err(other) => Err(ApiError::internal(other.to_review_error())),
     }
 }
 
 fn check_metadata(object: &Value, namespace: &str, name: &str) -> Result<(), ApiError> {
-    let given = |field: &str| object.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
-    for (field, wanted) in [("name", name), ("namespace", namespace)] {
-        let have = given(field);
-        if !have.is_empty() && have != wanted {
+    let metadata_field = |field: &str| object.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
+    for (field, expected) in [("name", name), ("namespace", namespace)] {
+        let actual = metadata_field(field);
+        if !actual.is_empty() && actual != expected {
             let detail = format!("must match the service account {field} if specified");
-            let error = FieldError::invalid(&Path::new("metadata").child(field), have, detail);
+            let error = FieldError::invalid(&Path::new("metadata").child(field), actual, detail);
             return Err(ApiError::invalid("authentication.k8s.io", "TokenRequest", name, &[error]));
         }
     }
     Ok(())
 }
 
-fn check_uid(object: &Value, name: &str, account: &Standing) -> Result<(), ApiError> {
+fn check_uid(object: &Value, name: &str, account: &StoredObject) -> Result<(), ApiError> {
     let uid = object.at(&["metadata", "uid"]).and_then(Value::as_str).unwrap_or_default();
     if uid.is_empty() || uid == account.uid {
         return Ok(());
     }
-    let why =
+    let message =
         format!("the UID in the token request ({uid}) does not match the UID of the service account ({})", account.uid);
-    let about = About { group: "authentication.k8s.io", resource: "TokenRequest", name };
-    Err(ApiError::conflict(about, &why))
+    let subject = ErrorSubject { group: "authentication.k8s.io", resource: "TokenRequest", name };
+    Err(ApiError::conflict(subject, &message))
 }
 
-fn check_lifetime(seconds: i64, least: i64) -> Result<(), ApiError> {
+fn check_lifetime(seconds: i64, min: i64) -> Result<(), ApiError> {
     let path = Path::new("spec").child("expirationSeconds");
     let detail = match seconds {
-        _ if seconds < least => "may not specify a duration less than 10 minutes",
+        _ if seconds < min => "may not specify a duration less than 10 minutes",
         _ if seconds > MAX_LIFETIME_SECS => "may not specify a duration larger than 2^32 seconds",
         _ => return Ok(()),
     };
@@ -232,7 +231,7 @@ fn check_lifetime(seconds: i64, least: i64) -> Result<(), ApiError> {
     Err(ApiError::invalid("authentication.k8s.io", "TokenRequest", "", &[error]))
 }
 
-/// Binds the token to the object that the request names: it holds only as long as that is there.
+/// Binds the token to the referenced object. The token is valid only while that object exists.
 async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> Result<(), ApiError> {
     let text = |field: &str| reference.get(field).and_then(Value::as_str).unwrap_or_default();
     let (kind, name) = (text("kind"), text("name"));
@@ -242,9 +241,9 @@ async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> 
         return Err(ApiError::bad_request("Name parameter required."));
     }
     let found = match (group, kind) {
-        ("", "Pod") => existing(&cx.server, &cx.tenant, "pods", namespace, name).await?,
-        ("", "Secret") => existing(&cx.server, &cx.tenant, "secrets", namespace, name).await?,
-        ("", "Node") => existing(&cx.server, &cx.tenant, "nodes", "", name).await?,
+        ("", "Pod") => get_required(&cx.server, &cx.tenant, "pods", namespace, name).await?,
+        ("", "Secret") => get_required(&cx.server, &cx.tenant, "secrets", namespace, name).await?,
+        ("", "Node") => get_required(&cx.server, &cx.tenant, "nodes", "", name).await?,
         _ => {
             let message = format!("cannot bind token to object of type {group}/{version}, Kind={kind}");
             return Err(ApiError::bad_request(message));
@@ -263,11 +262,11 @@ async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> 
     }
     let uid = text("uid");
     if !uid.is_empty() && uid != found.uid {
-        let why = format!(
+        let message = format!(
             "the UID in the bound object reference ({uid}) does not match the UID in record. The object might have \
              been deleted and then recreated"
         );
-        return Err(ApiError::conflict(About { group, resource: kind, name }, &why));
+        return Err(ApiError::conflict(ErrorSubject { group, resource: kind, name }, &message));
     }
     let object = Some(BoundObject { name: name.to_owned(), uid: found.uid });
     match kind {
@@ -278,13 +277,13 @@ async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> 
     Ok(())
 }
 
-/// The node that a pod runs on; its name alone where there is no such object.
+/// Returns a reference to a Pod's node. The UID is empty if the Node does not exist.
 async fn node_of(cx: &Context, pod: &Value) -> Result<Option<BoundObject>, ApiError> {
     let name = pod.at(&["spec", "nodeName"]).and_then(Value::as_str).unwrap_or_default();
     if name.is_empty() {
         return Ok(None);
     }
-    match existing(&cx.server, &cx.tenant, "nodes", "", name).await {
+    match get_required(&cx.server, &cx.tenant, "nodes", "", name).await {
         Ok(node) => Ok(Some(BoundObject { name: name.to_owned(), uid: node.uid })),
         Err(error) if error.code == 404 => Ok(Some(BoundObject { name: name.to_owned(), uid: String::new() })),
         Err(error) => Err(error),

@@ -1,38 +1,38 @@
-//! Who asks.
+//! User identities and well-known user and group names.
 
 use std::collections::BTreeMap;
 
-/// Everyone who was authenticated.
+/// The group of all authenticated users.
 pub const GROUP_AUTHENTICATED: &str = "system:authenticated";
-/// Everyone who was not.
+/// The group of unauthenticated users.
 pub const GROUP_UNAUTHENTICATED: &str = "system:unauthenticated";
-/// May do everything, whatever the roles say.
+/// The superuser group, which bypasses RBAC.
 pub const GROUP_MASTERS: &str = "system:masters";
-/// All service accounts.
+/// The group of all service accounts.
 pub const GROUP_SERVICE_ACCOUNTS: &str = "system:serviceaccounts";
-/// Who asks without credentials, where that is allowed.
+/// The user name for requests without credentials, if anonymous access is enabled.
 pub const USER_ANONYMOUS: &str = "system:anonymous";
 
-/// Marks identities of this process; nobody can be given it over the wire.
+/// The extra key that marks in-process users. Network clients cannot obtain it.
 pub(crate) const EXTRA_IN_PROCESS: &str = "allotment.dev/in-process";
 const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
 /// An authenticated identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserInfo {
-    /// The name: `alice`, `system:serviceaccount:NAMESPACE:NAME`.
+    /// The user name, such as `alice` or `system:serviceaccount:NAMESPACE:NAME`.
     pub name: String,
-    /// A unique id, where the authenticator knows one.
+    /// A unique ID, if the authenticator provides one.
     pub uid: String,
-    /// Groups, `system:authenticated` included.
+    /// The user's groups, including `system:authenticated`.
     pub groups: Vec<String>,
-    /// What else the authenticator says.
+    /// Additional attributes from the authenticator.
     pub extra: BTreeMap<String, Vec<String>>,
 }
 
 impl UserInfo {
-    /// A part of this process, known by what it puts into a request's extensions and never by anything on
-    /// the wire. It may ask for tokens of any lifetime.
+    /// Creates the identity of an in-process component. It is passed in request extensions, never over the network, and
+    /// may request tokens of any lifetime.
     pub fn in_process(name: &str, groups: &[&str]) -> Self {
         let mut user = UserInfo {
             name: name.to_owned(),
@@ -44,12 +44,12 @@ impl UserInfo {
         user
     }
 
-    /// Whether this was made by [`UserInfo::in_process`].
+    /// Returns whether this identity was created by [`UserInfo::in_process`].
     pub fn is_in_process(&self) -> bool {
         self.extra.contains_key(EXTRA_IN_PROCESS)
     }
 
-    /// Who asks without credentials.
+    /// Returns the identity of a request without credentials.
     pub fn anonymous() -> Self {
         UserInfo {
             name: USER_ANONYMOUS.to_owned(),
@@ -58,16 +58,16 @@ impl UserInfo {
         }
     }
 
-    /// The service account `name` in `namespace`.
+    /// Returns the identity of the service account `name` in `namespace`.
     pub fn service_account(namespace: &str, name: &str, uid: &str) -> Self {
         let mut groups = service_account_groups(namespace);
         groups.push(GROUP_AUTHENTICATED.to_owned());
         UserInfo { name: service_account_user(namespace, name), uid: uid.to_owned(), groups, extra: BTreeMap::new() }
     }
 
-    /// Whether the user belongs to `group`.
+    /// Returns whether the user belongs to `group`.
     pub fn is_in(&self, group: &str) -> bool {
-        self.groups.iter().any(|have| have == group)
+        self.groups.iter().any(|name| name == group)
     }
 
     pub(crate) fn add_group(&mut self, group: &str) {
@@ -77,25 +77,25 @@ impl UserInfo {
     }
 }
 
-/// The user name of a service account.
+/// Returns the user name of a service account.
 pub fn service_account_user(namespace: &str, name: &str) -> String {
     format!("{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}")
 }
 
-/// The groups of every service account of a namespace.
+/// Returns the groups of the service accounts in `namespace`.
 pub(crate) fn service_account_groups(namespace: &str) -> Vec<String> {
     vec![GROUP_SERVICE_ACCOUNTS.to_owned(), format!("{GROUP_SERVICE_ACCOUNTS}:{namespace}")]
 }
 
-/// Namespace and name behind a user name, if it is that of a service account.
+/// Splits a service account's user name into namespace and name. Returns `None` for other users.
 pub(crate) fn split_service_account(user: &str) -> Option<(&str, &str)> {
     let (namespace, name) = user.strip_prefix(SERVICE_ACCOUNT_PREFIX)?.split_once(':')?;
     let label = |text: &str| {
         let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         !text.is_empty() && text.bytes().all(inner) && !text.starts_with('-') && !text.ends_with('-')
     };
-    let sound = namespace.len() <= 63 && label(namespace) && name.len() <= 253 && name.split('.').all(label);
-    sound.then_some((namespace, name))
+    let valid = namespace.len() <= 63 && label(namespace) && name.len() <= 253 && name.split('.').all(label);
+    valid.then_some((namespace, name))
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn user_names_of_service_accounts_are_taken_apart_only_where_both_names_are_sound() {
+    fn splits_only_valid_service_account_names() {
         for (user, expect) in [
             ("system:serviceaccount:ns:a", Some(("ns", "a"))),
             ("system:serviceaccount:ns:a.b-c", Some(("ns", "a.b-c"))),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_of_this_process_says_so() {
+    fn detects_in_process_users() {
         assert!(UserInfo::in_process("system:allotment", &[GROUP_MASTERS]).is_in_process());
         assert!(!UserInfo::service_account("n", "s", "u").is_in_process());
     }

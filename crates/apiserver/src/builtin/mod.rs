@@ -17,17 +17,17 @@ mod storage;
 mod types;
 
 pub(crate) use self::core::namespace::FINALIZER as NAMESPACE_FINALIZER;
-pub(crate) use self::core::pod::referenced_secrets as secrets_of_pod;
-pub(crate) use self::core::pod::{MIRROR as MIRROR_POD, check_mountable as check_mountable_secrets};
-pub(crate) use self::core::service::allocation::{Claim, Refusal, Stock, allocate, claims};
+pub(crate) use self::core::pod::referenced_secrets;
+pub(crate) use self::core::pod::{MIRROR as MIRROR_POD_ANNOTATION, check_mountable as check_mountable_secrets};
+pub(crate) use self::core::service::allocation::{Allocation, AllocationError, AllocationPool, allocate, allocations};
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;
 pub use resources::kinds;
 pub(crate) use rules::Errors;
-pub(crate) use rules::checks::domain_prefixed;
-pub(crate) use types::canonical::decode_whole;
+pub(crate) use rules::checks::validate_domain_prefixed_path;
+pub(crate) use types::canonical::decode_with_metadata;
 pub(crate) use types::describe::{describe, descriptions};
-pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_of_kind, table};
+pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_for_kind, table};
 
 /// Returns the schema of `autoscaling/v1` Scale, which the `/scale` subresources of all groups use.
 pub(crate) fn scale_schema() -> allotment_machinery::schema::NamedSchema {
@@ -35,7 +35,7 @@ pub(crate) fn scale_schema() -> allotment_machinery::schema::NamedSchema {
 }
 
 /// Returns whether `address` is a global unicast IP, so that it cannot refer to the server's loopback or to many hosts.
-pub(crate) fn is_reachable(address: &str) -> bool {
+pub(crate) fn is_global_unicast(address: &str) -> bool {
     match address.parse() {
         Ok(std::net::IpAddr::V4(v4)) => {
             !(v4.is_unspecified() || v4.is_loopback() || v4.is_multicast() || v4.is_link_local() || v4.is_broadcast())

@@ -11,8 +11,9 @@ use crate::builtin::print::{self, or_none};
 use crate::builtin::rules::accessors::{int, is_set, items, list, object, object_at, string, strings};
 use crate::builtin::rules::addresses::{self, cidr_warning};
 use crate::builtin::rules::checks::{
-    domain_prefixed, port_name_errors, report_invalid, validate_enum, validate_immutable, validate_label_selector,
-    validate_name_if_set, validate_optional_name, validate_port_number, validate_required_name,
+    port_name_errors, report_invalid, validate_domain_prefixed_path, validate_enum, validate_immutable,
+    validate_label_selector, validate_name_if_set, validate_optional_name, validate_port_number,
+    validate_required_name,
 };
 use crate::builtin::rules::load_balancer::{status_warnings, validate_ingress_status};
 use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
@@ -245,7 +246,7 @@ fn validate_class(class: &Map, errors: &mut Errors) {
     if controller.len() > MAX_CONTROLLER_LENGTH {
         errors.push(FieldError::too_long(&path.child("controller"), MAX_CONTROLLER_LENGTH));
     }
-    domain_prefixed(controller, &path.child("controller"), errors);
+    validate_domain_prefixed_path(controller, &path.child("controller"), errors);
     let Some(parameters) = object(spec, "parameters") else { return };
     let path = path.child("parameters");
     validate_name_if_set(parameters, "apiGroup", names::dns1123_subdomain, &path, errors);

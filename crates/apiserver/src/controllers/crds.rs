@@ -1,73 +1,73 @@
-//! Definitions: of those that are being deleted, the objects go first; names that are free again go to
-//! those that ask for them.
+//! The CRD finalizer and naming controllers. They delete the custom resources of a terminating CRD and accept names
+//! that no longer conflict.
 
 use std::sync::Arc;
 
 use allotment_store::Resource;
 
-use super::graph::Place;
-use super::objects::{Failure, Object, Objects};
+use super::client::{Client, Object, ReconcileError};
+use super::graph::ObjectKey;
 use crate::crd;
 
-/// How many objects are deleted before others get their turn.
-const BATCH: usize = 500;
+/// Maximum deletions per reconcile, so other work is not starved.
+const BATCH_SIZE: usize = 500;
 
-/// Deletes the objects of a definition, then lets the definition go. Objects that finalizers hold bring
-/// it here again when they go.
-pub(super) async fn clean_up(objects: &Objects, name: &Arc<str>) -> Result<(), Failure> {
-    let place = Place {
+/// Deletes a terminating CRD's custom resources, then removes its finalizer. If finalizers block some of them, their
+/// deletion enqueues the CRD again.
+pub(super) async fn finalize(client: &Client, name: &Arc<str>) -> Result<(), ReconcileError> {
+    let key = ObjectKey {
         resource: Resource::new("customresourcedefinitions", "apiextensions.k8s.io"),
         namespace: Arc::from(""),
         name: Arc::clone(name),
     };
-    let Some(mut definition) = objects.get(&place).await? else { return Ok(()) };
-    let held =
-        definition.metadata().is_some_and(|metadata| super::index::has_finalizer(metadata, crd::CLEANUP_FINALIZER));
-    if !definition.is_deleting() || !held {
+    let Some(mut crd) = client.get(&key).await? else { return Ok(()) };
+    let has_finalizer =
+        crd.metadata().is_some_and(|metadata| super::index::has_finalizer(metadata, crd::CLEANUP_FINALIZER));
+    if !crd.is_deleting() || !has_finalizer {
         return Ok(());
     }
-    let mut content = definition.content.clone();
-    crd::note_deletion(&mut content, &objects.now());
-    if content != definition.content {
-        objects.update(&definition, content).await?;
-        let Some(noted) = objects.get(&place).await? else { return Ok(()) };
-        definition = noted;
+    let mut content = crd.content.clone();
+    crd::mark_deletion_in_progress(&mut content, &client.now());
+    if content != crd.content {
+        client.update(&crd, content).await?;
+        let Some(updated) = client.get(&key).await? else { return Ok(()) };
+        crd = updated;
     }
-    // A definition's name, PLURAL.GROUP, is what its collection is called.
+    // A CRD's name, PLURAL.GROUP, is also the name of its resource in the store.
     let (plural, group) = name.split_once('.').unwrap_or((name, ""));
     let resource = Resource::new(plural, group);
-    let (entries, more) = objects.list(&resource, None, BATCH).await?;
+    let (entries, more) = client.list(&resource, None, BATCH_SIZE).await?;
     for entry in &entries {
-        objects.delete(entry, None).await?;
+        client.delete(entry, None).await?;
     }
-    let (left, _) = objects.list(&resource, None, 1).await?;
-    if left.is_empty() {
-        let mut content = definition.content.clone();
-        crd::finish_deletion(&mut content, &objects.now());
-        return objects.update(&definition, content).await;
+    let (remaining, _) = client.list(&resource, None, 1).await?;
+    if remaining.is_empty() {
+        let mut content = crd.content.clone();
+        crd::finish_deletion(&mut content, &client.now());
+        return client.update(&crd, content).await;
     }
-    // What is left is held by finalizers and brings this here again when it goes; what was beyond this
-    // batch has its turn now.
-    if more > 0 { Err(Failure::Changed) } else { Ok(()) }
+    // Requeue for the next batch. Objects that wait for finalizers enqueue the CRD when they are deleted.
+    if more > 0 { Err(ReconcileError::Conflict) } else { Ok(()) }
 }
 
-/// Gives definitions of a group that lack names those that nobody has any more.
-pub(super) async fn give_names(objects: &Objects, group: &str) -> Result<(), Failure> {
+/// Accepts the names of the CRDs in `group` whose conflicts are resolved.
+pub(super) async fn accept_names(client: &Client, group: &str) -> Result<(), ReconcileError> {
     let resource = Resource::new("customresourcedefinitions", "apiextensions.k8s.io");
-    let _turn = objects.tenant().naming.lock().await;
-    let (entries, _) = objects.list(&resource, None, 0).await?;
-    let of_group = entries.iter().filter(|entry| entry.name.split_once('.').is_some_and(|(_, have)| have == group));
-    for definition in of_group.cloned().filter_map(Object::read) {
-        if !crd::wants_names(&definition.content) {
+    let _guard = client.tenant().naming.lock().await;
+    let (entries, _) = client.list(&resource, None, 0).await?;
+    let in_group =
+        entries.iter().filter(|entry| entry.name.split_once('.').is_some_and(|(_, crd_group)| crd_group == group));
+    for crd in in_group.cloned().filter_map(Object::read) {
+        if !crd::has_name_conflict(&crd.content) {
             continue;
         }
-        let registry = objects.tenant().registry();
-        let others = crd::NamesInUse::in_group(group, &definition.entry.name, &registry, &entries);
-        let mut content = definition.content.clone();
-        crd::establish(&mut content, &others, &objects.now());
-        if content != definition.content {
-            objects.update(&definition, content).await?;
-            // The next one has to see what this one got; the change brings this here again.
+        let registry = client.tenant().registry();
+        let others = crd::NamesInUse::in_group(group, &crd.entry.name, &registry, &entries);
+        let mut content = crd.content.clone();
+        crd::establish(&mut content, &others, &client.now());
+        if content != crd.content {
+            client.update(&crd, content).await?;
+            // The next CRD must see these names. The update enqueues the group again.
             return Ok(());
         }
     }

@@ -1,5 +1,5 @@
-//! What every namespace has: the default account and the certificates by which the API is known; in one of them
-//! lies how it is found ([`published`]).
+//! Ensures the default ServiceAccount and the root CA ConfigMap in every namespace. The `default` namespace also gets
+//! the [`kubernetes_service`].
 
 use std::sync::Arc;
 
@@ -8,45 +8,45 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 use allotment_store::Resource;
 
-use super::graph::Place;
+use super::client::{Client, ReconcileError};
+use super::graph::ObjectKey;
 use super::kubernetes_service;
-use super::objects::{Failure, Objects};
 
-/// The account that is there without being asked for.
+/// The name of the ServiceAccount in every namespace.
 pub(super) const DEFAULT_ACCOUNT: &str = "default";
-/// The ConfigMap with the certificates by which the API is known.
-pub(super) const ROOT_CERTIFICATES: &str = "kube-root-ca.crt";
+/// The name of the ConfigMap that holds the API server's CA bundle.
+pub(super) const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";
 
 const DESCRIPTION: &str = "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints \
     such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of \
     Kubernetes clusters.";
 
-/// Puts in place what a namespace lacks, unless it is being deleted.
-pub(super) async fn ensure(objects: &Objects, namespace: &Arc<str>) -> Result<(), Failure> {
-    let place = |resource: &str, namespace: &str, name: &str| Place {
+/// Creates or repairs a namespace's default objects, unless it is terminating.
+pub(super) async fn ensure(client: &Client, namespace: &Arc<str>) -> Result<(), ReconcileError> {
+    let key = |resource: &str, namespace: &str, name: &str| ObjectKey {
         resource: Resource::new(resource, ""),
         namespace: Arc::from(namespace),
         name: Arc::from(name),
     };
-    match objects.get(&place("namespaces", "", namespace)).await? {
+    match client.get(&key("namespaces", "", namespace)).await? {
         Some(found) if !found.is_deleting() => {}
         _ => return Ok(()),
     }
     if **namespace == *kubernetes_service::NAMESPACE {
-        kubernetes_service::ensure(objects).await?;
+        kubernetes_service::ensure(client).await?;
     }
-    let account = place("serviceaccounts", namespace, DEFAULT_ACCOUNT);
-    if objects.get(&account).await?.is_none() {
-        objects.create(&account, object(json!({"metadata": {}}))).await?;
+    let account = key("serviceaccounts", namespace, DEFAULT_ACCOUNT);
+    if client.get(&account).await?.is_none() {
+        client.create(&account, object(json!({"metadata": {}}))).await?;
     }
-    let certificates = place("configmaps", namespace, ROOT_CERTIFICATES);
-    let pem = &*objects.tenant().root_ca_pem;
+    let certificates = key("configmaps", namespace, ROOT_CA_CONFIG_MAP);
+    let pem = &*client.tenant().root_ca_pem;
     let data = json!({"ca.crt": pem});
-    match objects.get(&certificates).await? {
+    match client.get(&certificates).await? {
         None => {
             let annotations = json!({"kubernetes.io/description": DESCRIPTION});
             let content = json!({"metadata": {"annotations": annotations}, "data": data});
-            objects.create(&certificates, object(content)).await
+            client.create(&certificates, object(content)).await
         }
         Some(found) if found.content.get("data") == Some(&data) || found.is_deleting() => Ok(()),
         Some(found) => {
@@ -57,7 +57,7 @@ pub(super) async fn ensure(objects: &Objects, namespace: &Arc<str>) -> Result<()
             {
                 annotations.insert("kubernetes.io/description", DESCRIPTION);
             }
-            objects.update(&found, content).await
+            client.update(&found, content).await
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The garbage collector: objects whose owners are gone go too; deletions in the foreground and with
-//! orphans are carried through (`k8s.io/kubernetes/pkg/controller/garbagecollector`).
+//! The garbage collector (`k8s.io/kubernetes/pkg/controller/garbagecollector`). It deletes objects whose owners no
+//! longer exist and completes foreground and orphan deletions.
 
 use std::sync::Arc;
 
@@ -7,32 +7,36 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use allotment_machinery::object::metadata_mut;
 
-use super::Known;
-use super::graph::{self, Owner, Place};
+use super::SharedIndex;
+use super::client::{Client, Object, ReconcileError, retain};
+use super::graph::{self, ObjectKey, Owner};
 use super::index::{has_finalizer, may_be_deleting, uid};
-use super::objects::{Failure, Object, Objects, retain};
 use crate::endpoints::Propagation;
 
-/// What an owner is found to be.
+/// The state of an owner reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Found {
-    /// It is there.
+enum OwnerState {
+    /// The owner exists.
     Solid,
-    /// It is gone, or another object has its name.
+    /// The owner does not exist, or was recreated with another UID.
     Dangling,
-    /// It is being deleted and waits for its dependents.
+    /// The owner is in foreground deletion and waits for its dependents.
     Waiting,
-    /// Nothing is known of its kind, or it cannot own the object.
+    /// The owner's kind is unknown or cannot own this object.
     Unknown,
 }
 
-/// Looks at an object that has owners: deletes it if none is left, takes off it those that are gone.
-pub(super) async fn check_dependent(objects: &Objects, known: &Known, place: &Place) -> Result<(), Failure> {
-    let Some(object) = objects.get(place).await? else { return Ok(()) };
+/// Deletes a dependent that has no owner left. Otherwise removes its references to deleted owners.
+pub(super) async fn reconcile_dependent(
+    client: &Client,
+    index: &SharedIndex,
+    key: &ObjectKey,
+) -> Result<(), ReconcileError> {
+    let Some(object) = client.get(key).await? else { return Ok(()) };
     let Some(metadata) = object.metadata() else { return Ok(()) };
     if object.is_deleting() {
         return if has_finalizer(metadata, FINALIZER_FOREGROUND) {
-            release_owner(objects, known, place).await
+            reconcile_owner(client, index, key).await
         } else {
             Ok(())
         };
@@ -40,28 +44,28 @@ pub(super) async fn check_dependent(objects: &Objects, known: &Known, place: &Pl
     let owners = graph::owners(metadata);
     let mut found = Vec::with_capacity(owners.len());
     for owner in &owners {
-        found.push(look_up(objects, owner, place).await?);
+        found.push(classify_owner(client, owner, key).await?);
     }
-    let any = |wanted: Found| found.contains(&wanted);
-    if owners.is_empty() || any(Found::Unknown) && !any(Found::Dangling) && !any(Found::Waiting) {
+    let any = |state: OwnerState| found.contains(&state);
+    if owners.is_empty() || any(OwnerState::Unknown) && !any(OwnerState::Dangling) && !any(OwnerState::Waiting) {
         return Ok(());
     }
-    if any(Found::Solid) || any(Found::Unknown) {
-        let gone: Vec<&str> = owners
+    if any(OwnerState::Solid) || any(OwnerState::Unknown) {
+        let stale: Vec<&str> = owners
             .iter()
             .zip(&found)
-            .filter(|(_, found)| matches!(found, Found::Dangling | Found::Waiting))
+            .filter(|(_, found)| matches!(found, OwnerState::Dangling | OwnerState::Waiting))
             .map(|(owner, _)| &*owner.uid)
             .collect();
-        return if gone.is_empty() { Ok(()) } else { objects.update(&object, without_owners(&object, &gone)).await };
+        return if stale.is_empty() { Ok(()) } else { client.update(&object, without_owners(&object, &stale)).await };
     }
-    let tenant = &objects.tenant().tenant;
-    let own: Vec<Place> = known.lock().dependents(tenant, object.uid());
-    let propagation = if any(Found::Waiting) && !own.is_empty() {
-        // Owners that wait for each other in a circle would wait for ever.
-        if own.iter().any(|dependent| known.lock().is_waiting(tenant, dependent)) {
-            objects.update(&object, without_blocking(&object)).await?;
-            return Err(Failure::Changed);
+    let tenant = &client.tenant().tenant;
+    let dependents: Vec<ObjectKey> = index.lock().dependents(tenant, object.uid());
+    let propagation = if any(OwnerState::Waiting) && !dependents.is_empty() {
+        // Unblock the owners, because an ownership cycle would deadlock.
+        if dependents.iter().any(|dependent| index.lock().is_waiting(tenant, dependent)) {
+            client.update(&object, without_blocking(&object)).await?;
+            return Err(ReconcileError::Conflict);
         }
         Propagation::Foreground
     } else if has_finalizer(metadata, FINALIZER_ORPHAN) {
@@ -71,61 +75,65 @@ pub(super) async fn check_dependent(objects: &Objects, known: &Known, place: &Pl
     } else {
         Propagation::Background
     };
-    objects.delete(&object.entry, Some(propagation)).await
+    client.delete(&object.entry, Some(propagation)).await
 }
 
-/// What has become of an owner, as the store has it now.
-async fn look_up(objects: &Objects, owner: &Owner, dependent: &Place) -> Result<Found, Failure> {
+/// Classifies an owner reference by reading the owner from the store.
+async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -> Result<OwnerState, ReconcileError> {
     let (group, _) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
-    let registry = objects.tenant().registry();
+    let registry = client.tenant().registry();
     let Some(kind) = registry.kinds().find(|kind| kind.group == group && kind.kind == owner.kind) else {
-        return Ok(Found::Unknown);
+        return Ok(OwnerState::Unknown);
     };
-    // An object outside of namespaces cannot be owned by one within.
+    // A cluster-scoped object cannot have a namespaced owner.
     if kind.namespaced && dependent.namespace.is_empty() {
-        return Ok(Found::Unknown);
+        return Ok(OwnerState::Unknown);
     }
     let namespace = if kind.namespaced { Arc::clone(&dependent.namespace) } else { Arc::from("") };
-    let place = Place { resource: kind.resource(), namespace, name: Arc::from(&*owner.name) };
-    let Some(found) = objects.entry(&place).await?.filter(|found| uid(found, &found.body()) == &*owner.uid) else {
-        return Ok(Found::Dangling);
+    let key = ObjectKey { resource: kind.resource(), namespace, name: Arc::from(&*owner.name) };
+    let Some(found) = client.entry(&key).await?.filter(|found| uid(found, &found.body()) == &*owner.uid) else {
+        return Ok(OwnerState::Dangling);
     };
     if !may_be_deleting(&found) {
-        return Ok(Found::Solid);
+        return Ok(OwnerState::Solid);
     }
     let waits = Object::read(found).is_some_and(|found| {
         found.is_deleting() && found.metadata().is_some_and(|metadata| has_finalizer(metadata, FINALIZER_FOREGROUND))
     });
-    Ok(if waits { Found::Waiting } else { Found::Solid })
+    Ok(if waits { OwnerState::Waiting } else { OwnerState::Solid })
 }
 
-/// Carries on with a deletion that waits for the garbage collector.
-pub(super) async fn release_owner(objects: &Objects, known: &Known, place: &Place) -> Result<(), Failure> {
-    let Some(object) = objects.get(place).await? else { return Ok(()) };
+/// Processes the `orphan` or `foregroundDeletion` finalizer of a terminating owner.
+pub(super) async fn reconcile_owner(
+    client: &Client,
+    index: &SharedIndex,
+    key: &ObjectKey,
+) -> Result<(), ReconcileError> {
+    let Some(object) = client.get(key).await? else { return Ok(()) };
     let Some(metadata) = object.metadata().filter(|_| object.is_deleting()) else { return Ok(()) };
-    let tenant = &objects.tenant().tenant;
+    let tenant = &client.tenant().tenant;
     if has_finalizer(metadata, FINALIZER_ORPHAN) {
-        let dependents = known.lock().dependents(tenant, object.uid());
+        let dependents = index.lock().dependents(tenant, object.uid());
         for dependent in dependents {
-            if let Some(dependent) = objects.get(&dependent).await? {
+            if let Some(dependent) = client.get(&dependent).await? {
                 let content = without_owners(&dependent, &[object.uid()]);
                 if content != dependent.content {
-                    objects.update(&dependent, content).await?;
+                    client.update(&dependent, content).await?;
                 }
             }
         }
-        return objects.release(&object, FINALIZER_ORPHAN).await;
+        return client.remove_finalizer(&object, FINALIZER_ORPHAN).await;
     }
     if has_finalizer(metadata, FINALIZER_FOREGROUND) {
-        let blocking = known.lock().blocking(tenant, object.uid());
-        let mut left = false;
+        let blocking = index.lock().blocking(tenant, object.uid());
+        let mut blocked = false;
         for dependent in blocking {
-            // The index may be behind: only what is there and still blocks counts.
-            let owned = objects.get(&dependent).await?.is_some_and(|found| blocks(&found, object.uid()));
-            left |= owned;
+            // The index may be stale, so confirm that the dependent exists and still blocks.
+            let owned = client.get(&dependent).await?.is_some_and(|found| blocks(&found, object.uid()));
+            blocked |= owned;
         }
-        if !left {
-            return objects.release(&object, FINALIZER_FOREGROUND).await;
+        if !blocked {
+            return client.remove_finalizer(&object, FINALIZER_FOREGROUND).await;
         }
     }
     Ok(())
@@ -133,10 +141,10 @@ pub(super) async fn release_owner(objects: &Objects, known: &Known, place: &Plac
 
 fn blocks(dependent: &Object, owner: &str) -> bool {
     let owners = dependent.metadata().map(graph::owners).unwrap_or_default();
-    owners.iter().any(|have| &*have.uid == owner && have.blocks)
+    owners.iter().any(|reference| &*reference.uid == owner && reference.blocks)
 }
 
-/// The object without owners of these UIDs.
+/// Returns the object without the owner references that have these UIDs.
 fn without_owners(object: &Object, uids: &[&str]) -> Map {
     let mut content = object.content.clone();
     if let Some(metadata) = metadata_mut(&mut content) {
@@ -146,7 +154,7 @@ fn without_owners(object: &Object, uids: &[&str]) -> Map {
     content
 }
 
-/// The object blocking no owner's deletion.
+/// Returns the object with `blockOwnerDeletion` set to false on every owner reference.
 fn without_blocking(object: &Object) -> Map {
     let mut content = object.content.clone();
     let owners = metadata_mut(&mut content).and_then(|metadata| metadata.get_mut("ownerReferences"));

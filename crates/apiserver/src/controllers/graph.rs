@@ -1,6 +1,6 @@
-//! Who owns whom: an index over owner references, of one tenant. Pure.
+//! An in-memory index of one tenant's owner references.
 //!
-//! Only objects that have owners are in it; whether an owner exists is asked of the store.
+//! It contains only objects that have owners. The garbage collector asks the store whether an owner exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,17 +8,17 @@ use std::sync::Arc;
 use allotment_machinery::json::{Map, Value};
 use allotment_store::{Entry, Resource};
 
-/// Where an object of a tenant lies.
+/// The key of an object within a tenant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct ObjectKey {
     pub(super) resource: Resource,
     pub(super) namespace: Arc<str>,
     pub(super) name: Arc<str>,
 }
 
-impl Place {
-    pub(super) fn of(entry: &Entry) -> Self {
-        Place {
+impl ObjectKey {
+    pub(super) fn from_entry(entry: &Entry) -> Self {
+        ObjectKey {
             resource: entry.resource.clone(),
             namespace: Arc::clone(&entry.namespace),
             name: Arc::clone(&entry.name),
@@ -26,18 +26,18 @@ impl Place {
     }
 }
 
-/// One of an object's owners.
+/// An owner reference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Owner {
     pub(super) api_version: String,
     pub(super) kind: String,
     pub(super) name: String,
     pub(super) uid: Arc<str>,
-    /// Whether the owner stays until the object is gone, where it is deleted in the foreground.
+    /// The value of `blockOwnerDeletion`.
     pub(super) blocks: bool,
 }
 
-/// The owners that an object's metadata names.
+/// Parses `ownerReferences` from an object's metadata.
 pub(super) fn owners(metadata: &Map) -> Vec<Owner> {
     let list = metadata.get("ownerReferences").and_then(Value::as_array).unwrap_or_default();
     let text = |owner: &Value, field: &str| owner.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -52,53 +52,51 @@ pub(super) fn owners(metadata: &Map) -> Vec<Owner> {
         .collect()
 }
 
-/// The index.
+/// Owner references, indexed by dependent and by owner UID.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
-    owners: BTreeMap<Place, Vec<Owner>>,
-    dependents: BTreeMap<Arc<str>, BTreeSet<Place>>,
+    owners: BTreeMap<ObjectKey, Vec<Owner>>,
+    dependents: BTreeMap<Arc<str>, BTreeSet<ObjectKey>>,
 }
 
 impl Graph {
-    /// Whether nobody owns anything.
     pub(super) fn is_empty(&self) -> bool {
         self.owners.is_empty()
     }
 
-    /// Whether the object has owners.
-    pub(super) fn knows(&self, place: &Place) -> bool {
-        self.owners.contains_key(place)
+    pub(super) fn has_owners(&self, key: &ObjectKey) -> bool {
+        self.owners.contains_key(key)
     }
 
-    /// Sets an object's owners; none takes it out. What they were before.
-    pub(super) fn set(&mut self, place: &Place, owners: Vec<Owner>) -> Vec<Owner> {
-        let before = self.owners.remove(place).unwrap_or_default();
+    /// Replaces an object's owners and returns the previous ones. An empty list removes the object.
+    pub(super) fn set(&mut self, key: &ObjectKey, owners: Vec<Owner>) -> Vec<Owner> {
+        let before = self.owners.remove(key).unwrap_or_default();
         for owner in &before {
-            if let Some(places) = self.dependents.get_mut(&owner.uid) {
-                places.remove(place);
-                if places.is_empty() {
+            if let Some(keys) = self.dependents.get_mut(&owner.uid) {
+                keys.remove(key);
+                if keys.is_empty() {
                     self.dependents.remove(&owner.uid);
                 }
             }
         }
         for owner in &owners {
-            self.dependents.entry(Arc::clone(&owner.uid)).or_default().insert(place.clone());
+            self.dependents.entry(Arc::clone(&owner.uid)).or_default().insert(key.clone());
         }
         if !owners.is_empty() {
-            self.owners.insert(place.clone(), owners);
+            self.owners.insert(key.clone(), owners);
         }
         before
     }
 
-    /// The objects that the object with this UID owns, in order.
-    pub(super) fn dependents(&self, uid: &str) -> Vec<Place> {
+    /// Returns the dependents of the owner with this UID, in key order.
+    pub(super) fn dependents(&self, uid: &str) -> Vec<ObjectKey> {
         self.dependents.get(uid).into_iter().flatten().cloned().collect()
     }
 
-    /// Those of them that its deletion in the foreground waits for.
-    pub(super) fn blocking(&self, uid: &str) -> Vec<Place> {
-        let blocks = |place: &Place| {
-            self.owners.get(place).is_some_and(|owners| owners.iter().any(|owner| &*owner.uid == uid && owner.blocks))
+    /// Returns the dependents that block this owner's foreground deletion.
+    pub(super) fn blocking(&self, uid: &str) -> Vec<ObjectKey> {
+        let blocks = |key: &ObjectKey| {
+            self.owners.get(key).is_some_and(|owners| owners.iter().any(|owner| &*owner.uid == uid && owner.blocks))
         };
         self.dependents(uid).into_iter().filter(blocks).collect()
     }
@@ -110,8 +108,8 @@ mod tests {
 
     use super::*;
 
-    fn place(name: &str) -> Place {
-        Place { resource: Resource::new("configmaps", ""), namespace: Arc::from("n"), name: Arc::from(name) }
+    fn key(name: &str) -> ObjectKey {
+        ObjectKey { resource: Resource::new("configmaps", ""), namespace: Arc::from("n"), name: Arc::from(name) }
     }
 
     fn owned_by(owners: &[(&str, bool)]) -> Vec<Owner> {
@@ -121,18 +119,18 @@ mod tests {
     }
 
     #[test]
-    fn dependents_are_found_by_the_uid_of_their_owner() {
+    fn finds_dependents_by_owner_uid() {
         let mut graph = Graph::default();
-        graph.set(&place("a"), owned_by(&[("1", true), ("2", false)]));
-        graph.set(&place("b"), owned_by(&[("1", false)]));
-        assert_eq!(graph.dependents("1"), [place("a"), place("b")]);
-        assert_eq!(graph.blocking("1"), [place("a")]);
-        let before = graph.set(&place("a"), owned_by(&[("2", true)]));
+        graph.set(&key("a"), owned_by(&[("1", true), ("2", false)]));
+        graph.set(&key("b"), owned_by(&[("1", false)]));
+        assert_eq!(graph.dependents("1"), [key("a"), key("b")]);
+        assert_eq!(graph.blocking("1"), [key("a")]);
+        let before = graph.set(&key("a"), owned_by(&[("2", true)]));
         assert_eq!(before.len(), 2);
-        assert_eq!(graph.dependents("1"), [place("b")]);
-        assert_eq!(graph.blocking("2"), [place("a")]);
-        graph.set(&place("a"), Vec::new());
-        graph.set(&place("b"), Vec::new());
+        assert_eq!(graph.dependents("1"), [key("b")]);
+        assert_eq!(graph.blocking("2"), [key("a")]);
+        graph.set(&key("a"), Vec::new());
+        graph.set(&key("b"), Vec::new());
         assert!(graph.is_empty() && graph.dependents.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! What the loops know of all tenants' objects, and which work an event makes. Pure.
+//! The controllers' in-memory index of all tenants' objects. It maps each event to work items.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,75 +7,75 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use allotment_store::{Entry, Event, EventKind, Resource, Tenant};
 
-use super::defaults::{DEFAULT_ACCOUNT, ROOT_CERTIFICATES};
-use super::graph::{self, Graph, Place};
+use super::defaults::{DEFAULT_ACCOUNT, ROOT_CA_CONFIG_MAP};
+use super::graph::{self, Graph, ObjectKey};
 use super::kubernetes_service;
 use super::queue::Work;
 use super::token_secrets::{self, annotation_of};
 
-const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
-/// What is known, by tenant.
+/// Per-tenant indexes.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    tenants: BTreeMap<Tenant, Objects>,
+    tenants: BTreeMap<Tenant, TenantIndex>,
 }
 
-/// What is known of one tenant's objects.
+/// The index of one tenant.
 #[derive(Debug, Default)]
-struct Objects {
+struct TenantIndex {
     graph: Graph,
     /// Owners that wait for the garbage collector, by UID.
-    waiting: BTreeMap<Arc<str>, Place>,
-    /// Namespaces that are being deleted.
+    waiting: BTreeMap<Arc<str>, ObjectKey>,
+    /// Terminating namespaces.
     terminating: BTreeSet<Arc<str>>,
-    /// Definitions that are being deleted; a definition's name is that of the collection of its objects.
-    cleaned_up: BTreeSet<Arc<str>>,
-    /// Secrets for tokens, by namespace and name, and their accounts.
+    /// Terminating CRDs. A CRD's name is also the name of its resource in the store.
+    terminating_crds: BTreeSet<Arc<str>>,
+    /// The ServiceAccount of each token Secret, keyed by the Secret's namespace and name.
     token_secrets: BTreeMap<(Arc<str>, Arc<str>), Arc<str>>,
 }
 
 impl Index {
-    /// Follows a change; the work that it makes.
+    /// Applies an event and returns the work to enqueue.
     pub(super) fn apply(&mut self, event: &Event) -> Vec<Work> {
-        let objects = self.tenants.entry(event.tenant.clone()).or_default();
+        let index = self.tenants.entry(event.tenant.clone()).or_default();
         match event.kind {
-            EventKind::Deleted => objects.gone(&event.entry),
-            EventKind::Added | EventKind::Modified => objects.changed(&event.entry, event.kind == EventKind::Added),
+            EventKind::Deleted => index.on_delete(&event.entry),
+            EventKind::Added | EventKind::Modified => index.on_upsert(&event.entry, event.kind == EventKind::Added),
         }
     }
 
-    /// Takes in an object that is there when the loops begin; the work that it makes.
-    pub(super) fn present(&mut self, tenant: &Tenant, entry: &Entry) -> Vec<Work> {
-        self.tenants.entry(tenant.clone()).or_default().changed(entry, true)
+    /// Adds an object from the initial list and returns the work to enqueue.
+    pub(super) fn add_existing(&mut self, tenant: &Tenant, entry: &Entry) -> Vec<Work> {
+        self.tenants.entry(tenant.clone()).or_default().on_upsert(entry, true)
     }
 
-    /// Forgets all tenants but these; gives those that it knew.
-    pub(super) fn forget_others(&mut self, kept: &BTreeSet<Tenant>) -> BTreeSet<Tenant> {
-        self.tenants.extract_if(.., |tenant, _| !kept.contains(tenant)).map(|(tenant, _)| tenant).collect()
+    /// Removes the tenants that are not in `live` and returns them.
+    pub(super) fn retain_tenants(&mut self, live: &BTreeSet<Tenant>) -> BTreeSet<Tenant> {
+        self.tenants.extract_if(.., |tenant, _| !live.contains(tenant)).map(|(tenant, _)| tenant).collect()
     }
 
-    /// The objects that the object with this UID owns.
-    pub(super) fn dependents(&self, tenant: &Tenant, uid: &str) -> Vec<Place> {
-        self.tenants.get(tenant).map(|objects| objects.graph.dependents(uid)).unwrap_or_default()
+    /// Returns the dependents of the owner with this UID.
+    pub(super) fn dependents(&self, tenant: &Tenant, uid: &str) -> Vec<ObjectKey> {
+        self.tenants.get(tenant).map(|index| index.graph.dependents(uid)).unwrap_or_default()
     }
 
-    /// Those of them that its deletion in the foreground waits for.
-    pub(super) fn blocking(&self, tenant: &Tenant, uid: &str) -> Vec<Place> {
-        self.tenants.get(tenant).map(|objects| objects.graph.blocking(uid)).unwrap_or_default()
+    /// Returns the dependents that block this owner's foreground deletion.
+    pub(super) fn blocking(&self, tenant: &Tenant, uid: &str) -> Vec<ObjectKey> {
+        self.tenants.get(tenant).map(|index| index.graph.blocking(uid)).unwrap_or_default()
     }
 
-    /// Whether the object at this place waits for its own dependents to go.
-    pub(super) fn is_waiting(&self, tenant: &Tenant, place: &Place) -> bool {
-        self.tenants.get(tenant).is_some_and(|objects| objects.waiting.values().any(|waiting| waiting == place))
+    /// Returns whether the object is terminating and waits for the garbage collector.
+    pub(super) fn is_waiting(&self, tenant: &Tenant, key: &ObjectKey) -> bool {
+        self.tenants.get(tenant).is_some_and(|index| index.waiting.values().any(|waiting| waiting == key))
     }
 }
 
-impl Objects {
-    fn gone(&mut self, entry: &Entry) -> Vec<Work> {
-        let place = Place::of(entry);
-        let mut work = self.of_kind(entry, None, false);
-        for owner in self.graph.set(&place, Vec::new()) {
+impl TenantIndex {
+    fn on_delete(&mut self, entry: &Entry) -> Vec<Work> {
+        let key = ObjectKey::from_entry(entry);
+        let mut work = self.resource_work(entry, None, false);
+        for owner in self.graph.set(&key, Vec::new()) {
             work.extend(self.waiting.get(&owner.uid).cloned().map(Work::Owner));
         }
         if !self.graph.is_empty() || !self.waiting.is_empty() {
@@ -87,33 +87,33 @@ impl Objects {
         work
     }
 
-    fn changed(&mut self, entry: &Entry, new: bool) -> Vec<Work> {
-        let place = Place::of(entry);
+    fn on_upsert(&mut self, entry: &Entry, new: bool) -> Vec<Work> {
+        let key = ObjectKey::from_entry(entry);
         let body = entry.body();
-        // Most objects have none of what matters here, and are not parsed.
-        let deleting = is_marked(entry, &body);
+        // Most objects are neither terminating nor owned, so avoid parsing them.
+        let deleting = mentions_deletion_timestamp(entry, &body);
         let owned = contains(head(entry, &body), b"\"ownerReferences\"");
         let metadata = if deleting || owned { metadata(&body) } else { None };
-        let mut work = self.of_kind(entry, Some(deleting), new);
-        if owned || self.graph.knows(&place) {
+        let mut work = self.resource_work(entry, Some(deleting), new);
+        if owned || self.graph.has_owners(&key) {
             let owners = metadata.as_ref().map(graph::owners).unwrap_or_default();
             let owned_now = !owners.is_empty();
-            let before = self.graph.set(&place, owners.clone());
+            let before = self.graph.set(&key, owners.clone());
             if before != owners || deleting {
                 for owner in &before {
                     work.extend(self.waiting.get(&owner.uid).cloned().map(Work::Owner));
                 }
             }
             if owned_now && (new || before != owners) {
-                work.push(Work::Dependent(place.clone()));
+                work.push(Work::Dependent(key.clone()));
             }
         }
         if let Some(metadata) = metadata.filter(|_| deleting) {
             let waits = has_finalizer(&metadata, FINALIZER_FOREGROUND) || has_finalizer(&metadata, FINALIZER_ORPHAN);
             let uid: Arc<str> = Arc::from(uid(entry, &body));
             if waits {
-                let first = self.waiting.insert(Arc::clone(&uid), place.clone()).is_none();
-                work.push(Work::Owner(place));
+                let first = self.waiting.insert(Arc::clone(&uid), key.clone()).is_none();
+                work.push(Work::Owner(key));
                 if first {
                     work.extend(self.graph.dependents(&uid).into_iter().map(Work::Dependent));
                 }
@@ -124,20 +124,21 @@ impl Objects {
         work
     }
 
-    /// The Secrets for tokens of an account.
+    /// Returns a work item for each token Secret of `account`.
     fn token_secrets_of(&self, namespace: &Arc<str>, account: &str) -> impl Iterator<Item = Work> {
         let first = (Arc::clone(namespace), Arc::from(""));
-        let there = self.token_secrets.range(first..).take_while(move |((place, _), _)| place == namespace);
-        there.filter(move |(_, of)| ***of == *account).map(|((namespace, name), _)| {
+        let secrets =
+            self.token_secrets.range(first..).take_while(move |((key_namespace, _), _)| key_namespace == namespace);
+        secrets.filter(move |(_, owner)| ***owner == *account).map(|((namespace, name), _)| {
             let resource = Resource::new("secrets", "");
-            Work::TokenSecret(Place { resource, namespace: Arc::clone(namespace), name: Arc::clone(name) })
+            Work::TokenSecret(ObjectKey { resource, namespace: Arc::clone(namespace), name: Arc::clone(name) })
         })
     }
 
-    /// Work that has to do with the kind of an object. `deleting` is `None` for objects that are gone.
-    fn of_kind(&mut self, entry: &Entry, deleting: Option<bool>, new: bool) -> Vec<Work> {
+    /// Returns the work that is specific to the object's resource. `deleting` is `None` if the object was deleted.
+    fn resource_work(&mut self, entry: &Entry, deleting: Option<bool>, new: bool) -> Vec<Work> {
         let mut work = Vec::new();
-        let (name, gone) = (&entry.name, deleting.is_none());
+        let (name, deleted) = (&entry.name, deleting.is_none());
         match (entry.resource.as_str(), deleting) {
             ("namespaces", Some(true)) => {
                 self.terminating.insert(Arc::clone(name));
@@ -145,15 +146,15 @@ impl Objects {
             }
             ("namespaces", Some(false)) if new => work.push(Work::Defaults(Arc::clone(name))),
             ("namespaces", None) => drop(self.terminating.remove(name)),
-            (DEFINITIONS, Some(true)) => {
-                self.cleaned_up.insert(Arc::clone(name));
-                work.push(Work::Definition(Arc::clone(name)));
+            (CRDS, Some(true)) => {
+                self.terminating_crds.insert(Arc::clone(name));
+                work.push(Work::Crd(Arc::clone(name)));
             }
-            (DEFINITIONS, None) => drop(self.cleaned_up.remove(name)),
-            ("serviceaccounts", _) if gone && **name == *DEFAULT_ACCOUNT => {
+            (CRDS, None) => drop(self.terminating_crds.remove(name)),
+            ("serviceaccounts", _) if deleted && **name == *DEFAULT_ACCOUNT => {
                 work.push(Work::Defaults(Arc::clone(&entry.namespace)));
             }
-            // Others are free to change it; where it leads is looked at again when the server starts.
+            // Only deletion triggers a repair. Edits by clients stay until the server restarts.
             ("services" | "endpoints" | "endpointslices.discovery.k8s.io", None)
                 if **name == *kubernetes_service::NAME && *entry.namespace == *kubernetes_service::NAMESPACE =>
             {
@@ -163,43 +164,43 @@ impl Objects {
                 let account = metadata(&entry.body()).map(|metadata| annotation_of(&metadata, token_secrets::ACCOUNT));
                 let key = (Arc::clone(&entry.namespace), Arc::clone(name));
                 self.token_secrets.insert(key, Arc::from(account.unwrap_or_default()));
-                work.push(Work::TokenSecret(Place::of(entry)));
+                work.push(Work::TokenSecret(ObjectKey::from_entry(entry)));
             }
             ("secrets", None) if !self.token_secrets.is_empty() => {
                 self.token_secrets.remove(&(Arc::clone(&entry.namespace), Arc::clone(name)));
             }
-            ("configmaps", _) if !new && **name == *ROOT_CERTIFICATES => {
+            ("configmaps", _) if !new && **name == *ROOT_CA_CONFIG_MAP => {
                 work.push(Work::Defaults(Arc::clone(&entry.namespace)));
             }
             _ => {}
         }
-        if !new && entry.resource.as_str() == DEFINITIONS {
-            // Names may have been given back.
-            work.push(Work::Names(Arc::from(name.split_once('.').map_or("", |(_, group)| group))));
+        if !new && entry.resource.as_str() == CRDS {
+            // The change may have released names.
+            work.push(Work::CrdNames(Arc::from(name.split_once('.').map_or("", |(_, group)| group))));
         }
-        if gone && entry.resource.as_str() == "serviceaccounts" {
+        if deleted && entry.resource.as_str() == "serviceaccounts" {
             work.extend(self.token_secrets_of(&entry.namespace, name));
         }
         if self.terminating.contains(&entry.namespace) {
             work.push(Work::Namespace(Arc::clone(&entry.namespace)));
         }
-        if let Some(definition) = self.cleaned_up.get(entry.resource.as_str()) {
-            work.push(Work::Definition(Arc::clone(definition)));
+        if let Some(crd) = self.terminating_crds.get(entry.resource.as_str()) {
+            work.push(Work::Crd(Arc::clone(crd)));
         }
         work
     }
 }
 
-/// Whether an object has a time of deletion, or looks like it; told without parsing it.
+/// Checks for a deletionTimestamp without parsing the object. May return false positives.
 pub(super) fn may_be_deleting(entry: &Entry) -> bool {
-    is_marked(entry, &entry.body())
+    mentions_deletion_timestamp(entry, &entry.body())
 }
 
-fn is_marked(entry: &Entry, body: &[u8]) -> bool {
+fn mentions_deletion_timestamp(entry: &Entry, body: &[u8]) -> bool {
     contains(head(entry, body), b"\"deletionTimestamp\"")
 }
 
-/// The stored form up to the resource version, with which all members of the metadata lie that matter here.
+/// Returns the stored bytes before the resourceVersion. They include all metadata fields that the index searches for.
 fn head<'a>(entry: &Entry, body: &'a [u8]) -> &'a [u8] {
     body.get(..entry.splice()).unwrap_or(body)
 }
@@ -218,13 +219,12 @@ fn metadata(body: &[u8]) -> Option<Map> {
     }
 }
 
-/// Whether metadata has this finalizer.
 pub(super) fn has_finalizer(metadata: &Map, finalizer: &str) -> bool {
     let list = metadata.get("finalizers").and_then(Value::as_array).unwrap_or_default();
-    list.iter().any(|have| have.as_str() == Some(finalizer))
+    list.iter().any(|value| value.as_str() == Some(finalizer))
 }
 
-/// The UID, which follows the resource version in the stored form.
+/// Extracts the UID, which follows the resourceVersion in the stored bytes.
 pub(super) fn uid<'a>(entry: &Entry, body: &'a [u8]) -> &'a str {
     const MARK: &str = "\"uid\":\"";
     let tail = body.get(entry.splice()..).unwrap_or_default();
@@ -254,45 +254,45 @@ mod tests {
         Event { tenant: Tenant::platform(), revision: Revision(7), kind, entry: Arc::new(entry), previous: None }
     }
 
-    fn config_map(kind: EventKind, name: &str, more: Value) -> Event {
+    fn config_map(kind: EventKind, name: &str, extra: Value) -> Event {
         let mut metadata = json!({"name": name, "namespace": "n", "uid": (format!("uid-{name}"))});
-        for (key, value) in more.as_object().expect("an object").iter() {
+        for (key, value) in extra.as_object().expect("an object").iter() {
             metadata.as_object_mut().expect("an object").insert(key, value.clone());
         }
         event(kind, Resource::new("configmaps", ""), json!({"metadata": metadata}))
     }
 
-    fn place(name: &str) -> Place {
-        Place { resource: Resource::new("configmaps", ""), namespace: Arc::from("n"), name: Arc::from(name) }
+    fn key(name: &str) -> ObjectKey {
+        ObjectKey { resource: Resource::new("configmaps", ""), namespace: Arc::from("n"), name: Arc::from(name) }
     }
 
     #[test]
-    fn dependents_are_looked_at_when_they_come_and_when_their_owner_goes() {
+    fn enqueues_dependent_on_creation_and_owner_deletion() {
         let mut index = Index::default();
         assert_eq!(index.apply(&config_map(EventKind::Added, "o", json!({}))), []);
         let owned = json!({"ownerReferences": [{"uid": "uid-o", "kind": "ConfigMap", "name": "o"}]});
-        let dependent = [Work::Dependent(place("d"))];
+        let dependent = [Work::Dependent(key("d"))];
         assert_eq!(index.apply(&config_map(EventKind::Added, "d", owned.clone())), dependent);
-        assert_eq!(index.apply(&config_map(EventKind::Modified, "d", owned)), [], "nothing new about its owners");
+        assert_eq!(index.apply(&config_map(EventKind::Modified, "d", owned)), [], "the owners are unchanged");
         assert_eq!(index.apply(&config_map(EventKind::Deleted, "o", json!({}))), dependent);
     }
 
     #[test]
-    fn a_waiting_owner_is_looked_at_when_a_dependent_goes() {
+    fn enqueues_waiting_owner_on_dependent_deletion() {
         let mut index = Index::default();
         let owned = json!({"ownerReferences": [{"uid": "uid-o", "blockOwnerDeletion": true}]});
         index.apply(&config_map(EventKind::Added, "d", owned.clone()));
         let waits = json!({"deletionTimestamp": "2020-01-01T00:00:00Z", "finalizers": ["foregroundDeletion"]});
         assert_eq!(
             index.apply(&config_map(EventKind::Modified, "o", waits)),
-            [Work::Owner(place("o")), Work::Dependent(place("d"))]
+            [Work::Owner(key("o")), Work::Dependent(key("d"))]
         );
-        assert!(index.is_waiting(&Tenant::platform(), &place("o")));
-        assert_eq!(index.apply(&config_map(EventKind::Deleted, "d", owned)), [Work::Owner(place("o"))]);
+        assert!(index.is_waiting(&Tenant::platform(), &key("o")));
+        assert_eq!(index.apply(&config_map(EventKind::Deleted, "d", owned)), [Work::Owner(key("o"))]);
     }
 
     #[test]
-    fn namespaces_get_their_defaults_and_are_emptied() {
+    fn enqueues_namespace_defaults_and_deletion() {
         let mut index = Index::default();
         let namespace = |kind, metadata| event(kind, Resource::new("namespaces", ""), json!({"metadata": metadata}));
         let name: Arc<str> = Arc::from("n");

@@ -1,8 +1,8 @@
-//! How a cluster's own API is found from within it: the Service `default/kubernetes`, and where it leads
+//! Maintains the `default/kubernetes` Service and its endpoints
 //! (`k8s.io/kubernetes/pkg/controlplane/controller/kubernetesservice`).
 //!
-//! Where the API is served on an address that only its own machine can reach, the Service leads nowhere, as that
-//! of a kube-apiserver on such an address does: Endpoints must not name it.
+//! Endpoints cannot contain loopback or link-local addresses. If the API is served on one, the Service has no
+//! endpoints, as with kube-apiserver.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,58 +11,57 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_store::Resource;
 
-use super::graph::Place;
-use super::objects::{Failure, Objects};
+use super::client::{Client, ReconcileError};
+use super::graph::ObjectKey;
 
-/// Where the Service lies.
 pub(super) const NAMESPACE: &str = "default";
-/// What it is called, and where it leads.
+/// The name of the Service, its Endpoints and its EndpointSlice.
 pub(super) const NAME: &str = "kubernetes";
-/// Its address, which no other Service gets.
-const ADDRESS: &str = "10.0.0.1";
-/// Its port; the listener has another.
+/// The reserved cluster IP.
+const CLUSTER_IP: &str = "10.0.0.1";
+/// The Service port. The listener's port is the target port.
 const PORT: i64 = 443;
 
-/// Puts in place what is missing, also of what is there, and leads it to where the API is served now.
-pub(super) async fn ensure(objects: &Objects) -> Result<(), Failure> {
-    let Some((address, port)) = address_of(&objects.tenant().server_url) else { return Ok(()) };
-    put(objects, Resource::new("services", ""), service(port), &[&["spec", "ports"]], &[]).await?;
+/// Creates or repairs the Service and its endpoints, so they point to the current server URL.
+pub(super) async fn ensure(client: &Client) -> Result<(), ReconcileError> {
+    let Some((address, port)) = address_of(&client.tenant().server_url) else { return Ok(()) };
+    ensure_object(client, Resource::new("services", ""), service(port), &[&["spec", "ports"]], &[]).await?;
     if address.is_some_and(is_reachable) {
         let text = address.map(|address| address.to_string()).unwrap_or_default();
-        put(objects, Resource::new("endpoints", ""), endpoints(&text, port), &[&["subsets"]], &[]).await?;
+        ensure_object(client, Resource::new("endpoints", ""), endpoints(&text, port), &[&["subsets"]], &[]).await?;
         let family = if address.is_some_and(|address| address.is_ipv6()) { "IPv6" } else { "IPv4" };
         let slices = Resource::new("endpointslices", "discovery.k8s.io");
-        put(objects, slices, slice(&text, port, family), &[&["endpoints"], &["ports"]], &[&["addressType"]]).await?;
+        ensure_object(client, slices, slice(&text, port, family), &[&["endpoints"], &["ports"]], &[&["addressType"]])
+            .await?;
     }
     Ok(())
 }
 
-/// Makes an object, or makes what lies at some `paths` of it as it should be. Where what lies at a `fixed` one is
-/// something else, the object is made anew, since no client expects that to change.
-async fn put(
-    objects: &Objects,
+/// Creates the object, or updates the fields at `paths`. Recreates the object if an `immutable` field differs.
+async fn ensure_object(
+    client: &Client,
     resource: Resource,
-    wanted: Value,
+    desired: Value,
     paths: &[&[&str]],
-    fixed: &[&[&str]],
-) -> Result<(), Failure> {
-    let place = Place { resource, namespace: Arc::from(NAMESPACE), name: Arc::from(NAME) };
-    let Value::Object(wanted) = wanted else { return Ok(()) };
-    match objects.get(&place).await? {
-        None => objects.create(&place, wanted).await,
+    immutable: &[&[&str]],
+) -> Result<(), ReconcileError> {
+    let key = ObjectKey { resource, namespace: Arc::from(NAMESPACE), name: Arc::from(NAME) };
+    let Value::Object(desired) = desired else { return Ok(()) };
+    match client.get(&key).await? {
+        None => client.create(&key, desired).await,
         Some(found) if found.is_deleting() => Ok(()),
-        Some(found) if differs(&found.content, &wanted, fixed) => {
-            objects.delete(&found.entry, None).await?;
-            objects.create(&place, wanted).await
+        Some(found) if differs(&found.content, &desired, immutable) => {
+            client.delete(&found.entry, None).await?;
+            client.create(&key, desired).await
         }
-        Some(found) if differs(&found.content, &wanted, paths) => {
+        Some(found) if differs(&found.content, &desired, paths) => {
             let mut content = found.content.clone();
             for path in paths {
-                if let Some(value) = at(&wanted, path) {
+                if let Some(value) = at(&desired, path) {
                     set(&mut content, path, value.clone());
                 }
             }
-            objects.update(&found, content).await
+            client.update(&found, content).await
         }
         Some(_) => Ok(()),
     }
@@ -73,11 +72,11 @@ fn at<'a>(object: &'a Map, path: &[&str]) -> Option<&'a Value> {
     rest.iter().try_fold(object.get(first)?, |value, name| value.get(name))
 }
 
-fn differs(found: &Map, wanted: &Map, paths: &[&[&str]]) -> bool {
-    paths.iter().any(|path| at(found, path) != at(wanted, path))
+fn differs(found: &Map, desired: &Map, paths: &[&[&str]]) -> bool {
+    paths.iter().any(|path| at(found, path) != at(desired, path))
 }
 
-/// Puts a value at a path, of which nothing needs to be there.
+/// Sets the value at `path`, creating missing parents.
 fn set(object: &mut Map, path: &[&str], value: Value) {
     let Some((last, parents)) = path.split_last() else { return };
     let parent = parents.iter().try_fold(object, |object, name| {
@@ -91,7 +90,7 @@ fn set(object: &mut Map, path: &[&str], value: Value) {
     }
 }
 
-/// Host, where it is an address, and port of an URL.
+/// Returns a URL's IP address, if the host is one, and its port.
 fn address_of(url: &str) -> Option<(Option<IpAddr>, i64)> {
     let authority = url.split_once("://")?.1.split('/').next()?;
     let (host, port) = match authority.rsplit_once(':') {
@@ -101,7 +100,7 @@ fn address_of(url: &str) -> Option<(Option<IpAddr>, i64)> {
     Some((host.trim_start_matches('[').trim_end_matches(']').parse().ok(), port))
 }
 
-/// Whether Endpoints may name an address (`ValidateNonSpecialIP`).
+/// Returns whether Endpoints may contain the address (`ValidateNonSpecialIP`).
 fn is_reachable(address: IpAddr) -> bool {
     let link_local = match address {
         IpAddr::V4(address) => address.is_link_local(),
@@ -114,7 +113,7 @@ fn service(port: i64) -> Value {
     json!({
         "metadata": {"labels": {"component": "apiserver", "provider": "kubernetes"}},
         "spec": {
-            "clusterIP": ADDRESS, "clusterIPs": [ADDRESS],
+            "clusterIP": CLUSTER_IP, "clusterIPs": [CLUSTER_IP],
             "internalTrafficPolicy": "Cluster", "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack",
             "ports": [{"name": "https", "port": PORT, "protocol": "TCP", "targetPort": port}],
             "sessionAffinity": "None", "type": "ClusterIP"
@@ -144,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_api_is_found_where_its_url_says_and_named_where_others_can_reach_it() {
+    fn parses_server_url_and_detects_special_ips() {
         let check = |url: &str, expect: Option<(Option<&str>, i64)>, reachable: bool| {
             let found = address_of(url);
             let expect = expect.map(|(host, port)| (host.map(|host| host.parse().expect("an address")), port));

@@ -1,18 +1,18 @@
-//! What controllers of kube-controller-manager do for a cluster without nodes: namespaces are emptied,
-//! dependents collected, defaults put in place, Secrets for tokens filled, definitions cleaned up after. Aggregating roles is left to
-//! [`crate::auth`].
+//! The kube-controller-manager controllers that a cluster without nodes needs: namespace deletion, garbage collection,
+//! default objects, token Secrets and CRD cleanup. ClusterRole aggregation is in [`crate::auth`].
 //!
-//! One set of loops serves all tenants: one watch of the whole store feeds an index and a queue, a
-//! bounded number of workers does the work. A new tenant costs no task.
+//! All tenants share one set of controllers. A single watch on the store feeds an index and a work queue, which a
+//! bounded number of workers drains. Adding a tenant starts no task.
 //!
 //! # Guarantees
-//! - Every write is a compare-and-swap; what was read stale is done again.
-//! - Work is named by what it is about, done once at a time, and done again after a failure, later each
-//!   time. A crash between any two writes heals: after a start everything is looked at once.
-//! - No event causes a scan of more than what it concerns.
-//! - A piece of work that panics is one that failed. The index is changed by the task that follows the store alone, whose panic ends
+//! - Every write is a compare-and-swap. A conflict causes a retry.
+//! - A work item is keyed by its object, never runs concurrently with itself, and is retried with exponential backoff.
+//! - Everything is reconciled at startup, so a crash between any two writes is safe.
+//! - An event causes a scan only of the objects that it affects.
+//! - A panic in a worker counts as a failed reconcile. Only the watch task modifies the index, and a panic there ends
 //!   the process.
 
+mod client;
 mod crds;
 mod defaults;
 mod garbage_collector;
@@ -20,7 +20,6 @@ mod graph;
 mod index;
 mod kubernetes_service;
 mod namespaces;
-mod objects;
 mod queue;
 #[cfg(test)]
 mod tests;
@@ -35,26 +34,26 @@ use allotment_store::{ListQuery, Revision, Scope, StoreError, WatchScope};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 
+use client::{Client, ReconcileError};
 use index::Index;
-use objects::{Failure, Objects};
 use queue::{Item, Queue, Work};
 
 use crate::server::ApiServer;
 
-/// How many pieces of work are done at the same time. Most wait for the store.
-const WORKERS: usize = 16;
+/// Maximum number of concurrent reconciles. They mostly wait for the store.
+const MAX_WORKERS: usize = 16;
 
-/// How long to wait before the store is watched again after an error.
-const RETRY: Duration = Duration::from_millis(200);
+/// Delay before restarting the watch after an error.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often tenants that are gone are forgotten.
-const FORGET_INTERVAL: Duration = Duration::from_secs(10);
+/// How often deleted tenants are removed from the index and the queue.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What the loops know: the watch changes it, the workers only look.
+/// The index, written by the watch task and read by the workers.
 #[derive(Debug, Default)]
-struct Known(Mutex<Index>);
+struct SharedIndex(Mutex<Index>);
 
-impl Known {
+impl SharedIndex {
     fn lock(&self) -> MutexGuard<'_, Index> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -62,44 +61,44 @@ impl Known {
 
 /// Runs until the server stops.
 pub(crate) async fn run(server: ApiServer) {
-    let known = Arc::new(Known::default());
+    let index = Arc::new(SharedIndex::default());
     let mut queue = Queue::default();
     let stopping = server.stopping().clone();
     while !stopping.is_cancelled() {
-        if let Err(error) = follow(&server, &known, &mut queue).await {
-            tracing::warn!(%error, "the loops look at everything again");
+        if let Err(error) = list_and_watch(&server, &index, &mut queue).await {
+            tracing::warn!(%error, "built-in controllers failed to list or watch the store, relisting");
             tokio::select! {
                 biased;
                 () = stopping.cancelled() => {}
-                () = tokio::time::sleep(RETRY) => {}
+                () = tokio::time::sleep(RETRY_INTERVAL) => {}
             }
         }
     }
 }
 
-/// Looks at everything once, then follows the store; until the server stops, or everything has to be looked at again.
-async fn follow(server: &ApiServer, known: &Arc<Known>, queue: &mut Queue) -> Result<(), StoreError> {
-    *known.lock() = Index::default();
-    let mut from = scan(server, known, queue).await?;
+/// Lists all objects, then processes events until the server stops or the watch fails.
+async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mut Queue) -> Result<(), StoreError> {
+    *index.lock() = Index::default();
+    let mut from = scan(server, index, queue).await?;
     let mut source = server.store().watch(WatchScope::All, from).await?;
-    let mut workers: JoinSet<(Item, Result<(), Failure>)> = JoinSet::new();
-    let mut forget = tokio::time::interval(FORGET_INTERVAL);
-    forget.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut workers: JoinSet<(Item, Result<(), ReconcileError>)> = JoinSet::new();
+    let mut prune = tokio::time::interval(PRUNE_INTERVAL);
+    prune.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        while workers.len() < WORKERS
+        while workers.len() < MAX_WORKERS
             && let Some(item) = queue.take(tokio::time::Instant::now())
         {
-            workers.spawn(work(server.clone(), Arc::clone(known), item));
+            workers.spawn(run_item(server.clone(), Arc::clone(index), item));
         }
-        let next_due = queue.next_due();
+        let next_retry = queue.next_retry();
         tokio::select! {
             biased;
             () = server.stopping().cancelled() => {
                 workers.shutdown().await;
                 return Ok(());
             }
-            Some(done) = workers.join_next(), if !workers.is_empty() => {
-                finish(queue, done);
+            Some(result) = workers.join_next(), if !workers.is_empty() => {
+                finish(queue, result);
             }
             event = source.next() => {
                 let event = match event {
@@ -111,56 +110,56 @@ async fn follow(server: &ApiServer, known: &Arc<Known>, queue: &mut Queue) -> Re
                 };
                 from = from.max(event.revision);
                 let tenant = event.tenant.clone();
-                for work in known.lock().apply(&event) {
+                for work in index.lock().apply(&event) {
                     queue.add(Item { tenant: tenant.clone(), work });
                 }
             }
-            // While all are at work, what is due waits for them.
-            () = sleep_until(next_due), if next_due.is_some() && workers.len() < WORKERS => {}
-            _ = forget.tick() => forget_gone(server, known, queue).await,
+            // Ignore the retry timer while all workers are busy, or the loop would spin.
+            () = sleep_until(next_retry), if next_retry.is_some() && workers.len() < MAX_WORKERS => {}
+            _ = prune.tick() => prune_tenants(server, index, queue).await,
         }
     }
 }
 
-async fn sleep_until(due: Option<tokio::time::Instant>) {
-    if let Some(due) = due {
-        tokio::time::sleep_until(due).await;
+async fn sleep_until(deadline: Option<tokio::time::Instant>) {
+    if let Some(deadline) = deadline {
+        tokio::time::sleep_until(deadline).await;
     }
 }
 
-async fn drain(workers: &mut JoinSet<(Item, Result<(), Failure>)>, queue: &mut Queue) {
-    while let Some(done) = workers.join_next().await {
-        finish(queue, done);
+async fn drain(workers: &mut JoinSet<(Item, Result<(), ReconcileError>)>, queue: &mut Queue) {
+    while let Some(result) = workers.join_next().await {
+        finish(queue, result);
     }
 }
 
-fn finish(queue: &mut Queue, done: Result<(Item, Result<(), Failure>), tokio::task::JoinError>) {
-    match done {
+fn finish(queue: &mut Queue, result: Result<(Item, Result<(), ReconcileError>), tokio::task::JoinError>) {
+    match result {
         Ok((item, Ok(()))) => queue.succeeded(&item),
-        Ok((item, Err(failure))) => {
-            if failure.is_worth_telling() {
-                tracing::warn!(tenant = item.tenant.as_str(), work = ?item.work, %failure, "will be tried again");
+        Ok((item, Err(error))) => {
+            if error.should_log() {
+                tracing::warn!(tenant = item.tenant.as_str(), work = ?item.work, %error, "reconcile failed, retrying");
             }
             queue.failed(item, tokio::time::Instant::now());
         }
-        // It was told to end, as all are then.
+        // The task was cancelled, which happens only at shutdown.
         Err(_) => {}
     }
 }
 
-/// Puts all objects into the index, as if each had just come. The revision that was seen.
-async fn scan(server: &ApiServer, known: &Known, queue: &mut Queue) -> Result<Revision, StoreError> {
+/// Indexes every stored object as if it had just been added. Returns the revision of the list.
+async fn scan(server: &ApiServer, index: &SharedIndex, queue: &mut Queue) -> Result<Revision, StoreError> {
     let revision = server.store().revision().await?;
     let tenants: BTreeSet<_> = server.store().tenants().await?.into_iter().collect();
-    // What is left of a watch that ended may be of tenants that went since.
+    // Items from the previous watch may belong to tenants that were deleted since.
     queue.retain(|item| tenants.contains(&item.tenant));
     for tenant in tenants {
         for (resource, _) in server.store().resources(&tenant).await? {
             let scope = Scope { tenant: tenant.clone(), resource, namespace: None };
             let page = server.store().list(ListQuery { scope, at: Some(revision), after: None, limit: 0 }).await?;
-            let mut index = known.lock();
+            let mut index = index.lock();
             for entry in &page.entries {
-                for work in index.present(&tenant, entry) {
+                for work in index.add_existing(&tenant, entry) {
                     queue.add(Item { tenant: tenant.clone(), work });
                 }
             }
@@ -169,36 +168,36 @@ async fn scan(server: &ApiServer, known: &Known, queue: &mut Queue) -> Result<Re
     Ok(revision)
 }
 
-/// Drops what is known of tenants that the store no longer has.
-async fn forget_gone(server: &ApiServer, known: &Known, queue: &mut Queue) {
+/// Removes deleted tenants from the index and the queue.
+async fn prune_tenants(server: &ApiServer, index: &SharedIndex, queue: &mut Queue) {
     let Ok(tenants) = server.store().tenants().await else { return };
-    let gone = known.lock().forget_others(&tenants.into_iter().collect());
-    // Whatever is to be done came of what is known of its tenant. There may be very much of it, so it is looked
-    // through for none but tenants that went.
-    if !gone.is_empty() {
-        queue.retain(|item| !gone.contains(&item.tenant));
+    let deleted = index.lock().retain_tenants(&tenants.into_iter().collect());
+    // Every queued item belongs to an indexed tenant. The queue can be very long, so scan it only if a tenant was
+    // deleted.
+    if !deleted.is_empty() {
+        queue.retain(|item| !deleted.contains(&item.tenant));
     }
 }
 
-async fn work(server: ApiServer, known: Arc<Known>, item: Item) -> (Item, Result<(), Failure>) {
-    let done = AssertUnwindSafe(do_work(&server, &known, &item)).catch_unwind().await;
-    (item, done.unwrap_or(Err(Failure::Panicked)))
+async fn run_item(server: ApiServer, index: Arc<SharedIndex>, item: Item) -> (Item, Result<(), ReconcileError>) {
+    let result = AssertUnwindSafe(reconcile(&server, &index, &item)).catch_unwind().await;
+    (item, result.unwrap_or(Err(ReconcileError::Panicked)))
 }
 
-async fn do_work(server: &ApiServer, known: &Known, item: &Item) -> Result<(), Failure> {
-    // Objects of a tenant can be there before the server serves it, after a restart.
-    let Some(tenant) = server.tenant(&item.tenant) else { return Err(Failure::NotServed) };
-    let objects = Objects::new(server.clone(), Arc::clone(&tenant));
+async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Result<(), ReconcileError> {
+    // After a restart, a tenant's objects exist before the tenant is registered.
+    let Some(tenant) = server.tenant(&item.tenant) else { return Err(ReconcileError::NotServed) };
+    let client = Client::new(server.clone(), Arc::clone(&tenant));
     let work = async {
         match &item.work {
-            Work::Defaults(namespace) => defaults::ensure(&objects, namespace).await,
-            Work::Namespace(namespace) => namespaces::empty(&objects, namespace).await,
-            Work::Definition(name) => crds::clean_up(&objects, name).await,
-            Work::Names(group) => crds::give_names(&objects, group).await,
-            Work::TokenSecret(place) => token_secrets::ensure(&objects, place).await,
-            Work::Dependent(place) => garbage_collector::check_dependent(&objects, known, place).await,
-            Work::Owner(place) => garbage_collector::release_owner(&objects, known, place).await,
+            Work::Defaults(namespace) => defaults::ensure(&client, namespace).await,
+            Work::Namespace(namespace) => namespaces::finalize(&client, namespace).await,
+            Work::Crd(name) => crds::finalize(&client, name).await,
+            Work::CrdNames(group) => crds::accept_names(&client, group).await,
+            Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
+            Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key).await,
+            Work::Owner(key) => garbage_collector::reconcile_owner(&client, index, key).await,
         }
     };
-    tenant.within(work).await.unwrap_or(Err(Failure::NotServed))
+    tenant.run_until_removed(work).await.unwrap_or(Err(ReconcileError::NotServed))
 }

@@ -1,5 +1,5 @@
-//! Namespaces that are being deleted: everything in them goes, then they do; their conditions say what
-//! is in the way (`k8s.io/kubernetes/pkg/controller/namespace/deletion`).
+//! The namespace controller (`k8s.io/kubernetes/pkg/controller/namespace/deletion`). It deletes the content of a
+//! terminating namespace and reports remaining objects in its conditions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,65 +8,65 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_store::Resource;
 
-use super::graph::Place;
-use super::objects::{Failure, Object, Objects, retain};
+use super::client::{Client, Object, ReconcileError, retain};
+use super::graph::ObjectKey;
 use crate::builtin::NAMESPACE_FINALIZER;
 use crate::endpoints::Propagation;
 
-/// How many objects of a collection are deleted before the next one gets its turn.
-const BATCH: usize = 500;
+/// Maximum deletions per resource and reconcile.
+const BATCH_SIZE: usize = 500;
 
-/// What is left of a namespace's content.
+/// The content that remains in a namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Remaining {
-    /// `PLURAL.GROUP` and how many.
+    /// Object counts by `PLURAL.GROUP`.
     resources: BTreeMap<String, usize>,
-    /// Finalizers and how many objects have them.
+    /// Object counts by finalizer.
     finalizers: BTreeMap<String, usize>,
-    /// What went wrong.
+    /// Deletion errors.
     errors: Vec<String>,
-    /// Whether not all was seen.
+    /// Whether a resource had more objects than one batch.
     more: bool,
 }
 
-/// Deletes what is in a namespace, then lets it go. Objects that finalizers hold bring it here again
-/// when they change or go.
-pub(super) async fn empty(objects: &Objects, namespace: &Arc<str>) -> Result<(), Failure> {
-    let place =
-        Place { resource: Resource::new("namespaces", ""), namespace: Arc::from(""), name: Arc::clone(namespace) };
-    let Some(found) = objects.get(&place).await? else { return Ok(()) };
+/// Deletes a namespace's content, then removes its finalizer. Objects that wait for finalizers enqueue the namespace
+/// again when they change or are deleted.
+pub(super) async fn finalize(client: &Client, namespace: &Arc<str>) -> Result<(), ReconcileError> {
+    let key =
+        ObjectKey { resource: Resource::new("namespaces", ""), namespace: Arc::from(""), name: Arc::clone(namespace) };
+    let Some(found) = client.get(&key).await? else { return Ok(()) };
     let finalizers = found.content.get("spec").and_then(|spec| spec.get("finalizers")).and_then(Value::as_array);
-    let held = finalizers.unwrap_or_default().iter().any(|name| name.as_str() == Some(NAMESPACE_FINALIZER));
-    if !found.is_deleting() || !held {
+    let has_finalizer = finalizers.unwrap_or_default().iter().any(|name| name.as_str() == Some(NAMESPACE_FINALIZER));
+    if !found.is_deleting() || !has_finalizer {
         return Ok(());
     }
-    let remaining = delete_content(objects, namespace).await?;
+    let remaining = delete_content(client, namespace).await?;
     if remaining == Remaining::default() {
         let mut content = found.content.clone();
         if let Some(Value::Object(spec)) = content.get_mut("spec") {
             retain(spec, "finalizers", |name| name.as_str() != Some(NAMESPACE_FINALIZER));
         }
-        return objects.update(&found, content).await;
+        return client.update(&found, content).await;
     }
-    let content = with_conditions(&found, &remaining, &objects.now());
+    let content = with_conditions(&found, &remaining, &client.now());
     if content != found.content {
-        objects.update(&found, content).await?;
+        client.update(&found, content).await?;
     }
-    if remaining.more || !remaining.errors.is_empty() { Err(Failure::Changed) } else { Ok(()) }
+    if remaining.more || !remaining.errors.is_empty() { Err(ReconcileError::Conflict) } else { Ok(()) }
 }
 
-async fn delete_content(objects: &Objects, namespace: &Arc<str>) -> Result<Remaining, Failure> {
+async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaining, ReconcileError> {
     let mut remaining = Remaining::default();
-    for resource in objects.resources().await? {
-        let (entries, more) = objects.list(&resource, Some(namespace), BATCH).await?;
+    for resource in client.resources().await? {
+        let (entries, more) = client.list(&resource, Some(namespace), BATCH_SIZE).await?;
         for entry in &entries {
             let is_deleting = Object::read(Arc::clone(entry)).is_some_and(|object| object.is_deleting());
             if is_deleting {
                 continue;
             }
-            match objects.delete(entry, Some(Propagation::Background)).await {
-                Ok(()) | Err(Failure::Changed) => {}
-                Err(Failure::Refused(error)) => remaining.errors.push(error.message),
+            match client.delete(entry, Some(Propagation::Background)).await {
+                Ok(()) | Err(ReconcileError::Conflict) => {}
+                Err(ReconcileError::Rejected(error)) => remaining.errors.push(error.message),
                 Err(other) => return Err(other),
             }
         }
@@ -74,11 +74,11 @@ async fn delete_content(objects: &Objects, namespace: &Arc<str>) -> Result<Remai
             continue;
         }
         remaining.more |= more > 0;
-        let (left, more) = objects.list(&resource, Some(namespace), BATCH).await?;
-        if !left.is_empty() {
-            remaining.resources.insert(group_resource(&resource), left.len() + more);
+        let (undeleted, more) = client.list(&resource, Some(namespace), BATCH_SIZE).await?;
+        if !undeleted.is_empty() {
+            remaining.resources.insert(group_resource(&resource), undeleted.len() + more);
         }
-        for object in left.into_iter().filter_map(Object::read) {
+        for object in undeleted.into_iter().filter_map(Object::read) {
             let list = object.metadata().and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
             for finalizer in list.unwrap_or_default().iter().filter_map(Value::as_str) {
                 *remaining.finalizers.entry(finalizer.to_owned()).or_default() += 1;
@@ -88,13 +88,13 @@ async fn delete_content(objects: &Objects, namespace: &Arc<str>) -> Result<Remai
     Ok(remaining)
 }
 
-/// `configmaps.` and `widgets.example.com`, as the messages have it.
+/// Formats a resource for condition messages: `configmaps.` or `widgets.example.com`.
 fn group_resource(resource: &Resource) -> String {
     let text = resource.as_str();
     if text.contains('.') { text.to_owned() } else { format!("{text}.") }
 }
 
-/// The namespace with the conditions that tell what remains.
+/// Returns the namespace with conditions that describe the remaining content.
 fn with_conditions(namespace: &Object, remaining: &Remaining, now: &str) -> Map {
     let mut content = namespace.content.clone();
     let Some(status) = content.object_mut("status") else { return content };
@@ -102,16 +102,16 @@ fn with_conditions(namespace: &Object, remaining: &Remaining, now: &str) -> Map 
     let Value::Array(conditions) = list else { return content };
     for (kind, is_true, reason, message) in conditions_of(remaining) {
         let status = if is_true { "True" } else { "False" };
-        let fresh = json!({
+        let desired = json!({
             "type": kind, "status": status, "lastTransitionTime": now, "reason": reason, "message": (message.as_str())
         });
-        let is_it = |condition: &&mut Value| condition.get("type").and_then(Value::as_str) == Some(kind);
-        match conditions.iter_mut().find(is_it) {
-            None => conditions.push(fresh),
+        let has_type = |condition: &&mut Value| condition.get("type").and_then(Value::as_str) == Some(kind);
+        match conditions.iter_mut().find(has_type) {
+            None => conditions.push(desired),
             Some(condition) => {
-                let same = |field: &str| condition.get(field) == fresh.get(field);
+                let same = |field: &str| condition.get(field) == desired.get(field);
                 if !(same("status") && same("reason") && same("message")) {
-                    *condition = fresh;
+                    *condition = desired;
                 }
             }
         }
@@ -119,7 +119,7 @@ fn with_conditions(namespace: &Object, remaining: &Remaining, now: &str) -> Map 
     content
 }
 
-/// Type, whether it is true, reason, message; in the order in which Kubernetes sets them.
+/// Returns each condition's type, status, reason and message, in the order that Kubernetes sets them.
 fn conditions_of(remaining: &Remaining) -> [(&'static str, bool, &'static str, String); 5] {
     let counted = |counts: &BTreeMap<String, usize>, verb: &str| {
         let parts: Vec<String> =
@@ -152,15 +152,12 @@ fn conditions_of(remaining: &Remaining) -> [(&'static str, bool, &'static str, S
         ("ContentHasNoFinalizers", "All content-preserving finalizers finished"),
     );
     let named = |kind, (is_true, reason, message): (bool, &'static str, String)| (kind, is_true, reason, message);
-    let fine = |reason, message: &str| (false, reason, message.to_owned());
+    let ok = |reason, message: &str| (false, reason, message.to_owned());
     [
-        named(
-            "NamespaceDeletionDiscoveryFailure",
-            fine("ResourcesDiscovered", "All resources successfully discovered"),
-        ),
+        named("NamespaceDeletionDiscoveryFailure", ok("ResourcesDiscovered", "All resources successfully discovered")),
         named(
             "NamespaceDeletionGroupVersionParsingFailure",
-            fine("ParsedGroupVersions", "All legacy kube types successfully parsed"),
+            ok("ParsedGroupVersions", "All legacy kube types successfully parsed"),
         ),
         named("NamespaceDeletionContentFailure", content_failure),
         named("NamespaceContentRemaining", content_remaining),
@@ -173,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_say_what_remains() {
+    fn conditions_report_remaining_content() {
         let remaining = Remaining {
             resources: BTreeMap::from([("configmaps.".to_owned(), 2), ("widgets.example.com".to_owned(), 1)]),
             finalizers: BTreeMap::from([("example.com/hold".to_owned(), 3)]),

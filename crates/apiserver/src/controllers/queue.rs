@@ -1,74 +1,74 @@
-//! The queue of the loops: what has to be done, once each, and what has to wait after a failure.
+//! The controllers' work queue, with deduplication and exponential backoff.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_machinery::backoff;
 use allotment_store::Tenant;
 use tokio::time::Instant;
 
-use super::graph::Place;
-use crate::round_robin::Rounds;
+use super::graph::ObjectKey;
+use crate::round_robin::RoundRobin;
 
-/// The wait after the first failure; doubled by each further one.
-const FIRST_DELAY: Duration = Duration::from_millis(20);
-/// The longest wait.
-const LONGEST_DELAY: Duration = Duration::from_secs(30);
+/// The delay after the first failure. Each further failure doubles it.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// A piece of work of a tenant.
+/// A work item of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Item {
     pub(super) tenant: Tenant,
     pub(super) work: Work,
 }
 
-/// A piece of work, named by what it is about.
+/// The object to reconcile.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Work {
-    /// The default account and the root certificates of a namespace.
+    /// The default ServiceAccount and root CA ConfigMap of a namespace.
     Defaults(Arc<str>),
-    /// A namespace that is being deleted.
+    /// A terminating namespace.
     Namespace(Arc<str>),
-    /// A definition that is being deleted.
-    Definition(Arc<str>),
-    /// The names that definitions of a group ask for, some of which may be free again.
-    Names(Arc<str>),
-    /// A Secret for a token of an account.
-    TokenSecret(Place),
-    /// An object that has owners, which may be gone.
-    Dependent(Place),
+    /// A terminating CRD.
+    Crd(Arc<str>),
+    /// An API group whose CRD name conflicts may be resolved.
+    CrdNames(Arc<str>),
+    /// A service account token Secret.
+    TokenSecret(ObjectKey),
+    /// An object whose owners may have been deleted.
+    Dependent(ObjectKey),
     /// An object whose deletion waits for the garbage collector.
-    Owner(Place),
+    Owner(ObjectKey),
 }
 
-/// What is to be done; tenants take turns. Bounded by what there is: an item is in it once.
+/// A work queue that serves tenants round-robin. Items are deduplicated, so the number of objects bounds its size.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    ready: Rounds<Tenant, Item>,
-    /// What is in `ready`.
+    ready: RoundRobin<Tenant, Item>,
+    /// The items in `ready`.
     queued: BTreeSet<Item>,
     running: BTreeSet<Item>,
-    /// What has to be done again once it is done, since something happened meanwhile.
-    again: BTreeSet<Item>,
+    /// Items that were added while running. They are requeued when they finish.
+    dirty: BTreeSet<Item>,
     delayed: BTreeSet<(Instant, Item)>,
     failures: BTreeMap<Item, u32>,
 }
 
 impl Queue {
-    /// Adds an item. One that waits after a failure is done at once: something has changed.
+    /// Adds an item. An item in backoff becomes ready immediately, because its input has changed.
     pub(super) fn add(&mut self, item: Item) {
         if self.running.contains(&item) {
-            self.again.insert(item);
+            self.dirty.insert(item);
         } else if self.queued.insert(item.clone()) {
             let tenant = item.tenant.clone();
             self.ready.push(&tenant, item);
         }
     }
 
-    /// The next item, which is running from now on.
+    /// Dequeues the next item and marks it as running.
     pub(super) fn take(&mut self, now: Instant) -> Option<Item> {
-        while let Some((due, _)) = self.delayed.first() {
-            if *due > now {
+        while let Some((deadline, _)) = self.delayed.first() {
+            if *deadline > now {
                 break;
             }
             if let Some((_, item)) = self.delayed.pop_first() {
@@ -81,40 +81,40 @@ impl Queue {
         Some(item)
     }
 
-    /// When the next waiting item is due.
-    pub(super) fn next_due(&self) -> Option<Instant> {
-        self.delayed.first().map(|(due, _)| *due)
+    /// Returns the time of the earliest retry.
+    pub(super) fn next_retry(&self) -> Option<Instant> {
+        self.delayed.first().map(|(deadline, _)| *deadline)
     }
 
-    /// A running item is done.
+    /// Finishes a running item and resets its backoff.
     pub(super) fn succeeded(&mut self, item: &Item) {
         self.failures.remove(item);
-        self.stopped(item);
+        self.finish(item);
     }
 
-    /// A running item has to be done again later.
+    /// Finishes a running item and schedules a retry.
     pub(super) fn failed(&mut self, item: Item, now: Instant) {
         let failures = self.failures.entry(item.clone()).or_default();
-        let delay = FIRST_DELAY.saturating_mul(1 << (*failures).min(16)).min(LONGEST_DELAY);
+        let delay = backoff::exponential(INITIAL_BACKOFF, MAX_BACKOFF, *failures);
         *failures += 1;
-        self.stopped(&item);
+        self.finish(&item);
         if !self.queued.contains(&item) {
             self.delayed.insert((now + delay, item));
         }
     }
 
-    /// Drops what is not kept, but for what runs.
+    /// Removes the items that `keep` rejects. Running items are not affected.
     pub(super) fn retain(&mut self, keep: impl Fn(&Item) -> bool) {
         self.ready.retain(&keep);
         self.queued.retain(&keep);
-        self.again.retain(&keep);
+        self.dirty.retain(&keep);
         self.delayed.retain(|(_, item)| keep(item));
         self.failures.retain(|item, _| keep(item));
     }
 
-    fn stopped(&mut self, item: &Item) {
+    fn finish(&mut self, item: &Item) {
         self.running.remove(item);
-        if let Some(item) = self.again.take(item) {
+        if let Some(item) = self.dirty.take(item) {
             self.add(item);
         }
     }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_is_done_once_and_again_if_it_came_up_meanwhile() {
+    fn deduplicates_and_requeues_dirty_items() {
         let mut queue = Queue::default();
         let now = Instant::now();
         queue.add(item("a"));
@@ -138,7 +138,7 @@ mod tests {
         assert_eq!(queue.take(now), Some(item("a")));
         queue.add(item("a"));
         assert_eq!(queue.take(now), Some(item("b")));
-        assert_eq!(queue.take(now), None, "it is running");
+        assert_eq!(queue.take(now), None, "the item is still running");
         queue.succeeded(&item("a"));
         assert_eq!(queue.take(now), Some(item("a")));
         queue.succeeded(&item("a"));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenant_does_not_wait_for_all_that_another_one_has_to_do() {
+    fn busy_tenant_does_not_starve_others() {
         let mut queue = Queue::default();
         (0..1000).for_each(|name| queue.add(item(&name.to_string())));
         let quiet = Item { tenant: Tenant::logical("quiet"), ..item("a") };
@@ -156,21 +156,21 @@ mod tests {
     }
 
     #[test]
-    fn failures_wait_longer_each_time_and_news_cut_the_wait_short() {
+    fn backs_off_exponentially_until_added_again() {
         let mut queue = Queue::default();
         let mut now = Instant::now();
-        let mut waits = Vec::new();
+        let mut delays = Vec::new();
         queue.add(item("a"));
         for _ in 0..12 {
-            let taken = queue.take(now).expect("it is due");
+            let taken = queue.take(now).expect("the item is ready");
             queue.failed(taken, now);
             assert_eq!(queue.take(now), None);
-            let due = queue.next_due().expect("it waits");
-            waits.push((due - now).as_millis());
-            now = due;
+            let deadline = queue.next_retry().expect("a retry is scheduled");
+            delays.push((deadline - now).as_millis());
+            now = deadline;
         }
-        assert_eq!(waits, [20, 40, 80, 160, 320, 640, 1280, 2560, 5120, 10240, 20480, 30000]);
-        let taken = queue.take(now).expect("it is due");
+        assert_eq!(delays, [20, 40, 80, 160, 320, 640, 1280, 2560, 5120, 10240, 20480, 30000]);
+        let taken = queue.take(now).expect("the item is ready");
         queue.failed(taken, now);
         queue.add(item("a"));
         assert_eq!(queue.take(now), Some(item("a")));

@@ -1,4 +1,4 @@
-//! The loops on a store in memory: what comes about without anyone asking, also after a start.
+//! Tests of the built-in controllers on an in-memory store, including recovery at startup.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -17,23 +17,24 @@ use crate::builtin;
 use crate::registry::Registry;
 use crate::server::{ApiServer, ServerConfig, TenantConfig};
 
-/// Draws other bytes each time; panics so often before.
+/// A fixed clock and a counting random source whose next `panics` calls panic.
 #[derive(Debug, Default)]
-struct Seams {
+struct TestEnv {
     next: AtomicU8,
     panics: AtomicU8,
 }
 
-impl Clock for Seams {
+impl Clock for TestEnv {
     fn now(&self) -> jiff::Timestamp {
         jiff::Timestamp::UNIX_EPOCH
     }
 }
 
-impl Entropy for Seams {
+impl Entropy for TestEnv {
     fn fill(&self, out: &mut [u8]) {
-        let planted = self.panics.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
-        assert!(planted.is_err(), "planted");
+        let injected =
+            self.panics.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1));
+        assert!(injected.is_err(), "injected panic");
         out.fill(self.next.fetch_add(1, Ordering::Relaxed));
     }
 }
@@ -42,16 +43,16 @@ async fn start(store: &Arc<dyn Store>) -> ApiServer {
     start_at(store, "").await
 }
 
-/// A server that clients reach at an URL.
+/// Starts a server that advertises `url`.
 async fn start_at(store: &Arc<dyn Store>, url: &str) -> ApiServer {
     start_with(store, url, Arc::default()).await
 }
 
-async fn start_with(store: &Arc<dyn Store>, url: &str, seams: Arc<Seams>) -> ApiServer {
+async fn start_with(store: &Arc<dyn Store>, url: &str, env: Arc<TestEnv>) -> ApiServer {
     let server = ApiServer::start(ServerConfig {
         store: Arc::clone(store),
-        clock: seams.clone(),
-        entropy: seams,
+        clock: env.clone(),
+        entropy: env,
         builtin: Registry::new(builtin::kinds()),
         admission: Vec::new(),
         readiness: Vec::new(),
@@ -79,24 +80,24 @@ fn key(resource: &str, namespace: &str, name: &str) -> Key {
 
 async fn put(store: &Arc<dyn Store>, key: Key, object: &str) {
     let Ok(Value::Object(object)) = parse(object.as_bytes()) else { panic!("{object}") };
-    let current = store.get(&key).await.expect("the store answers");
+    let current = store.get(&key).await.expect("the read succeeds");
     let expect = current.map_or(Expect::Absent, |entry| Expect::Revision(entry.revision));
     let body = Encoded::of(&object).expect("has a uid");
     store.commit(Write::Put { key, expect, body }).await.expect("is written");
 }
 
-/// Waits until an object is there, or is not.
-async fn until(store: &Arc<dyn Store>, key: &Key, there: bool) {
-    until_holds(store, key, |object| object.is_some() == there).await;
+/// Waits until the object's existence matches `exists`.
+async fn wait_for_existence(store: &Arc<dyn Store>, key: &Key, exists: bool) {
+    wait_for(store, key, |object| object.is_some() == exists).await;
 }
 
-async fn until_holds(store: &Arc<dyn Store>, key: &Key, holds: impl Fn(Option<&Value>) -> bool) {
-    let mut watch = store.watch(WatchScope::All, store.revision().await.expect("answers")).await.expect("watches");
+async fn wait_for(store: &Arc<dyn Store>, key: &Key, condition: impl Fn(Option<&Value>) -> bool) {
+    let mut watch = store.watch(WatchScope::All, store.revision().await.expect("a revision")).await.expect("a watch");
     let settled = async {
         loop {
-            let entry = store.get(key).await.expect("the store answers");
+            let entry = store.get(key).await.expect("the read succeeds");
             let object = entry.map(|entry| parse(&entry.body()).expect("JSON"));
-            if holds(object.as_ref()) {
+            if condition(object.as_ref()) {
                 return;
             }
             watch.next().await.expect("an event");
@@ -104,60 +105,67 @@ async fn until_holds(store: &Arc<dyn Store>, key: &Key, holds: impl Fn(Option<&V
     };
     tokio::time::timeout(Duration::from_secs(10), settled)
         .await
-        .unwrap_or_else(|_| panic!("waited in vain for {key:?}"));
+        .unwrap_or_else(|_| panic!("timed out waiting for {key:?}"));
 }
 
 const NAMESPACE: &str = r#"{"metadata":{"name":"n","uid":"ns"},"spec":{"finalizers":["kubernetes"]}}"#;
 const DELETING: &str = r#"{"metadata":{"name":"n","uid":"ns","deletionTimestamp":"2020-01-01T00:00:00Z"},"spec":{"finalizers":["kubernetes"]},"status":{"phase":"Terminating"}}"#;
 
 #[tokio::test]
-async fn a_namespace_gets_its_defaults_and_takes_all_along() {
+async fn namespace_gets_defaults_and_deletes_its_content() {
     let store: Arc<dyn Store> = Arc::new(Memory::new(0, HistoryLimits::default()));
     let server = start(&store).await;
     put(&store, key("namespaces", "", "n"), NAMESPACE).await;
-    until(&store, &key("serviceaccounts", "n", "default"), true).await;
-    until(&store, &key("configmaps", "n", "kube-root-ca.crt"), true).await;
+    wait_for_existence(&store, &key("serviceaccounts", "n", "default"), true).await;
+    wait_for_existence(&store, &key("configmaps", "n", "kube-root-ca.crt"), true).await;
     put(&store, key("namespaces", "", "n"), DELETING).await;
-    until(&store, &key("namespaces", "", "n"), false).await;
-    for (resource, _) in store.resources(&Tenant::platform()).await.expect("the store answers") {
+    wait_for_existence(&store, &key("namespaces", "", "n"), false).await;
+    for (resource, _) in store.resources(&Tenant::platform()).await.expect("the read succeeds") {
         let scope = Scope { tenant: Tenant::platform(), resource, namespace: Some(Arc::from("n")) };
-        let left = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.expect("the store answers");
-        assert!(left.entries.is_empty(), "{:?}", left.entries);
+        let remaining =
+            store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.expect("the read succeeds");
+        assert!(remaining.entries.is_empty(), "{:?}", remaining.entries);
     }
     server.stop().await;
 }
 
 #[tokio::test]
-async fn what_was_left_undone_is_done_after_a_start() {
+async fn resumes_pending_deletions_at_startup() {
     let store: Arc<dyn Store> = Arc::new(Memory::new(0, HistoryLimits::default()));
-    store.commit(Write::Instantiate { tenant: Tenant::platform(), template: empty() }).await.expect("begins");
+    store
+        .commit(Write::Instantiate { tenant: Tenant::platform(), template: empty() })
+        .await
+        .expect("the tenant is created");
     put(&store, key("namespaces", "", "n"), DELETING).await;
     put(&store, key("configmaps", "n", "a"), r#"{"metadata":{"name":"a","namespace":"n","uid":"a"}}"#).await;
     let orphan = r#"{"metadata":{"name":"b","namespace":"m","uid":"b","ownerReferences":[{"apiVersion":"v1","kind":"ConfigMap","name":"never","uid":"x"}]}}"#;
     put(&store, key("configmaps", "m", "b"), orphan).await;
     let server = start(&store).await;
-    until(&store, &key("namespaces", "", "n"), false).await;
-    until(&store, &key("configmaps", "m", "b"), false).await;
-    assert!(store.get(&key("configmaps", "n", "a")).await.expect("the store answers").is_none());
+    wait_for_existence(&store, &key("namespaces", "", "n"), false).await;
+    wait_for_existence(&store, &key("configmaps", "m", "b"), false).await;
+    assert!(store.get(&key("configmaps", "n", "a")).await.expect("the read succeeds").is_none());
     server.stop().await;
 }
 
 #[tokio::test]
-async fn where_the_api_is_found_is_put_right_at_a_start_whatever_was_taken_from_it() {
+async fn repairs_kubernetes_service_at_startup() {
     let store: Arc<dyn Store> = Arc::new(Memory::new(0, HistoryLimits::default()));
-    store.commit(Write::Instantiate { tenant: Tenant::platform(), template: empty() }).await.expect("begins");
+    store
+        .commit(Write::Instantiate { tenant: Tenant::platform(), template: empty() })
+        .await
+        .expect("the tenant is created");
     put(&store, key("namespaces", "", "default"), &NAMESPACE.replace("\"n\"", "\"default\"")).await;
-    let of = |resource| key(resource, "default", "kubernetes");
-    let slice = Key { resource: Resource::new("endpointslices", "discovery.k8s.io"), ..of("endpoints") };
+    let service_key = |resource| key(resource, "default", "kubernetes");
+    let slice = Key { resource: Resource::new("endpointslices", "discovery.k8s.io"), ..service_key("endpoints") };
     let check = async |url: &str, address: &str, port: i64, family: &str| {
         let server = start_at(&store, url).await;
         let https = json!([{"name": "https", "port": port, "protocol": "TCP"}]);
         let subsets = json!([{"addresses": [{"ip": address}], "ports": (https.clone())}]);
         let endpoints = json!([{"addresses": [address], "conditions": {"ready": true}}]);
         let service = json!([{"name": "https", "port": 443, "protocol": "TCP", "targetPort": port}]);
-        for (key, members) in [
-            (of("services"), vec![(&["spec", "ports"][..], service)]),
-            (of("endpoints"), vec![(&["subsets"][..], subsets)]),
+        for (key, fields) in [
+            (service_key("services"), vec![(&["spec", "ports"][..], service)]),
+            (service_key("endpoints"), vec![(&["subsets"][..], subsets)]),
             (
                 slice.clone(),
                 vec![
@@ -167,21 +175,21 @@ async fn where_the_api_is_found_is_put_right_at_a_start_whatever_was_taken_from_
                 ],
             ),
         ] {
-            let right = |object: &Value| members.iter().all(|(path, value)| object.at(path) == Some(value));
-            until_holds(&store, &key, |object| object.is_some_and(right)).await;
+            let matches = |object: &Value| fields.iter().all(|(path, value)| object.at(path) == Some(value));
+            wait_for(&store, &key, |object| object.is_some_and(matches)).await;
         }
         server.stop().await;
     };
     check("https://192.0.2.7:7443", "192.0.2.7", 7443, "IPv4").await;
-    for (key, left) in [
-        (of("services"), r#""spec":{"clusterIP":"10.0.0.1"}"#),
-        (of("services"), r#""type":"nothing else""#),
-        (of("endpoints"), r#""type":"nothing else""#),
+    for (key, remaining) in [
+        (service_key("services"), r#""spec":{"clusterIP":"10.0.0.1"}"#),
+        (service_key("services"), r#""type":"nothing else""#),
+        (service_key("endpoints"), r#""type":"nothing else""#),
         (slice.clone(), r#""addressType":"IPv4""#),
         (slice.clone(), r#""addressType":"IPv4","endpoints":null,"ports":[]"#),
     ] {
         let bare = r#"{"metadata":{"name":"kubernetes","namespace":"default","uid":"bare"},LEFT}"#;
-        put(&store, key, &bare.replace("LEFT", left)).await;
+        put(&store, key, &bare.replace("LEFT", remaining)).await;
         check("https://192.0.2.7:7443", "192.0.2.7", 7443, "IPv4").await;
     }
     check("https://192.0.2.8:443", "192.0.2.8", 443, "IPv4").await;
@@ -189,19 +197,19 @@ async fn where_the_api_is_found_is_put_right_at_a_start_whatever_was_taken_from_
 }
 
 #[tokio::test]
-async fn work_that_panics_is_done_again_and_holds_up_no_other() {
-    let (store, seams): (Arc<dyn Store>, _) =
-        (Arc::new(Memory::new(0, HistoryLimits::default())), Arc::<Seams>::default());
-    let server = start_with(&store, "", seams.clone()).await;
-    seams.panics.store(3, Ordering::Relaxed);
+async fn retries_panicked_reconcile_without_blocking_others() {
+    let (store, env): (Arc<dyn Store>, _) =
+        (Arc::new(Memory::new(0, HistoryLimits::default())), Arc::<TestEnv>::default());
+    let server = start_with(&store, "", env.clone()).await;
+    env.panics.store(3, Ordering::Relaxed);
     put(&store, key("namespaces", "", "n"), NAMESPACE).await;
     put(&store, key("namespaces", "", "m"), &NAMESPACE.replace(r#""n""#, r#""m""#)).await;
     for namespace in ["n", "m"] {
-        until(&store, &key("serviceaccounts", namespace, "default"), true).await;
-        until(&store, &key("configmaps", namespace, "kube-root-ca.crt"), true).await;
+        wait_for_existence(&store, &key("serviceaccounts", namespace, "default"), true).await;
+        wait_for_existence(&store, &key("configmaps", namespace, "kube-root-ca.crt"), true).await;
     }
-    assert_eq!(seams.panics.load(Ordering::Relaxed), 0);
-    let broken = tokio::time::timeout(Duration::from_millis(10), server.broken()).await;
-    assert!(broken.is_err(), "the server goes on: {broken:?}");
+    assert_eq!(env.panics.load(Ordering::Relaxed), 0);
+    let fatal_error = tokio::time::timeout(Duration::from_millis(10), server.fatal_error()).await;
+    assert!(fatal_error.is_err(), "the server must keep running: {fatal_error:?}");
     server.stop().await;
 }

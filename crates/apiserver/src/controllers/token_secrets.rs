@@ -1,5 +1,5 @@
-//! Secrets of type `kubernetes.io/service-account-token`: filled with a token of their account, the
-//! certificates of the API and the namespace; taken away with the account.
+//! The token controller. It populates `kubernetes.io/service-account-token` Secrets with a token, the CA bundle and the
+//! namespace, and deletes them with their ServiceAccount.
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
@@ -8,8 +8,8 @@ use allotment_store::Resource;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::graph::Place;
-use super::objects::{Failure, Object, Objects};
+use super::client::{Client, Object, ReconcileError};
+use super::graph::ObjectKey;
 use crate::auth::mint_secret_token;
 
 /// The type of these Secrets.
@@ -18,9 +18,9 @@ pub(super) const TYPE: &str = "kubernetes.io/service-account-token";
 pub(super) const ACCOUNT: &str = "kubernetes.io/service-account.name";
 const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 
-/// Fills a Secret, or takes it away where its account is gone.
-pub(super) async fn ensure(objects: &Objects, secret: &Place) -> Result<(), Failure> {
-    let Some(found) = objects.get(secret).await? else { return Ok(()) };
+/// Populates a token Secret, or deletes it if its ServiceAccount does not exist.
+pub(super) async fn ensure(client: &Client, secret: &ObjectKey) -> Result<(), ReconcileError> {
+    let Some(found) = client.get(secret).await? else { return Ok(()) };
     if found.is_deleting() || found.content.get("type").and_then(Value::as_str) != Some(TYPE) {
         return Ok(());
     }
@@ -28,32 +28,34 @@ pub(super) async fn ensure(objects: &Objects, secret: &Place) -> Result<(), Fail
     if name.is_empty() {
         return Ok(());
     }
-    let account = Place {
+    let account = ObjectKey {
         resource: Resource::new("serviceaccounts", ""),
         namespace: secret.namespace.clone(),
         name: name.as_str().into(),
     };
-    let wanted = annotation(&found, ACCOUNT_UID);
-    match objects.get(&account).await? {
-        Some(account) if wanted.is_empty() || wanted == account.uid() => fill(objects, secret, &found, &account).await,
-        // The account is gone, or another one has its name.
-        _ => objects.delete(&found.entry, None).await,
+    let expected_uid = annotation(&found, ACCOUNT_UID);
+    match client.get(&account).await? {
+        Some(account) if expected_uid.is_empty() || expected_uid == account.uid() => {
+            populate(client, secret, &found, &account).await
+        }
+        // The ServiceAccount was deleted or recreated.
+        _ => client.delete(&found.entry, None).await,
     }
 }
 
-async fn fill(objects: &Objects, secret: &Place, found: &Object, account: &Object) -> Result<(), Failure> {
+async fn populate(client: &Client, secret: &ObjectKey, found: &Object, account: &Object) -> Result<(), ReconcileError> {
     let mut content = found.content.clone();
-    let have = content.get("data").and_then(Value::as_object).cloned().unwrap_or_default();
-    let missing = |key: &str| have.get(key).and_then(Value::as_str).is_none_or(str::is_empty);
-    let mut data = have.clone();
-    data.insert("ca.crt", STANDARD.encode(&*objects.tenant().root_ca_pem));
+    let existing = content.get("data").and_then(Value::as_object).cloned().unwrap_or_default();
+    let missing = |key: &str| existing.get(key).and_then(Value::as_str).is_none_or(str::is_empty);
+    let mut data = existing.clone();
+    data.insert("ca.crt", STANDARD.encode(&*client.tenant().root_ca_pem));
     if missing("namespace") {
         data.insert("namespace", STANDARD.encode(&*secret.namespace));
     }
     if missing("token") {
         let account = BoundObject { name: account.entry.name.to_string(), uid: account.uid().to_owned() };
-        let token = mint_secret_token(objects.tenant(), &secret.namespace, account, &secret.name)?;
-        // Without keys there are no tokens, and a Secret without one would be of no use.
+        let token = mint_secret_token(client.tenant(), &secret.namespace, account, &secret.name)?;
+        // The tenant has no signing key. Leave the Secret alone, since it is useless without a token.
         let Some(token) = token else { return Ok(()) };
         data.insert("token", STANDARD.encode(token.as_bytes()));
     }
@@ -63,14 +65,14 @@ async fn fill(objects: &Objects, secret: &Place, found: &Object, account: &Objec
     {
         annotations.insert(ACCOUNT_UID, account.uid());
     }
-    if content == found.content { Ok(()) } else { objects.update(found, content).await }
+    if content == found.content { Ok(()) } else { client.update(found, content).await }
 }
 
 fn annotation(object: &Object, name: &str) -> String {
     object.metadata().map(|metadata| annotation_of(metadata, name)).unwrap_or_default()
 }
 
-/// An annotation in metadata; empty where there is none.
+/// Returns an annotation's value, or an empty string if it is unset.
 pub(super) fn annotation_of(metadata: &Map, name: &str) -> String {
     let annotations = metadata.get("annotations").and_then(Value::as_object);
     annotations.and_then(|all| all.get(name)).and_then(Value::as_str).unwrap_or_default().to_owned()

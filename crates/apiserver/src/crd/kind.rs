@@ -1,4 +1,4 @@
-//! From a definition to a row of the registry.
+//! Converts a CRD into a [`Kind`] for the registry.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
@@ -18,21 +18,21 @@ use super::spec::{self, VersionSpec};
 use super::status::is_terminating;
 use crate::registry::{Column, Kind, Operation, Scale, Strategy, Subresources, Version, Warnings};
 
-/// The hooks of kinds that definitions make.
+/// The strategy for custom resources.
 #[derive(Debug)]
 pub struct CustomStrategy {
-    /// `apiVersion` of the versions whose status is written through the subresource alone.
+    /// The `apiVersion` of each version that has the status subresource.
     with_status: Vec<String>,
-    /// `apiVersion` of the versions that have `/scale`, and where its numbers lie.
+    /// The `apiVersion` and field paths of each version that has the scale subresource.
     scales: Vec<(String, Scale)>,
-    /// Whether the definition is being deleted. An object made now would outlive it.
+    /// Whether the CRD is terminating. An object created now would outlive it.
     terminating: bool,
 }
 
 impl CustomStrategy {
-    fn keeps_status(&self, object: &Map) -> bool {
+    fn has_status_subresource(&self, object: &Map) -> bool {
         let api_version = spec::text(object, "apiVersion");
-        self.with_status.iter().any(|have| have == api_version)
+        self.with_status.iter().any(|version| version == api_version)
     }
 }
 
@@ -49,14 +49,14 @@ impl Strategy for CustomStrategy {
         !self.terminating
     }
 
-    /// Finalizers without a domain are taken, but not recommended.
+    /// Warns about new finalizers that are not domain-qualified.
     fn warnings(&self, operation: Operation<'_>, object: &Map) -> Warnings {
         let old = match operation {
             Operation::Create => None,
             Operation::Update { old, .. } => Some(spec::list(spec::map(old, "metadata"), "finalizers")),
         };
         let old: BTreeSet<&str> = old.unwrap_or_default().iter().filter_map(Value::as_str).collect();
-        let added = spec::texts(spec::map(object, "metadata"), "finalizers")
+        let added = spec::strings(spec::map(object, "metadata"), "finalizers")
             .filter(|name| !name.contains('/') && !old.contains(name));
         added
             .map(|name| {
@@ -71,12 +71,14 @@ impl Strategy for CustomStrategy {
 
     fn validate(&self, operation: Operation<'_>, object: &Map) -> Vec<FieldError> {
         let api_version = spec::text(object, "apiVersion");
-        let Some((_, scale)) = self.scales.iter().find(|(have, _)| have == api_version) else { return Vec::new() };
+        let Some((_, scale)) = self.scales.iter().find(|(version, _)| version == api_version) else {
+            return Vec::new();
+        };
         scale::check(scale, matches!(operation, Operation::Update { subresource: "status", .. }), object)
     }
 
     fn prepare(&self, operation: Operation<'_>, object: &mut Map) {
-        if !self.keeps_status(object) {
+        if !self.has_status_subresource(object) {
             return;
         }
         let old = match operation {
@@ -94,18 +96,14 @@ impl Strategy for CustomStrategy {
 /// Verbs of custom resources, in the order in which discovery lists them.
 const VERBS: &[&str] = &["delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"];
 
-/// The row that a definition makes, by the names that it got. Schemas are shared through `interner`;
-/// `stored` is the definition as the store has it.
+/// Builds the [`Kind`] that a CRD defines, using its accepted names. `interner` deduplicates schemas, and `stored` is
+/// the CRD's store entry.
 ///
 /// # Errors
-/// What is wrong with its schemas; nothing if the definition was validated when it was written.
-pub fn kind_from_definition(
-    definition: &Map,
-    stored: Option<&Arc<Entry>>,
-    interner: &Interner,
-) -> Result<Kind, Vec<FieldError>> {
+/// A schema is invalid. This cannot happen for a CRD that passed validation.
+pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner) -> Result<Kind, Vec<FieldError>> {
     let mut versions = Vec::new();
-    for (index, version) in spec::versions(definition).enumerate() {
+    for (index, version) in spec::versions(crd).enumerate() {
         let path = Path::new("spec").child("versions").index(index).child("schema").child("openAPIV3Schema");
         let schema = match version.schema() {
             Some(schema) => parse_structural(schema, &path)?,
@@ -116,15 +114,15 @@ pub fn kind_from_definition(
     let storage = versions.iter().find(|(version, _)| version.is_storage()).map(|(_, schema)| Arc::clone(schema));
     let Some(storage) = storage else {
         let path = Path::new("spec").child("versions");
-        return Err(vec![FieldError::required(&path, "one version has to be the storage version")]);
+        return Err(vec![FieldError::required(&path, "must have one version marked as storage version")]);
     };
-    // Objects may have been written under an older schema, or through another version, which fills in other defaults.
-    let generation = spec::map(definition, "metadata").get("generation").and_then(Value::as_i64).unwrap_or(1);
+    // Stored objects may come from an older schema, or from another version with different defaults.
+    let generation = spec::map(crd, "metadata").get("generation").and_then(Value::as_i64).unwrap_or(1);
     let changed = generation > 1 || versions.iter().any(|(_, own)| !Arc::ptr_eq(own, &storage));
     versions.sort_by(|(left, _), (right, _)| compare_versions(left.name(), right.name()));
-    let names = accepted_names(definition);
-    let list = |name: &str| spec::texts(names, name).map(str::to_owned).collect();
-    let group = spec::group(definition);
+    let names = accepted_names(crd);
+    let list = |name: &str| spec::strings(names, name).map(str::to_owned).collect();
+    let group = spec::group(crd);
     let with_status = versions.iter().filter(|(version, _)| version.has_status());
     let with_status = with_status.map(|(version, _)| format!("{group}/{}", version.name())).collect();
     let scales = versions.iter().filter_map(|(version, _)| Some((*version, scale_of(*version)?)));
@@ -137,26 +135,26 @@ pub fn kind_from_definition(
         singular: spec::text(names, "singular").to_owned(),
         short_names: list("shortNames"),
         categories: list("categories"),
-        namespaced: spec::text(spec::of(definition), "scope") == "Namespaced",
+        namespaced: spec::text(spec::of(crd), "scope") == "Namespaced",
         custom: true,
         versions: versions
             .into_iter()
             .map(|(version, own)| {
                 let schema =
                     CustomSchema { own, storage: Arc::clone(&storage), changed, source: source(stored, version) };
-                row(definition, version, schema)
+                build_version(crd, version, schema)
             })
             .collect(),
-        strategy: Arc::new(CustomStrategy { with_status, scales, terminating: is_terminating(definition) }),
+        strategy: Arc::new(CustomStrategy { with_status, scales, terminating: is_terminating(crd) }),
         stored_as: None,
         connect: None,
     })
 }
 
-/// The names that a definition got, or asks for where it got none yet.
-fn accepted_names(definition: &Map) -> &Map {
-    let accepted = spec::map(spec::map(definition, "status"), "acceptedNames");
-    if spec::text(accepted, "kind").is_empty() { spec::names(definition) } else { accepted }
+/// Returns the accepted names, or the requested names if none are accepted yet.
+fn accepted_names(crd: &Map) -> &Map {
+    let accepted = spec::map(spec::map(crd, "status"), "acceptedNames");
+    if spec::text(accepted, "kind").is_empty() { spec::names(crd) } else { accepted }
 }
 
 fn scale_of(version: VersionSpec<'_>) -> Option<Scale> {
@@ -167,14 +165,14 @@ fn scale_of(version: VersionSpec<'_>) -> Option<Scale> {
     })
 }
 
-fn row(definition: &Map, version: VersionSpec<'_>, schema: CustomSchema) -> Version {
+fn build_version(crd: &Map, version: VersionSpec<'_>, schema: CustomSchema) -> Version {
     let scale = scale_of(version);
     let selectable = spec::list(version.0, "selectableFields").iter().filter_map(Value::as_object);
     Version {
         name: version.name().to_owned(),
         served: version.flag("served"),
         storage: version.is_storage(),
-        deprecation_warning: deprecation_warning(definition, version),
+        deprecation_warning: deprecation_warning(crd, version),
         columns: columns(version),
         subresources: Subresources { status: version.has_status(), scale, others: Vec::new() },
         verbs: VERBS,
@@ -188,25 +186,25 @@ fn row(definition: &Map, version: VersionSpec<'_>, schema: CustomSchema) -> Vers
 fn source(stored: Option<&Arc<Entry>>, version: VersionSpec<'_>) -> Source {
     let digest = token_digest(&version.schema().map(Value::to_vec).unwrap_or_default());
     let name = base64::engine::general_purpose::STANDARD.encode(digest);
-    Source { definition: stored.map(Arc::clone), version: version.name().into(), name: name.into() }
+    Source { crd: stored.map(Arc::clone), version: version.name().into(), name: name.into() }
 }
 
-fn deprecation_warning(definition: &Map, version: VersionSpec<'_>) -> Option<String> {
+fn deprecation_warning(crd: &Map, version: VersionSpec<'_>) -> Option<String> {
     if !version.flag("deprecated") {
         return None;
     }
-    let given = version.0.get("deprecationWarning").and_then(Value::as_str);
-    Some(given.map_or_else(
+    let declared = version.0.get("deprecationWarning").and_then(Value::as_str);
+    Some(declared.map_or_else(
         || {
-            let (kind, group) = (spec::text(spec::names(definition), "kind"), spec::group(definition));
-            let instead = |other: &VersionSpec<'_>| other.flag("served") && !other.flag("deprecated");
-            let newest = spec::versions(definition)
-                .filter(instead)
+            let (kind, group) = (spec::text(spec::names(crd), "kind"), spec::group(crd));
+            let is_replacement = |other: &VersionSpec<'_>| other.flag("served") && !other.flag("deprecated");
+            let newest = spec::versions(crd)
+                .filter(is_replacement)
                 .map(VersionSpec::name)
                 .filter(|other| compare_versions(other, version.name()) == Ordering::Less)
                 .min_by(|left, right| compare_versions(left, right));
-            let instead = newest.map(|name| format!("; use {group}/{name} {kind}")).unwrap_or_default();
-            format!("{group}/{} {kind} is deprecated{instead}", version.name())
+            let hint = newest.map(|name| format!("; use {group}/{name} {kind}")).unwrap_or_default();
+            format!("{group}/{} {kind} is deprecated{hint}", version.name())
         },
         str::to_owned,
     ))
@@ -222,7 +220,7 @@ const AGE_DESCRIPTION: &str = "CreationTimestamp is a timestamp representing the
     value. It is represented in RFC3339 form and is in UTC.\n\nPopulated by the system. Read-only. Null for lists. More \
     info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
 
-/// The name, then the columns of the version, or the age where it has none.
+/// Returns the Name column and the version's printer columns, which default to Age.
 fn columns(version: VersionSpec<'_>) -> Vec<Column> {
     let column = |name: &str, kind: &str, format: &str, description: String, priority: i64, json_path: &str| Column {
         name: name.to_owned(),
@@ -233,15 +231,15 @@ fn columns(version: VersionSpec<'_>) -> Vec<Column> {
         json_path: json_path.to_owned(),
     };
     let mut columns = vec![column("Name", "string", "name", NAME_DESCRIPTION.to_owned(), 0, ".metadata.name")];
-    for given in spec::list(version.0, "additionalPrinterColumns").iter().filter_map(Value::as_object) {
-        let json_path = spec::text(given, "jsonPath");
-        let description = match spec::text(given, "description") {
+    for declared in spec::list(version.0, "additionalPrinterColumns").iter().filter_map(Value::as_object) {
+        let json_path = spec::text(declared, "jsonPath");
+        let description = match spec::text(declared, "description") {
             "" => format!("Custom resource definition column (in JSONPath format): {json_path}"),
             text => text.to_owned(),
         };
-        let priority = given.get("priority").and_then(Value::as_i64).unwrap_or(0);
-        let (name, kind) = (spec::text(given, "name"), spec::text(given, "type"));
-        columns.push(column(name, kind, spec::text(given, "format"), description, priority, json_path));
+        let priority = declared.get("priority").and_then(Value::as_i64).unwrap_or(0);
+        let (name, kind) = (spec::text(declared, "name"), spec::text(declared, "type"));
+        columns.push(column(name, kind, spec::text(declared, "format"), description, priority, json_path));
     }
     if columns.len() == 1 {
         columns.push(column("Age", "date", "", AGE_DESCRIPTION.to_owned(), 0, ".metadata.creationTimestamp"));
@@ -249,7 +247,7 @@ fn columns(version: VersionSpec<'_>) -> Vec<Column> {
     columns
 }
 
-/// How far along a version is: `v2`, `v1`, `v1beta2`, `v1beta1`, `v1alpha1`; others last, by name.
+/// Orders versions by priority: `v2`, `v1`, `v1beta2`, `v1beta1`, `v1alpha1`, then other names alphabetically.
 fn compare_versions(left: &str, right: &str) -> Ordering {
     match (stability(left), stability(right)) {
         (Some(left), Some(right)) => Reverse(left).cmp(&Reverse(right)),
@@ -259,7 +257,7 @@ fn compare_versions(left: &str, right: &str) -> Ordering {
     }
 }
 
-/// Stage (2 is final), major and minor number of a version named as Kubernetes names its own.
+/// Parses a Kubernetes-style version into its stage (2 is GA), major and minor number.
 fn stability(name: &str) -> Option<(u8, u32, u32)> {
     let number =
         |text: &str| text.parse::<u32>().ok().filter(|_| text.starts_with(|first| ('1'..='9').contains(&first)));

@@ -1,6 +1,6 @@
-//! Definitions of custom resources: whether one is right, what its status says, and the row of the
-//! registry that it makes. All pure; writing definitions, deleting instances and keeping the registry are
-//! left to the server.
+//! CustomResourceDefinitions: validation, status, and conversion into registered kinds.
+//!
+//! This module does no I/O. The server stores CRDs, deletes their instances and updates the registry.
 
 mod kind;
 mod scale;
@@ -12,10 +12,15 @@ mod strategy;
 mod tests;
 mod validation;
 
-pub use kind::{CustomStrategy, kind_from_definition};
+pub use kind::{CustomStrategy, kind_from_crd};
 pub use status::{
     CLEANUP_FINALIZER, NamesInUse, begin_deletion, establish, finish_deletion, is_established, is_terminating,
-    note_deletion,
+    mark_deletion_in_progress,
 };
-pub(crate) use status::{forget_observed, wants_names};
-pub use strategy::DefinitionStrategy;
+pub(crate) use status::{clear_observed_status, has_name_conflict};
+pub use strategy::CrdStrategy;
+
+#[expect(deprecated, reason = "keeps the former public path")]
+pub use crate::deprecated::{kind_from_definition, note_deletion};
+#[doc(hidden)]
+pub use strategy::CrdStrategy as DefinitionStrategy;

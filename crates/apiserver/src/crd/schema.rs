@@ -1,4 +1,4 @@
-//! The shape of a custom resource, as the generic handlers ask for it.
+//! The [`Schema`] implementation for custom resources.
 
 use std::sync::Arc;
 
@@ -11,28 +11,26 @@ use allotment_store::Entry;
 use super::spec;
 use crate::registry::{DecodeError, Decoded, Published, Schema};
 
-/// The shape of one version of a kind that a definition makes.
+/// The schema of one version of a custom resource.
 #[derive(Debug)]
 pub(super) struct CustomSchema {
-    /// Of this version.
+    /// This version's schema.
     pub(super) own: Arc<schema::Schema>,
-    /// Of the version that objects are written in.
+    /// The storage version's schema.
     pub(super) storage: Arc<schema::Schema>,
     /// Whether objects may have been written under another schema.
     pub(super) changed: bool,
-    /// Where the schema stands as it was given.
     pub(super) source: Source,
 }
 
-/// The stored definition that a schema is from. What is published of it, descriptions above all, is read
-/// there when it is asked for: the store holds it anyway.
+/// A reference to the stored CRD. The OpenAPI schema, with its descriptions, is read from there on demand to avoid a
+/// second copy in memory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Source {
-    /// The definition; absent in tests of schemas alone.
-    pub(super) definition: Option<Arc<Entry>>,
-    /// The version.
+    /// `None` only in schema tests.
+    pub(super) crd: Option<Arc<Entry>>,
     pub(super) version: Box<str>,
-    /// Names the content of its schema.
+    /// A digest of the version's schema.
     pub(super) name: Box<str>,
 }
 
@@ -65,8 +63,8 @@ impl Schema for CustomSchema {
         Some(TypeRef::of_resource(&self.own))
     }
 
-    /// Objects are read as the version that they are stored in, with the defaults of that, and only then
-    /// become objects of this one: its own defaults are for writes.
+    /// Applies the storage version's defaults, then prunes to this version. This version's own defaults apply only to
+    /// writes.
     fn read_stored(&self, object: &mut Map) {
         prune(&self.storage, object);
         schema::apply_defaults(&self.storage, object);
@@ -95,9 +93,9 @@ impl Schema for CustomSchema {
     }
 
     fn published(&self) -> Published {
-        let stored = self.source.definition.as_ref().and_then(|entry| json::parse(&entry.body()).ok());
-        let Some(Value::Object(definition)) = stored else { return Published::Nothing };
-        let version = spec::versions(&definition).find(|version| version.name() == &*self.source.version);
+        let stored = self.source.crd.as_ref().and_then(|entry| json::parse(&entry.body()).ok());
+        let Some(Value::Object(crd)) = stored else { return Published::Nothing };
+        let version = spec::versions(&crd).find(|version| version.name() == &*self.source.version);
         let schema = version.and_then(|version| version.schema().cloned());
         schema.map_or(Published::Nothing, Published::Structural)
     }
@@ -118,7 +116,7 @@ mod tests {
     fn object(text: &str) -> Map {
         match parse(text.as_bytes()).expect(text) {
             Value::Object(map) => map,
-            other => panic!("no object: {other}"),
+            other => panic!("not an object: {other}"),
         }
     }
 
@@ -128,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_take_the_defaults_of_the_version_that_is_stored() {
+    fn reads_use_storage_version_defaults() {
         let storage = schema(r#"{"a":{"type":"string"},"s":{"type":"string","default":"stored"}}"#);
         let own = schema(r#"{"a":{"type":"string"},"b":{"type":"string","default":"own"}}"#);
         let other = CustomSchema { own, storage: Arc::clone(&storage), changed: false, source: Source::default() };

@@ -1,6 +1,7 @@
-//! What the status of a definition says: which names it got, whether its kind is served, how far its
-//! deletion is. Kubernetes' controllers write these one after the other; here they come with the write
-//! of the definition itself, so that the kind is served when that returns.
+//! Computes a CRD's status: accepted names and the Established and Terminating conditions.
+//!
+//! Kubernetes sets these asynchronously from controllers. This server sets them in the CRD's own write, so the kind is
+//! served as soon as the write returns.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,13 +13,13 @@ use allotment_store::Entry;
 use super::spec;
 use crate::registry::Registry;
 
-/// The finalizer that keeps a definition until its instances are gone.
+/// The finalizer that blocks a CRD's deletion until its instances are deleted.
 pub const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
-/// The annotation by which the Kubernetes community approves of a definition in one of its groups.
+/// The annotation that records API approval for a CRD in a protected Kubernetes group.
 pub(super) const APPROVAL_ANNOTATION: &str = "api-approved.kubernetes.io";
 
-/// Names that other kinds of the same group have.
+/// The names used by the other kinds in a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamesInUse {
     /// Plurals, singulars and short names.
@@ -28,48 +29,48 @@ pub struct NamesInUse {
 }
 
 impl NamesInUse {
-    /// The names that kinds of `group` have, built-in ones and those that definitions among `entries` got,
-    /// served or not; without those of the definition called `own`.
-    pub(crate) fn in_group(group: &str, own: &str, registry: &Registry, entries: &[Arc<Entry>]) -> Self {
+    /// Collects the names in `group` from built-in kinds and from the accepted names of the CRDs in `entries`, whether
+    /// served or not. Skips the CRD named `exclude`.
+    pub(crate) fn in_group(group: &str, exclude: &str, registry: &Registry, entries: &[Arc<Entry>]) -> Self {
         let mut names = NamesInUse::default();
         for kind in registry.kinds().filter(|kind| !kind.custom && kind.group == group) {
             names.resources.extend([kind.plural.clone(), kind.singular.clone()]);
             names.resources.extend(kind.short_names.iter().cloned());
             names.kinds.extend([kind.kind.clone(), kind.list_kind.clone()]);
         }
-        // A definition is called PLURAL.GROUP, so that others need not be read.
+        // CRDs are named PLURAL.GROUP, so those of other groups need no parsing.
         let others = entries.iter().filter(|entry| {
-            let of_group = entry.name.strip_suffix(group).is_some_and(|front| front.ends_with('.'));
-            of_group && *entry.name != *own
+            let in_group = entry.name.strip_suffix(group).is_some_and(|prefix| prefix.ends_with('.'));
+            in_group && *entry.name != *exclude
         });
-        for definition in others.filter_map(|entry| json::parse(&entry.body()).ok()) {
-            let Some(accepted) = definition.at(&["status", "acceptedNames"]).and_then(Value::as_object) else {
+        for crd in others.filter_map(|entry| json::parse(&entry.body()).ok()) {
+            let Some(accepted) = crd.at(&["status", "acceptedNames"]).and_then(Value::as_object) else {
                 continue;
             };
-            if definition.at(&["spec", "group"]).and_then(Value::as_str) == Some(group) {
-                names.take(accepted);
+            if crd.at(&["spec", "group"]).and_then(Value::as_str) == Some(group) {
+                names.add_accepted(accepted);
             }
         }
         names
     }
 
-    fn take(&mut self, accepted: &Map) {
+    fn add_accepted(&mut self, accepted: &Map) {
         let text = |name: &str| Some(spec::text(accepted, name)).filter(|text| !text.is_empty()).map(str::to_owned);
         self.resources.extend(["plural", "singular"].into_iter().filter_map(text));
-        self.resources.extend(spec::texts(accepted, "shortNames").map(str::to_owned));
+        self.resources.extend(spec::strings(accepted, "shortNames").map(str::to_owned));
         self.kinds.extend(["kind", "listKind"].into_iter().filter_map(text));
     }
 }
 
-/// Whether a definition asks for names that others had.
-pub(crate) fn wants_names(definition: &Map) -> bool {
-    spec::list(spec::map(definition, "status"), "conditions").iter().any(|condition| {
+/// Returns whether the CRD's NamesAccepted condition is false.
+pub(crate) fn has_name_conflict(crd: &Map) -> bool {
+    spec::list(spec::map(crd, "status"), "conditions").iter().any(|condition| {
         let is = |name: &str, value: &str| condition.get(name).and_then(Value::as_str) == Some(value);
         is("type", "NamesAccepted") && is("status", "False")
     })
 }
 
-/// A condition of a definition.
+/// A CRD condition.
 struct Condition {
     kind: &'static str,
     status: &'static str,
@@ -83,16 +84,16 @@ impl Condition {
     }
 }
 
-/// Sets accepted names and conditions of a definition that is about to be written. `now` is an RFC 3339
-/// time in seconds. Returns whether the kind is served after the write.
-pub fn establish(definition: &mut Map, others: &NamesInUse, now: &str) -> bool {
-    let established_before = is_established(definition);
-    let approval = Approval::of(definition).condition();
-    let wanted = spec::names(definition).clone();
-    let accepted = spec::map(spec::map(definition, "status"), "acceptedNames").clone();
-    let (accepted, conflict) = accept(&wanted, accepted, others);
+/// Sets the accepted names and conditions of a CRD before it is stored. `now` is an RFC 3339 timestamp in whole
+/// seconds. Returns whether the CRD is established.
+pub fn establish(crd: &mut Map, others: &NamesInUse, now: &str) -> bool {
+    let established_before = is_established(crd);
+    let approval = Approval::from_crd(crd).condition();
+    let requested = spec::names(crd).clone();
+    let accepted = spec::map(spec::map(crd, "status"), "acceptedNames").clone();
+    let (accepted, conflict) = accept(&requested, accepted, others);
     let accepted_all = conflict.is_none();
-    let Some(status) = definition.object_mut("status") else { return false };
+    let Some(status) = crd.object_mut("status") else { return false };
     status.insert("acceptedNames", accepted);
     let names = match conflict {
         Some((reason, message)) => Condition::new("NamesAccepted", "False", reason, message),
@@ -114,17 +115,17 @@ pub fn establish(definition: &mut Map, others: &NamesInUse, now: &str) -> bool {
     established_before || accepted_all
 }
 
-/// Takes back what [`establish`] found, so that a new definition shows what Kubernetes' answer does.
-pub(crate) fn forget_observed(definition: &mut Map) {
-    if let Some(status) = definition.object_mut("status") {
+/// Clears the fields that [`establish`] set, so a create response matches kube-apiserver's.
+pub(crate) fn clear_observed_status(crd: &mut Map) {
+    if let Some(status) = crd.object_mut("status") {
         status.insert("conditions", Value::Null);
         status
             .insert("acceptedNames", Map::from_iter(["plural", "kind"].map(|name| (name.to_owned(), Value::from("")))));
     }
 }
 
-/// The names that a definition gets, and the last conflict there is.
-fn accept(wanted: &Map, mut accepted: Map, others: &NamesInUse) -> (Map, Option<(&'static str, String)>) {
+/// Returns the accepted names and the last conflict, if any.
+fn accept(requested: &Map, mut accepted: Map, others: &NamesInUse) -> (Map, Option<(&'static str, String)>) {
     let mut conflict = None;
     let single = [
         ("plural", "PluralConflict", &others.resources),
@@ -132,34 +133,34 @@ fn accept(wanted: &Map, mut accepted: Map, others: &NamesInUse) -> (Map, Option<
         ("kind", "KindConflict", &others.kinds),
         ("listKind", "ListKindConflict", &others.kinds),
     ];
-    for (at, (name, reason, used)) in single.into_iter().enumerate() {
-        if at == 2 {
-            conflict = accept_short_names(wanted, &mut accepted, others).or(conflict);
+    for (index, (name, reason, used)) in single.into_iter().enumerate() {
+        if index == 2 {
+            conflict = accept_short_names(requested, &mut accepted, others).or(conflict);
         }
-        let value = spec::text(wanted, name);
+        let value = spec::text(requested, name);
         if value != spec::text(&accepted, name) && used.contains(value) {
             conflict = Some((reason, format!("\"{value}\" is already in use")));
         } else if !value.is_empty() {
             accepted.insert(name, value);
         }
     }
-    copy_list(wanted, &mut accepted, "categories");
-    // Both are shown even when they are empty.
+    copy_list(requested, &mut accepted, "categories");
+    // These two fields are serialized even when empty.
     for name in ["plural", "kind"] {
         accepted.get_or_insert_with(name, || Value::from(""));
     }
     (accepted, conflict)
 }
 
-fn accept_short_names(wanted: &Map, accepted: &mut Map, others: &NamesInUse) -> Option<(&'static str, String)> {
-    let own: BTreeSet<&str> = spec::texts(accepted, "shortNames").collect();
-    let taken: Vec<String> = spec::texts(wanted, "shortNames")
+fn accept_short_names(requested: &Map, accepted: &mut Map, others: &NamesInUse) -> Option<(&'static str, String)> {
+    let own: BTreeSet<&str> = spec::strings(accepted, "shortNames").collect();
+    let taken: Vec<String> = spec::strings(requested, "shortNames")
         .filter(|name| !own.contains(name) && others.resources.contains(*name))
         .map(|name| format!("\"{name}\" is already in use"))
         .collect();
     match taken.len() {
         0 => {
-            copy_list(wanted, accepted, "shortNames");
+            copy_list(requested, accepted, "shortNames");
             None
         }
         1 => Some(("ShortNamesConflict", taken.concat())),
@@ -174,27 +175,26 @@ fn copy_list(from: &Map, to: &mut Map, name: &str) {
     };
 }
 
-/// Whether a definition's kind is served.
-pub fn is_established(definition: &Map) -> bool {
-    has_condition(definition, "Established")
+/// Returns whether the CRD is established, which means that its kind is served.
+pub fn is_established(crd: &Map) -> bool {
+    has_condition(crd, "Established")
 }
 
-/// Whether a definition is being deleted, so that no instance may be created.
-pub fn is_terminating(definition: &Map) -> bool {
-    has_condition(definition, "Terminating")
+/// Returns whether the CRD is terminating, which forbids new instances.
+pub fn is_terminating(crd: &Map) -> bool {
+    has_condition(crd, "Terminating")
 }
 
-fn has_condition(definition: &Map, kind: &str) -> bool {
-    spec::list(spec::map(definition, "status"), "conditions").iter().any(|condition| {
+fn has_condition(crd: &Map, kind: &str) -> bool {
+    spec::list(spec::map(crd, "status"), "conditions").iter().any(|condition| {
         let is = |name: &str, value: &str| condition.get(name).and_then(Value::as_str) == Some(value);
         is("type", kind) && is("status", "True")
     })
 }
 
-/// Marks a definition that a client deletes: it stays until its instances are gone. Whoever deletes it
-/// sets `metadata.deletionTimestamp`.
-pub fn begin_deletion(definition: &mut Map, now: &str) {
-    if let Some(metadata) = metadata_mut(definition) {
+/// Adds the cleanup finalizer and the Terminating condition. The caller sets `metadata.deletionTimestamp`.
+pub fn begin_deletion(crd: &mut Map, now: &str) {
+    if let Some(metadata) = metadata_mut(crd) {
         let finalizers = metadata.get_or_insert_with("finalizers", || Value::Array(Vec::new()));
         if let Value::Array(finalizers) = finalizers
             && !finalizers.iter().any(|name| name.as_str() == Some(CLEANUP_FINALIZER))
@@ -204,23 +204,23 @@ pub fn begin_deletion(definition: &mut Map, now: &str) {
     }
     let message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon";
     let condition = Condition::new("Terminating", "True", "InstanceDeletionPending", message);
-    if let Some(status) = definition.object_mut("status") {
+    if let Some(status) = crd.object_mut("status") {
         set_condition(status, condition, now);
     }
 }
 
-/// Notes that the instances of a definition are being deleted.
-pub fn note_deletion(definition: &mut Map, now: &str) {
+/// Records in the Terminating condition that the CRD's instances are being deleted.
+pub fn mark_deletion_in_progress(crd: &mut Map, now: &str) {
     let message = "CustomResource deletion is in progress";
     let condition = Condition::new("Terminating", "True", "InstanceDeletionInProgress", message);
-    if let Some(status) = definition.object_mut("status") {
+    if let Some(status) = crd.object_mut("status") {
         set_condition(status, condition, now);
     }
 }
 
-/// Takes the finalizer off a definition whose instances are gone.
-pub fn finish_deletion(definition: &mut Map, now: &str) {
-    if let Some(metadata) = metadata_mut(definition)
+/// Removes the cleanup finalizer after all instances are deleted.
+pub fn finish_deletion(crd: &mut Map, now: &str) {
+    if let Some(metadata) = metadata_mut(crd)
         && let Some(Value::Array(finalizers)) = metadata.get_mut("finalizers")
     {
         finalizers.retain(|name| name.as_str() != Some(CLEANUP_FINALIZER));
@@ -229,12 +229,12 @@ pub fn finish_deletion(definition: &mut Map, now: &str) {
         }
     }
     let condition = Condition::new("Terminating", "False", "InstanceDeletionCompleted", "removed all instances");
-    if let Some(status) = definition.object_mut("status") {
+    if let Some(status) = crd.object_mut("status") {
         set_condition(status, condition, now);
     }
 }
 
-/// Sets a condition; the time of its last transition changes only when its status does.
+/// Sets a condition. `lastTransitionTime` changes only if the status does.
 fn set_condition(status: &mut Map, condition: Condition, now: &str) {
     let list = status.get_or_insert_with("conditions", || Value::Array(Vec::new()));
     if !matches!(list, Value::Array(_)) {
@@ -255,52 +255,52 @@ fn set_condition(status: &mut Map, condition: Condition, now: &str) {
     value.insert("message", condition.message);
     value.insert("lastTransitionTime", since);
     match existing {
-        Some(place) => *place = value.into(),
+        Some(slot) => *slot = value.into(),
         None => list.push(value.into()),
     }
 }
 
-/// Whether the Kubernetes community approves of a definition in one of its groups.
+/// The API approval state of a CRD.
 pub(super) enum Approval<'a> {
-    /// The group is not one of theirs.
+    /// The group is not protected.
     NotNeeded,
-    /// Nothing is said; with what to do.
+    /// The annotation is missing. Holds the error message.
     Missing(String),
-    /// Approved at this address.
-    Given(&'a str),
-    /// Knowingly without, in these words.
-    Waived(&'a str),
-    /// Neither an address nor a reason; with what to do.
+    /// The annotation is the URL of the approval.
+    Approved(&'a str),
+    /// The annotation starts with `unapproved`.
+    Bypassed(&'a str),
+    /// The annotation is invalid. Holds its value and the error message.
     Malformed(&'a str, String),
 }
 
 impl<'a> Approval<'a> {
-    /// What the annotations of a definition say.
-    pub(super) fn of(definition: &'a Map) -> Self {
-        let group = spec::group(definition);
+    /// Reads the state from the CRD's group and annotations.
+    pub(super) fn from_crd(crd: &'a Map) -> Self {
+        let group = spec::group(crd);
         let protected = ["k8s.io", "kubernetes.io"]
             .into_iter()
-            .any(|domain| group == domain || group.strip_suffix(domain).is_some_and(|front| front.ends_with('.')));
+            .any(|domain| group == domain || group.strip_suffix(domain).is_some_and(|prefix| prefix.ends_with('.')));
         if !protected {
             return Approval::NotNeeded;
         }
-        let annotations = spec::map(spec::map(definition, "metadata"), "annotations");
+        let annotations = spec::map(spec::map(crd, "metadata"), "annotations");
         let annotation = spec::text(annotations, APPROVAL_ANNOTATION);
         let needed = format!("protected groups must have approval annotation \"{APPROVAL_ANNOTATION}\"");
         let see = "see https://github.com/kubernetes/enhancements/pull/1111";
         if annotation.is_empty() {
             Approval::Missing(format!("{needed}, {see}"))
         } else if annotation.starts_with("unapproved") {
-            Approval::Waived(annotation)
+            Approval::Bypassed(annotation)
         } else if is_url(annotation) {
-            Approval::Given(annotation)
+            Approval::Approved(annotation)
         } else {
             let detail = format!("{needed} with either a URL or a reason starting with \"unapproved\", {see}");
             Approval::Malformed(annotation, detail)
         }
     }
 
-    /// Whether both say the same, whatever the words.
+    /// Returns whether both are the same variant, ignoring their contents.
     pub(super) fn same_state(&self, other: &Approval<'_>) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
@@ -310,18 +310,18 @@ impl<'a> Approval<'a> {
         match self {
             Approval::NotNeeded => None,
             Approval::Missing(reason) => Some(Condition::new(kind, "False", "MissingAnnotation", reason)),
-            Approval::Given(at) => {
-                Some(Condition::new(kind, "True", "ApprovedAnnotation", format!("approved in {at}")))
+            Approval::Approved(url) => {
+                Some(Condition::new(kind, "True", "ApprovedAnnotation", format!("approved in {url}")))
             }
-            Approval::Waived(why) => {
-                Some(Condition::new(kind, "False", "UnapprovedAnnotation", format!("not approved: \"{why}\"")))
+            Approval::Bypassed(reason) => {
+                Some(Condition::new(kind, "False", "UnapprovedAnnotation", format!("not approved: \"{reason}\"")))
             }
             Approval::Malformed(_, reason) => Some(Condition::new(kind, "False", "InvalidAnnotation", reason)),
         }
     }
 }
 
-/// Whether a text names a scheme and a host.
+/// Returns whether `text` has a scheme and a host.
 fn is_url(text: &str) -> bool {
     let Some((scheme, rest)) = text.split_once("://") else { return false };
     let host = rest.split(['/', '?', '#']).next().unwrap_or("");

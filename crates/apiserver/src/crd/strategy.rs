@@ -1,4 +1,4 @@
-//! The hooks of `customresourcedefinitions.apiextensions.k8s.io`.
+//! The REST strategy for `customresourcedefinitions.apiextensions.k8s.io`.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use allotment_machinery::schema::{normalise_numbers, unrecognized_formats};
 use super::{spec, validation};
 use crate::registry::{Operation, Strategy, Warnings};
 
-/// The hooks of the kind of definitions.
+/// The strategy for CustomResourceDefinitions.
 #[derive(Debug, Default)]
-pub struct DefinitionStrategy;
+pub struct CrdStrategy;
 
-impl Strategy for DefinitionStrategy {
+impl Strategy for CrdStrategy {
     fn counts_generation(&self) -> bool {
         true
     }
@@ -29,7 +29,7 @@ impl Strategy for DefinitionStrategy {
 
     fn default(&self, object: &mut Map) {
         default_spec(object);
-        // Numbers in schemas are floats in Kubernetes, and defaults and the like what JSON makes of them.
+        // Kubernetes decodes schema bounds as floats, and defaults as untyped JSON.
         if let Some(spec) = object.object_mut("spec") {
             normalise_numbers(spec);
         }
@@ -39,18 +39,18 @@ impl Strategy for DefinitionStrategy {
         match operation {
             Operation::Create => {
                 object.insert("status", Map::new());
-                note_storage_version(object);
+                record_storage_version(object);
             }
             Operation::Update { old, subresource: "status" } => {
-                keep(object, old, "spec");
+                restore_field(object, old, "spec");
                 let stored = object.get("status").and_then(|status| status.get("storedVersions"));
                 if stored.and_then(Value::as_array).is_none_or(<[Value]>::is_empty) {
-                    note_storage_version(object);
+                    record_storage_version(object);
                 }
             }
             Operation::Update { old, .. } => {
-                keep(object, old, "status");
-                note_storage_version(object);
+                restore_field(object, old, "status");
+                record_storage_version(object);
             }
         }
     }
@@ -63,8 +63,8 @@ impl Strategy for DefinitionStrategy {
         }
     }
 
-    /// Definitions wait for their instances, not for a grace period, and their deletion is no change of
-    /// what they ask for.
+    /// Undoes the grace period and the generation increment of a generic deletion. A CRD waits only for its instances,
+    /// and its spec has not changed.
     fn begin_deletion(&self, object: &mut Map) {
         let Some(metadata) = metadata_mut(object) else { return };
         metadata.remove("deletionGracePeriodSeconds");
@@ -84,18 +84,18 @@ impl Strategy for DefinitionStrategy {
     }
 }
 
-fn formats(definition: &Map) -> Vec<String> {
-    spec::versions(definition).filter_map(|version| version.schema()).flat_map(unrecognized_formats).collect()
+fn formats(crd: &Map) -> Vec<String> {
+    spec::versions(crd).filter_map(|version| version.schema()).flat_map(unrecognized_formats).collect()
 }
 
-fn keep(object: &mut Map, old: &Map, member: &str) {
-    match old.get(member) {
-        Some(value) => object.insert(member, value.clone()),
-        None => object.remove(member),
+fn restore_field(object: &mut Map, old: &Map, field: &str) {
+    match old.get(field) {
+        Some(value) => object.insert(field, value.clone()),
+        None => object.remove(field),
     };
 }
 
-/// What the types of a definition fill in (`k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1`).
+/// Applies the defaults of `k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1`.
 fn default_spec(object: &mut Map) {
     let Some(Value::Object(spec)) = object.get_mut("spec") else { return };
     if spec.get("preserveUnknownFields") == Some(&Value::Bool(false)) {
@@ -118,8 +118,8 @@ fn default_spec(object: &mut Map) {
     }
 }
 
-/// Adds the version that objects are written in from now on to those that they may be stored in.
-fn note_storage_version(object: &mut Map) {
+/// Adds the current storage version to `status.storedVersions`.
+fn record_storage_version(object: &mut Map) {
     let storage = spec::versions(object).find(|version| version.is_storage()).map(|version| version.name().to_owned());
     let (Some(storage), Some(status)) = (storage, object.object_mut("status")) else { return };
     let stored = status.get_or_insert_with("storedVersions", || Value::Array(Vec::new()));

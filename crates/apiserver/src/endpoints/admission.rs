@@ -1,5 +1,4 @@
-//! Runs admission over a write: what every API server checks of namespaces, then the rules that were
-//! handed in.
+//! Runs admission for a write: the namespace lifecycle check and the configured plugins.
 
 use allotment_machinery::json::{Map, Value};
 use allotment_store::{Entry, Key, Resource};
@@ -7,17 +6,17 @@ use std::sync::Arc;
 
 use super::store;
 use crate::auth;
-use crate::registry::Row;
-use crate::server::{AdmissionOperation, AdmissionRequest, AdmissionTurn, Context};
-use crate::status::{About, ApiError, Cause};
+use crate::registry::RegisteredResource;
+use crate::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, Context};
+use crate::status::{ApiError, Cause, ErrorSubject};
 
-/// The turns of a write, held until it is stored.
-pub(super) type Turns = Vec<AdmissionTurn>;
+/// The admission locks of a write, held until it is stored.
+pub(super) type Locks = Vec<AdmissionGuard>;
 
-/// One write on its way through admission.
+/// The admission attributes of one write.
 pub(super) struct Admission<'a> {
     pub(super) cx: &'a Context,
-    pub(super) row: &'a Row,
+    pub(super) resource: &'a RegisteredResource,
     pub(super) operation: AdmissionOperation,
     pub(super) namespace: &'a str,
     pub(super) name: &'a str,
@@ -25,79 +24,83 @@ pub(super) struct Admission<'a> {
 }
 
 impl Admission<'_> {
-    fn covered(&self) -> bool {
+    fn has_plugins(&self) -> bool {
         let admission = self.cx.server.admission();
-        admission.iter().any(|one| one.covers(&self.row.kind.group, &self.row.kind.plural, self.namespace))
+        admission
+            .iter()
+            .any(|plugin| plugin.covers(&self.resource.kind.group, &self.resource.kind.plural, self.namespace))
     }
 
-    /// Waits for the write's turn, which is to be held until it is stored. Who waited may have been overtaken.
-    pub(super) async fn turn(&self, object: Map, old: Option<&Value>) -> Result<(Map, Turns), ApiError> {
-        self.run(object, old, Step::Turn).await
+    /// Acquires the plugins' locks, which the caller must hold until the write is stored. The stored object may change
+    /// during the wait.
+    pub(super) async fn lock(&self, object: Map, old: Option<&Value>) -> Result<(Map, Locks), ApiError> {
+        self.run(object, old, Phase::Lock).await
     }
 
-    /// Whether, by the time that it is a write's turn, something else is stored than what it is about to replace.
-    pub(super) async fn is_overtaken(&self, turns: &Turns, current: &Entry) -> Result<bool, ApiError> {
-        if turns.is_empty() {
+    /// Returns whether the stored object changed while the write waited for its locks.
+    pub(super) async fn is_stale(&self, locks: &Locks, current: &Entry) -> Result<bool, ApiError> {
+        if locks.is_empty() {
             return Ok(false);
         }
-        let now = store::find(self.cx, &current.key(&self.cx.tenant.tenant)).await?;
-        Ok(now.is_none_or(|now| now.revision != current.revision))
+        let latest = store::find(self.cx, &current.key(&self.cx.tenant.tenant)).await?;
+        Ok(latest.is_none_or(|latest| latest.revision != current.revision))
     }
 
-    /// Lets every rule change the object.
+    /// Runs the mutating plugins, then the RBAC escalation check.
     pub(super) async fn mutate(&self, object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
-        let (object, _) = self.run(object, old, Step::Mutate).await?;
-        let (kind, old) = (&self.row.kind, old.and_then(Value::as_object));
+        let (object, _) = self.run(object, old, Phase::Mutate).await?;
+        let (kind, old) = (&self.resource.kind, old.and_then(Value::as_object));
         auth::check_escalation(self.cx, &kind.group, &kind.plural, &object, old).await?;
         Ok(object)
     }
 
-    /// Lets every rule judge the object, then complete it.
+    /// Runs the plugins' `validate` hooks, then their `complete` hooks.
     pub(super) async fn validate(&self, object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
-        let (object, _) = self.run(object, old, Step::Validate).await?;
-        Ok(self.run(object, old, Step::Complete).await?.0)
+        let (object, _) = self.run(object, old, Phase::Validate).await?;
+        Ok(self.run(object, old, Phase::Complete).await?.0)
     }
 
-    async fn run(&self, object: Map, old: Option<&Value>, step: Step) -> Result<(Map, Turns), ApiError> {
-        if !self.covered() {
-            return Ok((object, Turns::new()));
+    async fn run(&self, object: Map, old: Option<&Value>, phase: Phase) -> Result<(Map, Locks), ApiError> {
+        if !self.has_plugins() {
+            return Ok((object, Locks::new()));
         }
         let mut object = Value::Object(object);
-        let turns = self.each(&mut object, old.unwrap_or(&Value::Null), step).await?;
+        let locks = self.run_plugins(&mut object, old.unwrap_or(&Value::Null), phase).await?;
         match object {
-            Value::Object(map) => Ok((map, turns)),
-            _ => Err(ApiError::internal("admission made something else of an object")),
+            Value::Object(map) => Ok((map, locks)),
+            _ => Err(ApiError::internal("an admission plugin returned a value that is not an object")),
         }
     }
 
-    /// Waits for a deletion's turn, which is to be held until it is done.
-    pub(super) async fn turn_to_delete(&self, old: &Value) -> Result<Turns, ApiError> {
-        if !self.covered() {
-            return Ok(Turns::new());
+    /// Acquires the plugins' locks for a deletion. The caller must hold them until it completes.
+    pub(super) async fn lock_for_delete(&self, old: &Value) -> Result<Locks, ApiError> {
+        if !self.has_plugins() {
+            return Ok(Locks::new());
         }
-        self.each(&mut Value::Null, old, Step::Turn).await
+        self.run_plugins(&mut Value::Null, old, Phase::Lock).await
     }
 
-    /// Lets every rule judge a deletion.
+    /// Runs mutating and validating admission for a deletion.
     pub(super) async fn delete(&self, old: &Value) -> Result<(), ApiError> {
-        if self.covered() {
-            self.each(&mut Value::Null, old, Step::Mutate).await?;
-            self.each(&mut Value::Null, old, Step::Validate).await?;
+        if self.has_plugins() {
+            self.run_plugins(&mut Value::Null, old, Phase::Mutate).await?;
+            self.run_plugins(&mut Value::Null, old, Phase::Validate).await?;
         }
         Ok(())
     }
 
-    async fn each(&self, object: &mut Value, old: &Value, step: Step) -> Result<Turns, ApiError> {
-        let kind = &self.row.kind;
-        let mut turns = Turns::new();
-        for one in self.cx.server.admission().iter().filter(|one| one.covers(&kind.group, &kind.plural, self.namespace))
+    async fn run_plugins(&self, object: &mut Value, old: &Value, phase: Phase) -> Result<Locks, ApiError> {
+        let kind = &self.resource.kind;
+        let mut locks = Locks::new();
+        for plugin in
+            self.cx.server.admission().iter().filter(|plugin| plugin.covers(&kind.group, &kind.plural, self.namespace))
         {
             let mut request = AdmissionRequest {
                 tenant: &self.cx.tenant.tenant,
                 user: &self.cx.user,
                 operation: self.operation,
                 group: &kind.group,
-                version: &self.row.version().name,
+                version: &self.resource.version().name,
                 kind: &kind.kind,
                 resource: &kind.plural,
                 subresource: &self.cx.info.subresource,
@@ -107,32 +110,37 @@ impl Admission<'_> {
                 object,
                 old,
             };
-            let warnings = match step {
-                Step::Turn => {
-                    turns.extend(one.turn(&request).await?);
+            let warnings = match phase {
+                Phase::Lock => {
+                    locks.extend(plugin.turn(&request).await?);
                     Vec::new()
                 }
-                Step::Mutate => one.mutate(&mut request).await?,
-                Step::Validate => one.validate(&request).await?,
-                Step::Complete => one.complete(&mut request).await.map(|()| Vec::new())?,
+                Phase::Mutate => plugin.mutate(&mut request).await?,
+                Phase::Validate => plugin.validate(&request).await?,
+                Phase::Complete => plugin.complete(&mut request).await.map(|()| Vec::new())?,
             };
             warnings.into_iter().for_each(|text| self.cx.warn(text));
         }
-        Ok(turns)
+        Ok(locks)
     }
 }
 
-/// How far a write has come.
+/// An admission phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    Turn,
+enum Phase {
+    Lock,
     Mutate,
     Validate,
     Complete,
 }
 
-/// Refuses a new object in a namespace that is absent (404) or going away (403).
-pub(super) async fn check_namespace(cx: &Context, row: &Row, namespace: &str, name: &str) -> Result<(), ApiError> {
+/// Rejects a new object if its namespace does not exist (404) or is terminating (403).
+pub(super) async fn check_namespace(
+    cx: &Context,
+    resource: &RegisteredResource,
+    namespace: &str,
+    name: &str,
+) -> Result<(), ApiError> {
     let key = Key {
         tenant: cx.tenant.tenant.clone(),
         resource: Resource::new("namespaces", ""),
@@ -140,13 +148,13 @@ pub(super) async fn check_namespace(cx: &Context, row: &Row, namespace: &str, na
         name: Arc::from(namespace),
     };
     let Some(entry) = store::find(cx, &key).await? else {
-        return Err(ApiError::not_found(About { group: "", resource: "namespaces", name: namespace }));
+        return Err(ApiError::not_found(ErrorSubject { group: "", resource: "namespaces", name: namespace }));
     };
     if !is_terminating(&entry.body()) {
         return Ok(());
     }
-    let why = format!("unable to create new content in namespace {namespace} because it is being terminated");
-    let mut error = ApiError::forbidden(store::about(row, name), &why);
+    let reason = format!("unable to create new content in namespace {namespace} because it is being terminated");
+    let mut error = ApiError::forbidden(store::subject(resource, name), &reason);
     error.details.get_or_insert_default().causes.push(Cause {
         reason: "NamespaceTerminating".to_owned(),
         message: format!("namespace {namespace} is being terminated"),
@@ -155,11 +163,10 @@ pub(super) async fn check_namespace(cx: &Context, row: &Row, namespace: &str, na
     Err(error)
 }
 
-/// Whether a stored object has a deletion timestamp. Most have none, which a search for its name tells
-/// without parsing.
+/// Returns whether a stored object has a deletionTimestamp. A substring search avoids parsing in the common case.
 fn is_terminating(body: &[u8]) -> bool {
     const NAME: &[u8] = b"\"deletionTimestamp\"";
-    // The second byte alone tells most places apart, at a tenth of the cost.
+    // Comparing the second byte first rejects most windows at a tenth of the cost.
     body.windows(NAME.len()).any(|window| window[1] == NAME[1] && window == NAME)
         && allotment_machinery::json::parse(body)
             .is_ok_and(|object| object.at(&["metadata", "deletionTimestamp"]).is_some())

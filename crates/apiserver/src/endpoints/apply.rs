@@ -1,7 +1,7 @@
-//! Server-side apply: a patch that says all that its sender wants of an object, and owns it.
+//! The server-side apply handler.
 //!
-//! What becomes of the object is decided by [`allotment_machinery::apply`]; what is checked around it, and
-//! in which order, follows kube-apiserver's patch handler.
+//! [`allotment_machinery::apply`] does the merge. The surrounding checks run in the same order as in kube-apiserver's
+//! patch handler.
 
 use allotment_machinery::apply::{Applied, Conflicts, Managers, UpdateError, Versions, set_managers, show_kind};
 use allotment_machinery::json::{self, Map, Value};
@@ -11,43 +11,42 @@ use allotment_machinery::yaml;
 
 use super::managed_fields::{self, KindVersions};
 use super::options::{FieldValidation, WriteOptions};
-use super::store::{self, about};
-use super::update::{ATTEMPTS, MODIFIED, Revision, replace_owned};
-use super::{Call, Reply, create, decode, metadata};
-use crate::registry::Row;
+use super::store::{self, subject};
+use super::update::{MAX_ATTEMPTS, MODIFIED, RevisionSource, replace_tracked};
+use super::{Call, Output, create, decode, metadata};
+use crate::registry::RegisteredResource;
 use crate::status::{ApiError, Cause};
 
-/// An apply, read.
+/// A decoded apply configuration.
 pub(super) struct Configuration {
-    /// What is wanted.
     pub(super) object: Map,
-    /// What strict decoding complains of.
-    complaints: Vec<String>,
-    /// What to do about it.
+    /// Duplicate-key errors from strict decoding.
+    strict_errors: Vec<String>,
     validation: FieldValidation,
 }
 
 impl Configuration {
-    /// Reads the body of an apply.
+    /// Decodes the request body.
     pub(super) fn read(call: &Call<'_>, validation: FieldValidation) -> Result<Self, ApiError> {
-        let undecoded = |why: &dyn std::fmt::Display| ApiError::bad_request(format!("error decoding YAML: {why}"));
-        let (value, complaints) = parse(&call.body).map_err(|why| undecoded(&why))?;
+        let decode_error =
+            |reason: &dyn std::fmt::Display| ApiError::bad_request(format!("error decoding YAML: {reason}"));
+        let (value, strict_errors) = parse(&call.body).map_err(|reason| decode_error(&reason))?;
         let mut object = match value {
             Value::Object(object) => object,
             Value::Null => Map::new(),
             other => {
                 let kind = other.go_kind();
-                return Err(undecoded(&format_args!(
+                return Err(decode_error(&format_args!(
                     "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {kind} into Go value of type \
                      map[string]interface {{}}"
                 )));
             }
         };
         normalise_numbers(&mut object);
-        Ok(Configuration { object, complaints, validation })
+        Ok(Configuration { object, strict_errors, validation })
     }
 
-    /// Refuses a configuration of another kind than the endpoint's.
+    /// Rejects a configuration whose kind does not match the endpoint.
     pub(super) fn check_kind(&self, api_version: &str, kind: &str) -> Result<(), ApiError> {
         let text = |name: &str| self.object.get(name).and_then(Value::as_str).unwrap_or_default();
         let (mut given_version, mut given_kind) = (text("apiVersion"), text("kind"));
@@ -60,24 +59,24 @@ impl Configuration {
         Err(ApiError::bad_request(format!("invalid object type: {}", show_kind(given_version, given_kind))))
     }
 
-    /// Who owns what is not for the configuration to say.
-    pub(super) fn check_unmanaged(&mut self) -> Result<(), ApiError> {
+    /// Rejects a configuration that sets `metadata.managedFields`.
+    pub(super) fn reject_managed_fields(&mut self) -> Result<(), ApiError> {
         match managed_fields::take_entries(&mut self.object) {
             Some(Value::Array(_)) => Err(ApiError::bad_request("metadata.managedFields must be nil")),
             _ => Ok(()),
         }
     }
 
-    /// Complains of what strict decoding complains of, as the client asked.
-    pub(super) fn complain(&self, call: &Call<'_>) -> Result<(), ApiError> {
-        if self.complaints.is_empty() {
+    /// Ignores, warns about or rejects strict decoding errors, according to `fieldValidation`.
+    pub(super) fn report_strict_errors(&self, call: &Call<'_>) -> Result<(), ApiError> {
+        if self.strict_errors.is_empty() {
             return Ok(());
         }
         match self.validation {
             FieldValidation::Ignore => {}
-            FieldValidation::Warn => self.complaints.iter().for_each(|text| call.cx.warn(text.as_str())),
+            FieldValidation::Warn => self.strict_errors.iter().for_each(|text| call.cx.warn(text.as_str())),
             FieldValidation::Strict => {
-                let lines: String = self.complaints.iter().map(|text| format!("\n  {text}")).collect();
+                let lines: String = self.strict_errors.iter().map(|text| format!("\n  {text}")).collect();
                 return Err(ApiError::bad_request(format!(
                     "error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:{lines}"
                 )));
@@ -87,97 +86,98 @@ impl Configuration {
     }
 }
 
-/// The value in a body, and which keys stand in it more than once.
+/// Parses a YAML or JSON body. Also returns an error message for each duplicate key.
 fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
-    // JSON is YAML too, and read faster as what it is; only for duplicate keys are lines wanted.
+    // The JSON parser is faster. Fall back to YAML for duplicate keys, because the errors need line numbers.
     if body.first() == Some(&b'{')
         && let Ok(parsed) = json::parse_with_duplicates(body)
         && parsed.duplicates.is_empty()
     {
         return Ok((parsed.value, Vec::new()));
     }
-    let text = std::str::from_utf8(body).map_err(|_| "yaml: the text is not UTF-8".to_owned())?;
+    let text = std::str::from_utf8(body).map_err(|_| "yaml: the body is not valid UTF-8".to_owned())?;
     let mut documents = yaml::parse_stream(text).map_err(|error| error.to_string())?.into_iter();
     let Some(document) = documents.next() else { return Ok((Value::Null, Vec::new())) };
     Ok((document.value, document.duplicates.iter().map(ToString::to_string).collect()))
 }
 
-/// Answers an apply to an object or to a part of it.
-pub(super) async fn apply(call: &Call<'_>) -> Result<Reply, ApiError> {
-    let Call { cx, row, .. } = call;
+/// Handles an apply to an object or a subresource.
+pub(super) async fn apply(call: &Call<'_>) -> Result<Output, ApiError> {
+    let Call { cx, resource, .. } = call;
     let (options, force) = WriteOptions::parse_apply(call.query)?;
-    let key = store::named(call)?;
+    let key = store::request_key(call)?;
     let mut config = Configuration::read(call, options.field_validation)?;
     let mut checked = false;
-    let mut attempts = 0..ATTEMPTS;
+    let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
         let current = store::find(cx, &key).await?;
         if current.is_none() && !cx.info.subresource.is_empty() {
-            return Err(ApiError::not_found(about(row, &key.name)));
+            return Err(ApiError::not_found(subject(resource, &key.name)));
         }
         if !std::mem::replace(&mut checked, true) {
-            config.check_kind(&row.api_version(), &row.kind.kind)?;
-            config.check_unmanaged()?;
+            config.check_kind(&resource.api_version(), &resource.kind.kind)?;
+            config.reject_managed_fields()?;
         }
         let Some(current) = current else {
-            let object = applied(call, &config, None, force)?;
-            create::check_access(cx).await?;
-            match create::store_named(cx, row, object, options.dry_run).await? {
-                Some(body) => return Ok(Reply::Object { code: 201, body }),
-                // Somebody else has made it in the meantime.
+            let object = merge(call, &config, None, force)?;
+            create::authorize_create(cx).await?;
+            match create::store_named(cx, resource, object, options.dry_run).await? {
+                Some(body) => return Ok(Output::Object { code: 201, body }),
+                // A concurrent request created the object.
                 None => {
                     attempts.next();
                     continue;
                 }
             }
         };
-        let old = store::object_of(row, &current.body())?;
-        let object = applied(call, &config, Some(&old), force)?;
-        match replace_owned(cx, row, current, old, object, options, Revision::Patched).await {
-            Ok(body) => return Ok(Reply::Object { code: 200, body }),
-            Err(raced) => raced.again(&mut attempts)?,
+        let old = store::decode(resource, &current.body())?;
+        let object = merge(call, &config, Some(&old), force)?;
+        match replace_tracked(cx, resource, current, old, object, options, RevisionSource::Patched).await {
+            Ok(body) => return Ok(Output::Object { code: 200, body }),
+            Err(failure) => failure.retry(&mut attempts)?,
         }
     }
-    Err(ApiError::conflict(about(row, &key.name), MODIFIED))
+    Err(ApiError::conflict(subject(resource, &key.name), MODIFIED))
 }
 
-/// What applying makes of an object, or of none, with its owners, brought into shape.
-fn applied(call: &Call<'_>, config: &Configuration, old: Option<&Map>, force: bool) -> Result<Map, ApiError> {
-    let Call { cx, row, .. } = call;
-    let empty = managed_fields::empty_object(row);
+/// Merges the configuration into `old`, or into an empty object. Returns the normalized result with its managedFields.
+fn merge(call: &Call<'_>, config: &Configuration, old: Option<&Map>, force: bool) -> Result<Map, ApiError> {
+    let Call { cx, resource, .. } = call;
+    let empty = managed_fields::empty_object(resource);
     let mut live = old.unwrap_or(&empty).clone();
     let entries = managed_fields::take_entries(&mut live);
     let managers = Managers::decode(entries.as_ref())
-        .map_err(|error| failed(format!("failed to decode managed fields: {error}")))?;
-    let (versions, api_version, now) = (KindVersions::new(cx, row), row.api_version(), managed_fields::now(cx));
+        .map_err(|error| field_manager_error(format!("failed to decode managed fields: {error}")))?;
+    let (versions, api_version, now) =
+        (KindVersions::new(cx, resource), resource.api_version(), managed_fields::now(cx));
     let writer = managed_fields::writer(cx, &versions as &dyn Versions, &api_version, &now);
-    let done = writer.apply(&live, &empty, &config.object, managers, force).map_err(refused)?;
-    let Applied { mut object, changed, managers } = done;
+    let result = writer.apply(&live, &empty, &config.object, managers, force).map_err(apply_error)?;
+    let Applied { mut object, changed, managers } = result;
     if changed {
-        shape(row, &config.object, &mut object)?;
+        normalize(resource, &config.object, &mut object)?;
     }
     set_managers(&mut object, &managers);
-    config.complain(call)?;
+    config.report_strict_errors(call)?;
     if old.is_none() {
         check_new(call, &mut object)?;
     }
-    create::check_path_namespace(row, &mut object, &cx.info.namespace)?;
+    create::check_path_namespace(resource, &mut object, &cx.info.namespace)?;
     metadata::check_name(&object, &cx.info.name)?;
     Ok(object)
 }
 
-/// Brings a merged object into the form of its kind.
-fn shape(row: &Row, config: &Map, object: &mut Map) -> Result<(), ApiError> {
-    let shaped = if row.kind.custom {
-        decode::shape_applied(row, object)
+/// Normalizes a merged object according to its schema.
+fn normalize(resource: &RegisteredResource, config: &Map, object: &mut Map) -> Result<(), ApiError> {
+    let result = if resource.kind.custom {
+        decode::normalize_applied(resource, object)
     } else {
-        decode::shape(row, object, Vec::new()).map(|_| ())
+        decode::normalize(resource, object, Vec::new()).map(|_| ())
     };
-    row.version().schema.drop_empty(object);
-    shaped.map_err(|error| {
+    resource.version().schema.drop_empty(object);
+    result.map_err(|error| {
         let name = |field: &str| metadata_str(config, field).unwrap_or_default();
-        let kind = show_kind(&row.api_version(), &row.kind.kind);
-        failed(format!(
+        let kind = show_kind(&resource.api_version(), &resource.kind.kind);
+        field_manager_error(format!(
             "failed to convert new object ({}/{}; {kind}) to proper version: unable to convert unstructured object to \
              {kind}: {}",
             name("namespace"),
@@ -187,13 +187,12 @@ fn shape(row: &Row, config: &Map, object: &mut Map) -> Result<(), ApiError> {
     })
 }
 
-/// What is applied where nothing is makes a new object, which cannot have the UID of an old one, nor its
-/// revision.
+/// Prepares an object that apply creates: rejects a UID and removes the resourceVersion.
 fn check_new(call: &Call<'_>, object: &mut Map) -> Result<(), ApiError> {
     let name = &call.cx.info.name;
     if let Some(uid) = metadata_str(object, "uid").filter(|uid| !uid.is_empty()) {
-        let why = format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
-        return Err(ApiError::conflict(about(call.row, name), &why));
+        let reason = format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
+        return Err(ApiError::conflict(subject(call.resource, name), &reason));
     }
     if let Some(metadata) = metadata_mut(object) {
         metadata.remove("resourceVersion");
@@ -201,20 +200,20 @@ fn check_new(call: &Call<'_>, object: &mut Map) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// 500, as kube-apiserver answers it: its own texts, without a reason.
-pub(super) fn failed(message: String) -> ApiError {
+/// Builds a 500 error without a reason, as kube-apiserver does for field manager failures.
+pub(super) fn field_manager_error(message: String) -> ApiError {
     ApiError::new(500, "", message)
 }
 
-/// Why an apply was refused, as clients see it.
-pub(super) fn refused(error: UpdateError) -> ApiError {
+/// Converts a field manager error into an API error.
+pub(super) fn apply_error(error: UpdateError) -> ApiError {
     match error {
-        UpdateError::Failed(message) => failed(message),
+        UpdateError::Failed(message) => field_manager_error(message),
         UpdateError::Conflicts(conflicts) => conflict(&conflicts),
     }
 }
 
-/// 409 with a cause for each field that somebody else owns.
+/// Builds a 409 error with a cause for each field that another manager owns.
 fn conflict(conflicts: &Conflicts) -> ApiError {
     let mut error = ApiError::new(409, "Conflict", conflicts.to_string());
     error.details.get_or_insert_default().causes = conflicts

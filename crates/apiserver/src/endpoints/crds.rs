@@ -1,5 +1,5 @@
-//! What writes of definitions need beyond other writes: status and finalizer are set in the same write,
-//! so that a definition is served as soon as its create is answered.
+//! Extra steps for CRD writes. Status and finalizer are set in the same write, so a CRD is served as soon as its create
+//! returns.
 
 use std::sync::Arc;
 
@@ -12,50 +12,54 @@ use tokio::sync::OwnedMutexGuard;
 use super::metadata::format_time;
 use super::store;
 use crate::crd;
-use crate::registry::Row;
+use crate::registry::RegisteredResource;
 use crate::server::Context;
 use crate::status::ApiError;
 
-fn is_definition(row: &Row) -> bool {
-    row.kind.group == "apiextensions.k8s.io" && row.kind.plural == "customresourcedefinitions"
+fn is_crd(resource: &RegisteredResource) -> bool {
+    resource.kind.group == "apiextensions.k8s.io" && resource.kind.plural == "customresourcedefinitions"
 }
 
-/// The turn of a write of a definition, until it is dropped; no other kind has any.
-pub(super) type Turn = Option<OwnedMutexGuard<()>>;
+/// The guard of the tenant's CRD naming lock. `None` for other kinds.
+pub(super) type NamingGuard = Option<OwnedMutexGuard<()>>;
 
-/// Sets accepted names, conditions and stored versions. Who else writes a definition has to see what this one
-/// got: the turn is kept until the write is done.
-pub(super) async fn before_write(cx: &Context, row: &Row, object: &mut Map) -> Result<Turn, ApiError> {
-    if !is_definition(row) {
+/// Sets a CRD's accepted names and conditions. The caller must hold the guard until the write completes, so other CRD
+/// writes see these names.
+pub(super) async fn before_write(
+    cx: &Context,
+    resource: &RegisteredResource,
+    object: &mut Map,
+) -> Result<NamingGuard, ApiError> {
+    if !is_crd(resource) {
         return Ok(None);
     }
-    let turn = Arc::clone(&cx.tenant.naming).lock_owned().await;
+    let guard = Arc::clone(&cx.tenant.naming).lock_owned().await;
     let group = object.get("spec").and_then(|spec| spec.get("group")).and_then(Value::as_str).unwrap_or_default();
-    let own = metadata_str(object, "name").unwrap_or_default();
-    let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: row.kind.resource(), namespace: None };
+    let name = metadata_str(object, "name").unwrap_or_default();
+    let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: resource.kind.resource(), namespace: None };
     let query = ListQuery { scope, at: None, after: None, limit: 0 };
     let page = cx.server.store().list(query).await.map_err(|error| store::api_error(&error))?;
-    let others = crd::NamesInUse::in_group(group, own, &cx.tenant.registry(), &page.entries);
+    let others = crd::NamesInUse::in_group(group, name, &cx.tenant.registry(), &page.entries);
     crd::establish(object, &others, &format_time(cx.server.clock().now()));
-    Ok(Some(turn))
+    Ok(Some(guard))
 }
 
-/// A new object as its creation is answered. Of a definition that is what Kubernetes shows, whose controllers
-/// have not looked at it by then: no names and no conditions yet. Whoever reads it next finds them.
-pub(super) fn as_created(row: &Row, body: Bytes) -> Result<Bytes, ApiError> {
-    if !is_definition(row) {
+/// Returns the body of a create response. For a CRD, it omits accepted names and conditions, which kube-apiserver's
+/// controllers would not have set yet. The next read includes them.
+pub(super) fn create_response(resource: &RegisteredResource, body: Bytes) -> Result<Bytes, ApiError> {
+    if !is_crd(resource) {
         return Ok(body);
     }
     let Ok(Value::Object(mut object)) = json::parse(&body) else {
-        return Err(ApiError::internal("a definition that was just written cannot be read"));
+        return Err(ApiError::internal("failed to decode the stored CustomResourceDefinition"));
     };
-    crd::forget_observed(&mut object);
+    crd::clear_observed_status(&mut object);
     Ok(Bytes::from(Value::Object(object).to_vec()))
 }
 
-/// Keeps a definition until its instances are gone.
-pub(super) fn before_deletion(cx: &Context, row: &Row, object: &mut Map) {
-    if !is_definition(row) {
+/// Adds the cleanup finalizer to a CRD on its first delete request.
+pub(super) fn before_deletion(cx: &Context, resource: &RegisteredResource, object: &mut Map) {
+    if !is_crd(resource) {
         return;
     }
     if metadata_str(object, "deletionTimestamp").is_none() {

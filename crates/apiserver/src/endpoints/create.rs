@@ -1,4 +1,4 @@
-//! Create: from a decoded object to a stored one.
+//! The create handler.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
@@ -8,55 +8,59 @@ use allotment_store::Expect;
 use bytes::Bytes;
 
 use super::admission::{Admission, check_namespace};
-use super::metadata::{drop_repeated_owners, drop_self_link, format_time};
+use super::metadata::{dedup_owner_references, drop_self_link, format_time};
 use super::options::WriteOptions;
-use super::store::{self, Refused, about};
-use super::{Call, Reply, crds, decode, managed_fields, pods, services};
+use super::store::{self, WriteError, subject};
+use super::{Call, Output, crds, decode, managed_fields, pods, services};
 use crate::auth::{self, Attributes, Decision, check_escalation};
-use crate::registry::{Operation, Row};
+use crate::registry::{Operation, RegisteredResource};
 use crate::request::RequestInfo;
 use crate::server::{AdmissionOperation, Context};
 use crate::status::ApiError;
 
-/// What clients cannot set in the metadata of a new object (`rest.WipeObjectMetaSystemFields`).
+/// Metadata fields that clients cannot set on create (`rest.WipeObjectMetaSystemFields`).
 const SYSTEM_FIELDS: [&str; 5] =
     ["creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "selfLink", "uid"];
-/// How many characters are put to a `generateName`.
+/// Length of the random suffix appended to `generateName`.
 const SUFFIX_LENGTH: usize = 5;
-/// How often a generated name that is taken is replaced by another one.
-const GENERATE_ATTEMPTS: usize = 8;
+/// Maximum attempts to generate an unused name.
+const MAX_NAME_ATTEMPTS: usize = 8;
 
-/// Answers a POST on a collection.
-pub(super) async fn create(call: &Call<'_>) -> Result<Reply, ApiError> {
-    let Call { cx, row, .. } = call;
+/// Handles a POST on a collection.
+pub(super) async fn create(call: &Call<'_>) -> Result<Output, ApiError> {
+    let Call { cx, resource, .. } = call;
     let media = call.body_media()?;
     let options = WriteOptions::parse(call.query, "CreateOptions")?;
-    let mut object = decode::object(cx, row, media, &call.body, options.field_validation)?;
-    check_path_namespace(row, &mut object, &cx.info.namespace)?;
-    own(cx, row, &mut object);
-    if let Some(connect) = &row.kind.connect {
+    let mut object = decode::object(cx, resource, media, &call.body, options.field_validation)?;
+    check_path_namespace(resource, &mut object, &cx.info.namespace)?;
+    init_managed_fields(cx, resource, &mut object);
+    if let Some(connect) = &resource.kind.connect {
         let value = connect.create(cx, Value::Object(object), options.dry_run).await?;
-        return Ok(Reply::Value { code: 201, value });
+        return Ok(Output::Value { code: 201, value });
     }
-    let body = store_new(cx, row, object, options.dry_run).await?;
-    Ok(Reply::Object { code: 201, body })
+    let body = store_new(cx, resource, object, options.dry_run).await?;
+    Ok(Output::Object { code: 201, body })
 }
 
-/// Says of an object that is to be made who owns what in it. What the server sets, nobody does.
-pub(super) fn own(cx: &Context, row: &Row, object: &mut Map) {
+/// Sets the managedFields of a new object. System fields are removed first, so no manager owns them.
+pub(super) fn init_managed_fields(cx: &Context, resource: &RegisteredResource, object: &mut Map) {
     if let Some(metadata) = metadata_mut(object) {
         for field in SYSTEM_FIELDS {
             metadata.remove(field);
         }
     }
-    managed_fields::own_created(cx, row, object);
-    row.version().schema.settle_numbers(object);
+    managed_fields::track_create(cx, resource, object);
+    resource.version().schema.settle_numbers(object);
 }
 
-/// The namespace of the body has to be that of the path, and is filled in from there.
-pub(super) fn check_path_namespace(row: &Row, object: &mut Map, namespace: &str) -> Result<(), ApiError> {
-    let Some(metadata) = metadata_mut(object) else { return Err(ApiError::bad_request("metadata is no object")) };
-    if !row.kind.namespaced {
+/// Checks that the object's namespace matches the URL, and defaults it from there.
+pub(super) fn check_path_namespace(
+    resource: &RegisteredResource,
+    object: &mut Map,
+    namespace: &str,
+) -> Result<(), ApiError> {
+    let Some(metadata) = metadata_mut(object) else { return Err(ApiError::bad_request("metadata must be an object")) };
+    if !resource.kind.namespaced {
         metadata.remove("namespace");
         return Ok(());
     }
@@ -69,8 +73,8 @@ pub(super) fn check_path_namespace(row: &Row, object: &mut Map, namespace: &str)
     Ok(())
 }
 
-/// Whether the caller may create what an update or an apply makes where there is nothing.
-pub(super) async fn check_access(cx: &Context) -> Result<(), ApiError> {
+/// Authorizes the `create` verb for a request with another verb, such as an apply that creates the object.
+pub(super) async fn authorize_create(cx: &Context) -> Result<(), ApiError> {
     let request = RequestInfo { verb: "create", ..cx.info.clone() };
     let attributes = Attributes { user: &cx.user, request: &request, verb: request.verb };
     match auth::authorize(&cx.server, &cx.tenant, &attributes).await {
@@ -79,78 +83,83 @@ pub(super) async fn check_access(cx: &Context) -> Result<(), ApiError> {
     }
 }
 
-/// Stores a new object that has a name; `None` where there is one of that name already.
+/// Creates an object with the name from the URL. Returns `None` if it already exists.
 pub(super) async fn store_named(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     mut object: Map,
     dry_run: bool,
 ) -> Result<Option<Bytes>, ApiError> {
     let (namespace, name) = (cx.info.namespace.as_str(), cx.info.name.as_str());
     if let Some(metadata) = metadata_mut(&mut object) {
-        drop_repeated_owners(cx, metadata);
+        dedup_owner_references(cx, metadata);
     }
-    let admission = admitted(cx, row, namespace, name, dry_run).await?;
-    pods::before_create(cx, row, &mut object).await?;
-    let (object, _turns) = admission.turn(object, None).await?;
+    let admission = begin_admission(cx, resource, namespace, name, dry_run).await?;
+    pods::before_create(cx, resource, &mut object).await?;
+    let (object, _locks) = admission.lock(object, None).await?;
     let object = admission.mutate(object, None).await?;
-    match attempt(&admission, object, dry_run).await {
+    match try_create(&admission, object, dry_run).await {
         Ok(body) => Ok(Some(body)),
-        Err(Taken::Yes(_)) => Ok(None),
-        Err(Taken::No(error)) => Err(error),
+        Err(CreateError::AlreadyExists(_)) => Ok(None),
+        Err(CreateError::Other(error)) => Err(error),
     }
 }
 
-/// The write of a new object, once it is known that new ones are taken there.
-async fn admitted<'a>(
+/// Checks that the kind and the namespace accept new objects, and returns the admission attributes.
+async fn begin_admission<'a>(
     cx: &'a Context,
-    row: &'a Row,
+    resource: &'a RegisteredResource,
     namespace: &'a str,
     name: &'a str,
     dry_run: bool,
 ) -> Result<Admission<'a>, ApiError> {
-    if !row.kind.strategy.takes_new() {
-        let why = "create not allowed while custom resource definition is terminating";
-        return Err(ApiError::forbidden(about(row, name), why));
+    if !resource.kind.strategy.takes_new() {
+        let reason = "create not allowed while custom resource definition is terminating";
+        return Err(ApiError::forbidden(subject(resource, name), reason));
     }
-    let namespace = if row.kind.namespaced { namespace } else { "" };
-    if row.kind.namespaced {
-        check_namespace(cx, row, namespace, name).await?;
+    let namespace = if resource.kind.namespaced { namespace } else { "" };
+    if resource.kind.namespaced {
+        check_namespace(cx, resource, namespace, name).await?;
     }
-    Ok(Admission { cx, row, operation: AdmissionOperation::Create, namespace, name, dry_run })
+    Ok(Admission { cx, resource, operation: AdmissionOperation::Create, namespace, name, dry_run })
 }
 
-/// Stores a new object, under a generated name if it has none; returns its stored form.
-pub(super) async fn store_new(cx: &Context, row: &Row, mut object: Map, dry_run: bool) -> Result<Bytes, ApiError> {
+/// Creates an object, generating its name if necessary. Returns the stored bytes.
+pub(super) async fn store_new(
+    cx: &Context,
+    resource: &RegisteredResource,
+    mut object: Map,
+    dry_run: bool,
+) -> Result<Bytes, ApiError> {
     let text = |field: &str| metadata_str(&object, field).unwrap_or_default().to_owned();
     let (name, generate_name, namespace) = (text("name"), text("generateName"), text("namespace"));
     if let Some(metadata) = metadata_mut(&mut object) {
-        drop_repeated_owners(cx, metadata);
+        dedup_owner_references(cx, metadata);
     }
-    let admission = admitted(cx, row, &namespace, &name, dry_run).await?;
-    pods::before_create(cx, row, &mut object).await?;
-    let (object, _turns) = admission.turn(object, None).await?;
+    let admission = begin_admission(cx, resource, &namespace, &name, dry_run).await?;
+    pods::before_create(cx, resource, &mut object).await?;
+    let (object, _locks) = admission.lock(object, None).await?;
     let object = admission.mutate(object, None).await?;
     if generate_name.is_empty() {
-        return attempt(&admission, object, dry_run).await.map_err(Into::into);
+        return try_create(&admission, object, dry_run).await.map_err(Into::into);
     }
     if !name.is_empty() {
-        return attempt(&admission, object, dry_run).await.map_err(not_generated);
+        return try_create(&admission, object, dry_run).await.map_err(generate_name_error);
     }
-    for _ in 1..GENERATE_ATTEMPTS {
-        match attempt(&admission, with_generated_name(cx, &object, &generate_name), dry_run).await {
-            Err(Taken::Yes(_)) => {}
-            done => return done.map_err(Into::into),
+    for _ in 1..MAX_NAME_ATTEMPTS {
+        match try_create(&admission, with_generated_name(cx, &object, &generate_name), dry_run).await {
+            Err(CreateError::AlreadyExists(_)) => {}
+            result => return result.map_err(Into::into),
         }
     }
-    attempt(&admission, with_generated_name(cx, &object, &generate_name), dry_run).await.map_err(not_generated)
+    try_create(&admission, with_generated_name(cx, &object, &generate_name), dry_run).await.map_err(generate_name_error)
 }
 
-/// The name is taken, and the client asked for one that is not, be it that it gave one all the same.
-fn not_generated(taken: Taken) -> ApiError {
-    match taken {
-        Taken::No(error) => error,
-        Taken::Yes(mut error) => {
+/// Turns a name conflict into the retryable `generateName` error, even if the client also set a name.
+fn generate_name_error(error: CreateError) -> ApiError {
+    match error {
+        CreateError::Other(error) => error,
+        CreateError::AlreadyExists(mut error) => {
             error.message.push_str(", the server was not able to generate a unique name for the object");
             error.details.get_or_insert_default().retry_after_seconds = 1;
             error
@@ -167,72 +176,73 @@ fn with_generated_name(cx: &Context, object: &Map, generate_name: &str) -> Map {
     object
 }
 
-/// Whether an attempt failed only since the name is taken.
-enum Taken {
-    Yes(ApiError),
-    No(ApiError),
+/// The error of one create attempt. Name conflicts are separate because they can be retried.
+enum CreateError {
+    AlreadyExists(ApiError),
+    Other(ApiError),
 }
 
-impl From<ApiError> for Taken {
+impl From<ApiError> for CreateError {
     fn from(error: ApiError) -> Self {
-        Taken::No(error)
+        CreateError::Other(error)
     }
 }
 
-impl From<Taken> for ApiError {
-    fn from(taken: Taken) -> Self {
-        match taken {
-            Taken::Yes(error) | Taken::No(error) => error,
+impl From<CreateError> for ApiError {
+    fn from(error: CreateError) -> Self {
+        match error {
+            CreateError::AlreadyExists(error) | CreateError::Other(error) => error,
         }
     }
 }
 
-async fn attempt(admission: &Admission<'_>, mut object: Map, dry_run: bool) -> Result<Bytes, Taken> {
-    let Admission { cx, row, .. } = *admission;
-    check_escalation(cx, &row.kind.group, &row.kind.plural, &object, None).await?;
-    set_system_fields(cx, row, &mut object, dry_run)?;
-    let held = services::before_write(cx, row, None, &mut object).await?;
-    row.kind.strategy.prepare(Operation::Create, &mut object);
-    validate(row, &object)?;
-    for text in row.kind.strategy.warnings(Operation::Create, &object) {
+async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -> Result<Bytes, CreateError> {
+    let Admission { cx, resource, .. } = *admission;
+    check_escalation(cx, &resource.kind.group, &resource.kind.plural, &object, None).await?;
+    set_system_fields(cx, resource, &mut object, dry_run)?;
+    let reservation = services::before_write(cx, resource, None, &mut object).await?;
+    resource.kind.strategy.prepare(Operation::Create, &mut object);
+    validate(resource, &object)?;
+    for text in resource.kind.strategy.warnings(Operation::Create, &object) {
         cx.warn(text);
     }
-    row.kind.strategy.canonicalise(&mut object);
-    pods::check_overhead(cx, row, &object).await?;
+    resource.kind.strategy.canonicalise(&mut object);
+    pods::check_overhead(cx, resource, &object).await?;
     let mut object = admission.validate(object, None).await?;
-    let _turn = crds::before_write(cx, row, &mut object).await?;
-    let encoded = if dry_run { store::encode(row, &object) } else { store::encode_to_write(row, &mut object) }?;
+    let _naming_guard = crds::before_write(cx, resource, &mut object).await?;
+    let encoded =
+        if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let name = metadata_str(&object, "name").unwrap_or_default();
-    let key = store::key(cx, row, metadata_str(&object, "namespace").unwrap_or_default(), name);
+    let key = store::key(cx, resource, metadata_str(&object, "namespace").unwrap_or_default(), name);
     if !dry_run {
         check_no_version(&object)?;
     }
     if dry_run {
         return match store::find(cx, &key).await? {
-            Some(current) => Err(Taken::Yes(already_exists(row, &object, Some(&current.body())))),
-            None => Ok(crds::as_created(row, unstored(&object, encoded)?)?),
+            Some(current) => Err(CreateError::AlreadyExists(already_exists(resource, &object, Some(&current.body())))),
+            None => Ok(crds::create_response(resource, dry_run_body(&object, encoded)?)?),
         };
     }
     match store::put(cx, key, Expect::Absent, encoded).await {
-        Ok(entry) => Ok(crds::as_created(row, entry.body().into_owned())?),
-        Err(Refused::Conflict(current)) => {
+        Ok(entry) => Ok(crds::create_response(resource, entry.body().into_owned())?),
+        Err(WriteError::Conflict(current)) => {
             let current = current.as_ref().map(|entry| entry.body());
-            Err(Taken::Yes(already_exists(row, &object, current.as_ref().map(|body| &***body))))
+            Err(CreateError::AlreadyExists(already_exists(resource, &object, current.as_ref().map(|body| &***body))))
         }
-        Err(Refused::Failed(error)) => {
-            services::after_write(held, Some(&error));
-            Err(Taken::No(error))
+        Err(WriteError::Failed(error)) => {
+            services::after_write(reservation, Some(&error));
+            Err(CreateError::Other(error))
         }
     }
 }
 
-/// What a dry run answers with: the object as it would be stored, with the version that the client gave it.
-fn unstored(object: &Map, encoded: Encoded) -> Result<Bytes, ApiError> {
+/// Returns the dry-run response: the object as it would be stored, with the client's resourceVersion.
+fn dry_run_body(object: &Map, encoded: Encoded) -> Result<Bytes, ApiError> {
     let Some(version) = metadata_str(object, "resourceVersion").filter(|version| !version.is_empty()) else {
         return Ok(Bytes::from(encoded.bytes));
     };
     let Ok(Value::Object(mut object)) = json::parse(&encoded.bytes) else {
-        return Err(ApiError::internal("an object that was just written cannot be read"));
+        return Err(ApiError::internal("failed to decode the dry-run result"));
     };
     if let Some(metadata) = metadata_mut(&mut object) {
         metadata.insert("resourceVersion", version);
@@ -240,13 +250,13 @@ fn unstored(object: &Map, encoded: Encoded) -> Result<Bytes, ApiError> {
     Ok(Bytes::from(Value::Object(object).to_vec()))
 }
 
-fn already_exists(row: &Row, object: &Map, current: Option<&[u8]>) -> ApiError {
-    let mut about = about(row, metadata_str(object, "name").unwrap_or_default());
-    // Where a name was to be generated, it is the kind that errors name, not what the path says.
+fn already_exists(resource: &RegisteredResource, object: &Map, current: Option<&[u8]>) -> ApiError {
+    let mut subject = subject(resource, metadata_str(object, "name").unwrap_or_default());
+    // With `generateName`, kube-apiserver reports the storage group rather than the URL's group.
     if metadata_str(object, "generateName").is_some_and(|prefix| !prefix.is_empty()) {
-        about.group = row.kind.shown_group();
+        subject.group = resource.kind.storage_group();
     }
-    let mut error = ApiError::already_exists(about);
+    let mut error = ApiError::already_exists(subject);
     let current = current.and_then(|body| json::parse(body).ok());
     if current.is_some_and(|object| object.at(&["metadata", "deletionTimestamp"]).is_some()) {
         error.message = format!("object is being deleted: {}", error.message);
@@ -254,35 +264,42 @@ fn already_exists(row: &Row, object: &Map, current: Option<&[u8]>) -> ApiError {
     error
 }
 
-/// Sets what the server alone sets (`rest.FillObjectMetaSystemFields`).
-fn set_system_fields(cx: &Context, row: &Row, object: &mut Map, dry_run: bool) -> Result<(), ApiError> {
-    let Some(metadata) = metadata_mut(object) else { return Err(ApiError::bad_request("metadata is no object")) };
+/// Sets the server-managed metadata (`rest.FillObjectMetaSystemFields`).
+fn set_system_fields(
+    cx: &Context,
+    resource: &RegisteredResource,
+    object: &mut Map,
+    dry_run: bool,
+) -> Result<(), ApiError> {
+    let Some(metadata) = metadata_mut(object) else { return Err(ApiError::bad_request("metadata must be an object")) };
     drop_self_link(metadata, dry_run);
     metadata.insert("uid", cx.server.entropy().uid());
     metadata.insert("creationTimestamp", format_time(cx.server.clock().now()));
-    if row.kind.strategy.counts_generation() {
+    if resource.kind.strategy.counts_generation() {
         metadata.insert("generation", 1_i64);
     }
-    if row.kind.strategy.names_itself() && metadata.get("name").and_then(Value::as_str).unwrap_or_default().is_empty() {
+    if resource.kind.strategy.names_itself()
+        && metadata.get("name").and_then(Value::as_str).unwrap_or_default().is_empty()
+    {
         metadata.insert("name", cx.server.entropy().uid());
     }
     Ok(())
 }
 
-/// Custom kinds find only here that an object is of another one. Its values are not looked at then, but the
-/// resources and lists in it are.
-pub(super) fn check_kind(row: &Row, old: Option<&Map>, object: &Map) -> Result<(), ApiError> {
+/// Rejects an object of the wrong kind, which decoding does not detect for custom resources. The error also covers
+/// embedded resources and list types, but not field values.
+pub(super) fn check_kind(resource: &RegisteredResource, old: Option<&Map>, object: &Map) -> Result<(), ApiError> {
     let given = object.get("kind").and_then(Value::as_str).unwrap_or_default();
-    if given == row.kind.kind {
+    if given == resource.kind.kind {
         return Ok(());
     }
-    let mut errors = vec![FieldError::invalid(&Path::new("kind"), given, format!("must be {}", row.kind.kind))];
-    errors.extend(row.version().schema.validate_parts(old, object));
-    Err(ApiError::invalid(&row.kind.group, given, metadata_str(object, "name").unwrap_or_default(), &errors))
+    let mut errors = vec![FieldError::invalid(&Path::new("kind"), given, format!("must be {}", resource.kind.kind))];
+    errors.extend(resource.version().schema.validate_parts(old, object));
+    Err(ApiError::invalid(&resource.kind.group, given, metadata_str(object, "name").unwrap_or_default(), &errors))
 }
 
-/// A new object has no version yet; what is no version at all is none either. Kubernetes' storage finds it,
-/// after everything else, and a dry run does not come that far.
+/// Rejects a resourceVersion on create, ignoring an unparsable one. kube-apiserver checks this last, in the storage
+/// layer, which a dry run does not reach.
 fn check_no_version(object: &Map) -> Result<(), ApiError> {
     let given = metadata_str(object, "resourceVersion").unwrap_or_default();
     match given.parse::<u64>() {
@@ -291,23 +308,23 @@ fn check_no_version(object: &Map) -> Result<(), ApiError> {
     }
 }
 
-fn validate(row: &Row, object: &Map) -> Result<(), ApiError> {
-    check_kind(row, None, object)?;
+fn validate(resource: &RegisteredResource, object: &Map) -> Result<(), ApiError> {
+    check_kind(resource, None, object)?;
     let empty = Map::new();
     let metadata = object.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
-    let mut errors = row.version().schema.validate(None, object);
-    errors.extend(row.kind.strategy.validate(Operation::Create, object));
-    if row.kind.strategy.metadata_checks().core {
+    let mut errors = resource.version().schema.validate(None, object);
+    errors.extend(resource.kind.strategy.validate(Operation::Create, object));
+    if resource.kind.strategy.metadata_checks().core {
         errors.extend(rules::validate_core_finalizers(metadata));
     }
-    // What holds for all kinds is looked at in the end where the kind itself does not look at it.
-    if errors.is_empty() || row.kind.strategy.validates_metadata() {
-        let rule = row.kind.strategy.name_rule();
-        errors.splice(0..0, rules::validate_create(metadata, row.kind.namespaced, rule));
+    // If the strategy does not validate metadata, the generic checks run only after everything else has passed.
+    if errors.is_empty() || resource.kind.strategy.validates_metadata() {
+        let rule = resource.kind.strategy.name_rule();
+        errors.splice(0..0, rules::validate_create(metadata, resource.kind.namespaced, rule));
     }
     if errors.is_empty() {
         return Ok(());
     }
     let name = metadata.get("name").and_then(Value::as_str).unwrap_or_default();
-    Err(ApiError::invalid(row.kind.shown_group(), &row.kind.kind, name, &errors))
+    Err(ApiError::invalid(resource.kind.storage_group(), &resource.kind.kind, name, &errors))
 }

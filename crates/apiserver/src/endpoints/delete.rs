@@ -1,4 +1,4 @@
-//! Delete: begins a deletion, or carries it out where nothing holds the object back.
+//! The delete handlers. An object with finalizers is marked as terminating; any other is removed immediately.
 
 use std::sync::Arc;
 
@@ -10,58 +10,60 @@ use allotment_store::{Entry, Expect};
 use bytes::Bytes;
 
 use super::admission::Admission;
-use super::list::{self, Selection};
+use super::list::{self, Predicate};
 use super::metadata::format_time;
 use super::options::{DeleteOptions, ListOptions, Propagation};
-use super::store::{self, Refused, about};
-use super::update::ATTEMPTS;
-use super::{Call, Reply, crds, decode};
+use super::store::{self, WriteError, subject};
+use super::update::MAX_ATTEMPTS;
+use super::{Call, Output, crds, decode};
 use crate::negotiation::BodyMedia;
-use crate::registry::Row;
+use crate::registry::RegisteredResource;
 use crate::server::{AdmissionOperation, Context};
-use crate::status::{About, ApiError};
+use crate::status::{ApiError, ErrorSubject};
 
-/// Answers a DELETE on an object.
-pub(super) async fn delete(call: &Call<'_>) -> Result<Reply, ApiError> {
-    let Call { cx, row, .. } = call;
+/// Handles a DELETE on an object.
+pub(super) async fn delete(call: &Call<'_>) -> Result<Output, ApiError> {
+    let Call { cx, resource, .. } = call;
     let options = options(call)?;
-    warn_of_orphans(call, &options);
-    let key = store::named(call)?;
-    let current = store::get(cx, row, &key).await?;
-    let deleted = delete_object(cx, row, current, &options).await?;
+    warn_about_orphans(call, &options);
+    let key = store::request_key(call)?;
+    let current = store::get(cx, resource, &key).await?;
+    let deleted = delete_object(cx, resource, current, &options).await?;
     Ok(match deleted {
-        Deleted::Gone { uid, body } if !row.kind.strategy.delete_answers_object() => {
+        Deleted::Removed { uid, body } if !resource.kind.strategy.delete_answers_object() => {
             let _ = body;
-            Reply::Value { code: 200, value: success(row, &cx.info.name, &uid) }
+            Output::Value { code: 200, value: success(resource, &cx.info.name, &uid) }
         }
-        Deleted::Gone { body, .. } => Reply::Object { code: 200, body },
-        Deleted::Marked { body } => Reply::Object { code: if options.answers_accepted { 202 } else { 200 }, body },
+        Deleted::Removed { body, .. } => Output::Object { code: 200, body },
+        Deleted::Terminating { body } => {
+            Output::Object { code: if options.respond_accepted { 202 } else { 200 }, body }
+        }
     })
 }
 
-/// Answers a DELETE on a collection: deletes what the selectors select, and shows it as it was.
-pub(super) async fn delete_collection(call: &Call<'_>) -> Result<Reply, ApiError> {
-    let Call { cx, row, .. } = call;
+/// Handles a DELETE on a collection. Returns the selected objects as they were before the deletion.
+pub(super) async fn delete_collection(call: &Call<'_>) -> Result<Output, ApiError> {
+    let Call { cx, resource, .. } = call;
     let list_options = ListOptions::parse(call.query)?;
-    let selection = Selection::of(row, &list_options)?;
+    let predicate = Predicate::new(resource, &list_options)?;
     let options = options(call)?;
-    warn_of_orphans(call, &options);
-    let page = list::page(call, &list_options, &selection).await?;
+    warn_about_orphans(call, &options);
+    let page = list::page(call, &list_options, &predicate).await?;
     for entry in &page.entries {
-        match delete_object(cx, row, Arc::clone(entry), &options).await {
+        match delete_object(cx, resource, Arc::clone(entry), &options).await {
             Ok(_) => {}
-            // Somebody else deleted it meanwhile.
+            // A concurrent request deleted it.
             Err(error) if error.code == 404 => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(Reply::List(page))
+    Ok(Output::List(page))
 }
 
-/// Tells whoever does not say what becomes of dependents, where that is not what most kinds do.
-fn warn_of_orphans(call: &Call<'_>, options: &DeleteOptions) {
+/// Warns if the request has no propagation policy and the kind orphans its dependents by default.
+fn warn_about_orphans(call: &Call<'_>, options: &DeleteOptions) {
     if options.propagation.is_none()
-        && let Some(text) = call.row.kind.strategy.orphans_unasked().filter(|text| !text.is_empty())
+        && let Some(text) = call.resource.kind.strategy.orphans_unasked().filter(|text| !text.is_empty())
     {
         call.cx.warn(text);
     }
@@ -76,188 +78,191 @@ fn options(call: &Call<'_>) -> Result<DeleteOptions, ApiError> {
         let value = decode::protobuf_options(&call.body).map_err(ApiError::bad_request)?;
         return DeleteOptions::parse(call.query, Some(&value));
     }
-    let parsed = decode::parse(media, &call.body, call.row)
-        .map_err(|fault| ApiError::bad_request(format!("couldn't get version/kind; json parse error: {fault}")))?;
+    let parsed = decode::parse(media, &call.body, call.resource)
+        .map_err(|error| ApiError::bad_request(format!("couldn't get version/kind; json parse error: {error}")))?;
     DeleteOptions::parse(call.query, Some(&decode::delete_options(parsed.value)?))
 }
 
-fn success(row: &Row, name: &str, uid: &str) -> Value {
+fn success(resource: &RegisteredResource, name: &str, uid: &str) -> Value {
     let mut details = Map::new();
-    let members = [("name", name), ("group", row.kind.group.as_str()), ("kind", &row.kind.plural), ("uid", uid)];
-    for (key, text) in members.into_iter().filter(|(_, text)| !text.is_empty()) {
+    let fields =
+        [("name", name), ("group", resource.kind.group.as_str()), ("kind", &resource.kind.plural), ("uid", uid)];
+    for (key, text) in fields.into_iter().filter(|(_, text)| !text.is_empty()) {
         details.insert(key, text);
     }
     json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details})
 }
 
-/// What a deletion did.
+/// The outcome of a deletion.
 pub(super) enum Deleted {
-    /// The object is gone; its last state.
-    Gone { uid: String, body: Bytes },
-    /// The deletion has begun and waits for finalizers; the object now.
-    Marked { body: Bytes },
+    /// The object was removed. `body` is its final state.
+    Removed { uid: String, body: Bytes },
+    /// The object waits for finalizers. `body` is its current state.
+    Terminating { body: Bytes },
 }
 
-/// Deletes one object, as far as its finalizers let it.
+/// Deletes one object, or marks it as terminating if it has finalizers.
 async fn delete_object(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     mut current: Arc<Entry>,
     options: &DeleteOptions,
 ) -> Result<Deleted, ApiError> {
     let key = current.key(&cx.tenant.tenant);
-    let mut attempts = 0..ATTEMPTS;
+    let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
-        let old = store::object_of(row, &current.body())?;
-        check_preconditions(row, &old, &current, options)?;
-        if let Some(why) = row.kind.strategy.refuses_deletion(&old) {
-            return Err(ApiError::forbidden(about(row, &current.name), &why));
+        let old = store::decode(resource, &current.body())?;
+        check_preconditions(resource, &old, &current, options)?;
+        if let Some(reason) = resource.kind.strategy.refuses_deletion(&old) {
+            return Err(ApiError::forbidden(subject(resource, &current.name), &reason));
         }
         let (namespace, name) = (&*current.namespace, &*current.name);
         let operation = AdmissionOperation::Delete;
-        let admission = Admission { cx, row, operation, namespace, name, dry_run: options.dry_run };
+        let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
         let old = Value::Object(old);
-        let turns = admission.turn_to_delete(&old).await?;
-        if admission.is_overtaken(&turns, &current).await? {
-            current = store::get(cx, row, &key).await?;
+        let locks = admission.lock_for_delete(&old).await?;
+        if admission.is_stale(&locks, &current).await? {
+            current = store::get(cx, resource, &key).await?;
             continue;
         }
         attempts.next();
         admission.delete(&old).await?;
-        let Value::Object(old) = old else { return Err(ApiError::internal("an object that is stored is none")) };
-        match attempt(cx, row, &current, old, options).await {
+        let Value::Object(old) = old else { return Err(ApiError::internal("the stored value is not an object")) };
+        match try_delete(cx, resource, &current, old, options).await {
             Ok(deleted) => return Ok(deleted),
-            Err(Refused::Failed(error)) => return Err(error),
-            Err(Refused::Conflict(_)) => current = store::get(cx, row, &key).await?,
+            Err(WriteError::Failed(error)) => return Err(error),
+            Err(WriteError::Conflict(_)) => current = store::get(cx, resource, &key).await?,
         }
     }
-    Err(ApiError::conflict(about(row, &current.name), "the object keeps changing; please try again"))
+    Err(ApiError::conflict(subject(resource, &current.name), "the object keeps changing; please try again"))
 }
 
-/// Deletes an object as a controller does, if it still is as `current` has it: 409 where it changed.
+/// Deletes an object for a controller. Returns 409 if it has changed since `current`.
 pub(crate) async fn delete_entry(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     current: Arc<Entry>,
     propagation: Option<Propagation>,
 ) -> Result<(), ApiError> {
     let resource_version = Some(current.revision.to_string());
     let options = DeleteOptions { propagation, resource_version, ..DeleteOptions::default() };
-    delete_object(cx, row, current, &options).await.map(|_| ())
+    delete_object(cx, resource, current, &options).await.map(|_| ())
 }
 
-/// Deletes a pod that is evicted, as it was found.
+/// Deletes an evicted Pod, provided that it has not changed since `current`.
 pub(super) async fn delete_evicted(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     current: Arc<Entry>,
     options: &DeleteOptions,
 ) -> Result<(), ApiError> {
     let resource_version = Some(current.revision.to_string());
     let options = DeleteOptions { resource_version, ..options.clone() };
-    delete_object(cx, row, current, &options).await.map(|_| ())
+    delete_object(cx, resource, current, &options).await.map(|_| ())
 }
 
 pub(super) fn check_preconditions(
-    row: &Row,
+    resource: &RegisteredResource,
     old: &Map,
     current: &Entry,
     options: &DeleteOptions,
 ) -> Result<(), ApiError> {
-    let about = About { group: row.kind.shown_group(), resource: &row.kind.kind, name: &current.name };
+    let subject =
+        ErrorSubject { group: resource.kind.storage_group(), resource: &resource.kind.kind, name: &current.name };
     let uid = metadata_str(old, "uid").unwrap_or_default();
-    // Namespaces and definitions look at them before the storage does, and have other words for it.
-    let kind = &row.kind;
-    let looks_first = !kind.custom && matches!(kind.plural.as_str(), "namespaces" | "customresourcedefinitions");
-    let failed = |what: &str, asked: &str, have: &str| {
-        let why = format!("Precondition failed: {what} in precondition: {asked}, {what} in object meta: {have}");
-        ApiError::conflict(store::about(row, &current.name), &why)
+    // Namespaces and CRDs check preconditions before the storage layer does, with different messages.
+    let kind = &resource.kind;
+    let checks_early = !kind.custom && matches!(kind.plural.as_str(), "namespaces" | "customresourcedefinitions");
+    let failed = |field: &str, expected: &str, actual: &str| {
+        let reason =
+            format!("Precondition failed: {field} in precondition: {expected}, {field} in object meta: {actual}");
+        ApiError::conflict(store::subject(resource, &current.name), &reason)
     };
-    if let Some(asked) = options.uid.as_deref().filter(|asked| *asked != uid) {
-        if looks_first {
-            return Err(failed("UID", asked, uid));
+    if let Some(expected) = options.uid.as_deref().filter(|expected| *expected != uid) {
+        if checks_early {
+            return Err(failed("UID", expected, uid));
         }
-        let why = format!(
-            "the UID in the precondition ({asked}) does not match the UID in record ({uid}). The object might have \
+        let reason = format!(
+            "the UID in the precondition ({expected}) does not match the UID in record ({uid}). The object might have \
              been deleted and then recreated"
         );
-        return Err(ApiError::conflict(about, &why));
+        return Err(ApiError::conflict(subject, &reason));
     }
     let revision = current.revision.to_string();
-    if let Some(asked) = options.resource_version.as_deref().filter(|asked| *asked != revision) {
-        if looks_first {
-            return Err(failed("ResourceVersion", asked, &revision));
+    if let Some(expected) = options.resource_version.as_deref().filter(|expected| *expected != revision) {
+        if checks_early {
+            return Err(failed("ResourceVersion", expected, &revision));
         }
-        let why = format!(
-            "the ResourceVersion in the precondition ({asked}) does not match the ResourceVersion in record \
+        let reason = format!(
+            "the ResourceVersion in the precondition ({expected}) does not match the ResourceVersion in record \
              ({revision}). The object might have been modified"
         );
-        return Err(ApiError::conflict(about, &why));
+        return Err(ApiError::conflict(subject, &reason));
     }
     Ok(())
 }
 
-async fn attempt(
+async fn try_delete(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     current: &Entry,
     mut object: Map,
     options: &DeleteOptions,
-) -> Result<Deleted, Refused> {
+) -> Result<Deleted, WriteError> {
     let key = current.key(&cx.tenant.tenant);
-    let propagation = options.propagation.or_else(|| unasked(row, &object));
+    let propagation = options.propagation.or_else(|| default_propagation(resource, &object));
     set_finalizers(&mut object, propagation);
-    crds::before_deletion(cx, row, &mut object);
+    crds::before_deletion(cx, resource, &mut object);
     let uid = metadata_str(&object, "uid").unwrap_or_default().to_owned();
     let finalizers = object.get("metadata").and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-    if finalizers.unwrap_or_default().is_empty() && !row.kind.strategy.holds_deletion(&object) {
+    if finalizers.unwrap_or_default().is_empty() && !resource.kind.strategy.holds_deletion(&object) {
         let last = if options.dry_run { None } else { store::delete(cx, key, current.revision).await? };
-        // Its last state, at the revision of the deletion.
+        // Return the final state at the revision of the deletion.
         let revision = last.as_ref().map_or(current.revision, |entry| entry.revision);
         let mut body = last.as_deref().unwrap_or(current).body().into_owned();
-        if row.kind.strategy.ends_gracefully() {
-            begin_deletion(cx, row, &mut object);
-            let encoded = store::encode(row, &object).map_err(Refused::Failed)?;
+        if resource.kind.strategy.ends_gracefully() {
+            begin_deletion(cx, resource, &mut object);
+            let encoded = store::encode(resource, &object).map_err(WriteError::Failed)?;
             body = Bytes::from(encoded.at_revision(revision.0));
         }
-        return Ok(Deleted::Gone { uid, body });
+        return Ok(Deleted::Removed { uid, body });
     }
-    begin_deletion(cx, row, &mut object);
-    let encoded = store::encode(row, &object).map_err(Refused::Failed)?;
+    begin_deletion(cx, resource, &mut object);
+    let encoded = store::encode(resource, &object).map_err(WriteError::Failed)?;
     let unchanged = Bytes::from(encoded.at_revision(current.revision.0));
     if options.dry_run || current.has_body(&unchanged) {
-        return Ok(Deleted::Marked { body: unchanged });
+        return Ok(Deleted::Terminating { body: unchanged });
     }
     let entry = store::put(cx, key, Expect::Revision(current.revision), encoded).await?;
-    Ok(Deleted::Marked { body: entry.body().into_owned() })
+    Ok(Deleted::Terminating { body: entry.body().into_owned() })
 }
 
-/// What becomes of dependents where nobody says it: what finalizers say holds, else what the kind does.
-fn unasked(row: &Row, object: &Map) -> Option<Propagation> {
-    row.kind.strategy.orphans_unasked()?;
+/// Returns the kind's default propagation policy, unless a finalizer already selects one.
+fn default_propagation(resource: &RegisteredResource, object: &Map) -> Option<Propagation> {
+    resource.kind.strategy.orphans_unasked()?;
     let finalizers = object.get("metadata").and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-    let said = |value: &Value| matches!(value.as_str(), Some(FINALIZER_FOREGROUND | FINALIZER_ORPHAN));
-    (!finalizers.unwrap_or_default().iter().any(said)).then_some(Propagation::Orphan)
+    let is_gc_finalizer = |value: &Value| matches!(value.as_str(), Some(FINALIZER_FOREGROUND | FINALIZER_ORPHAN));
+    (!finalizers.unwrap_or_default().iter().any(is_gc_finalizer)).then_some(Propagation::Orphan)
 }
 
-/// The finalizers by which the garbage collector is asked to treat dependents as wished.
+/// Sets the garbage collection finalizer that matches the propagation policy.
 fn set_finalizers(object: &mut Map, propagation: Option<Propagation>) {
-    let wanted = match propagation {
-        // What the finalizers say already holds.
+    let desired = match propagation {
+        // Keep the existing finalizers.
         None => return,
         Some(Propagation::Foreground) => Some(FINALIZER_FOREGROUND),
         Some(Propagation::Orphan) => Some(FINALIZER_ORPHAN),
         Some(Propagation::Background) => None,
     };
     let Some(metadata) = metadata_mut(object) else { return };
-    let have = metadata.get("finalizers").and_then(Value::as_array).unwrap_or_default();
-    let ours = |value: &Value| matches!(value.as_str(), Some(FINALIZER_FOREGROUND | FINALIZER_ORPHAN));
+    let existing = metadata.get("finalizers").and_then(Value::as_array).unwrap_or_default();
+    let is_gc_finalizer = |value: &Value| matches!(value.as_str(), Some(FINALIZER_FOREGROUND | FINALIZER_ORPHAN));
     let mut finalizers: Vec<Value> =
-        have.iter().filter(|value| !ours(value) || value.as_str() == wanted).cloned().collect();
-    if let Some(wanted) = wanted
-        && !finalizers.iter().any(|value| value.as_str() == Some(wanted))
+        existing.iter().filter(|value| !is_gc_finalizer(value) || value.as_str() == desired).cloned().collect();
+    if let Some(desired) = desired
+        && !finalizers.iter().any(|value| value.as_str() == Some(desired))
     {
-        finalizers.push(Value::from(wanted));
+        finalizers.push(Value::from(desired));
     }
     if finalizers.is_empty() {
         metadata.remove("finalizers");
@@ -266,8 +271,8 @@ fn set_finalizers(object: &mut Map, propagation: Option<Propagation>) {
     }
 }
 
-/// Marks an object as going away; done again it changes nothing.
-fn begin_deletion(cx: &Context, row: &Row, object: &mut Map) {
+/// Marks an object as terminating. Idempotent.
+fn begin_deletion(cx: &Context, resource: &RegisteredResource, object: &mut Map) {
     let Some(metadata) = metadata_mut(object) else { return };
     if metadata.contains_key("deletionTimestamp") {
         return;
@@ -277,5 +282,5 @@ fn begin_deletion(cx: &Context, row: &Row, object: &mut Map) {
     if let Some(generation) = metadata.get("generation").and_then(Value::as_i64).filter(|count| *count > 0) {
         metadata.insert("generation", generation + 1);
     }
-    row.kind.strategy.begin_deletion(object);
+    resource.kind.strategy.begin_deletion(object);
 }

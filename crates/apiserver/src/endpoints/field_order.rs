@@ -1,48 +1,46 @@
-//! Where in a JSON body the fields stand that a strict decoder complains of: clients are told of them in the
-//! order in which they stand there, as Kubernetes tells of fields of built-in kinds.
+//! Locates fields in a JSON body, so strict decoding errors can be reported in document order, as kube-apiserver does
+//! for built-in kinds.
 
 use std::collections::BTreeMap;
 
 use allotment_machinery::json::{self, Value};
 
-/// Where a path begins first, and where it stands again.
+/// The byte offsets of a field's first two occurrences.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Places {
-    /// Of the first member with this path.
+pub(super) struct Offsets {
     pub(super) first: usize,
-    /// Of the second one.
+    /// `usize::MAX` if the field is not duplicated.
     pub(super) second: usize,
 }
 
-/// The places of `paths` (`spec.list[0].name`) in a body that has been parsed already; those that are not
-/// found are left out.
-pub(super) fn places<'a>(body: &[u8], paths: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, Places> {
-    let mut found: BTreeMap<&str, Option<Places>> = paths.map(|path| (path, None)).collect();
-    let mut reader = Reader { body, at: 0, path: String::new(), found: &mut found };
+/// Returns the offsets of `paths`, such as `spec.list[0].name`, in a valid JSON body. Omits paths that do not occur.
+pub(super) fn find_offsets<'a>(body: &[u8], paths: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, Offsets> {
+    let mut found: BTreeMap<&str, Option<Offsets>> = paths.map(|path| (path, None)).collect();
+    let mut reader = Reader { body, position: 0, path: String::new(), found: &mut found };
     reader.read();
-    found.into_iter().filter_map(|(path, places)| Some((path, places?))).collect()
+    found.into_iter().filter_map(|(path, offsets)| Some((path, offsets?))).collect()
 }
 
-/// What is being read.
+/// An open container.
 enum Frame {
-    /// An object, and how long the path to it is.
+    /// An object, with the length of its path.
     Object(usize),
-    /// A list, how long the path to it is, and the next index.
+    /// An array, with the length of its path and the next index.
     List(usize, usize),
 }
 
 struct Reader<'a, 'b> {
     body: &'a [u8],
-    at: usize,
+    position: usize,
     path: String,
-    found: &'a mut BTreeMap<&'b str, Option<Places>>,
+    found: &'a mut BTreeMap<&'b str, Option<Offsets>>,
 }
 
 impl Reader<'_, '_> {
-    /// Goes through the body once, without the thread's stack: bodies nest as their senders like.
+    /// Scans the body once. Uses an explicit stack, because the client controls the nesting depth.
     fn read(&mut self) {
         let mut frames: Vec<Frame> = Vec::new();
-        while let Some(byte) = self.body.get(self.at) {
+        while let Some(byte) = self.body.get(self.position) {
             match byte {
                 b'{' => {
                     self.enter(frames.last_mut());
@@ -56,7 +54,7 @@ impl Reader<'_, '_> {
                     frames.pop();
                 }
                 b'"' => {
-                    let start = self.at;
+                    let start = self.position;
                     self.skip_string();
                     if let Some(Frame::Object(length)) = frames.last()
                         && self.is_key()
@@ -71,11 +69,11 @@ impl Reader<'_, '_> {
             if let (b',', Some(Frame::List(_, index))) = (byte, frames.last_mut()) {
                 *index += 1;
             }
-            self.at += 1;
+            self.position += 1;
         }
     }
 
-    /// The path of what begins here: that of a list's element has its index.
+    /// Appends the index to the path if the value that starts here is an array element.
     fn enter(&mut self, frame: Option<&mut Frame>) {
         if let Some(Frame::List(length, index)) = frame {
             self.path.truncate(*length);
@@ -84,9 +82,9 @@ impl Reader<'_, '_> {
     }
 
     fn skip_string(&mut self) {
-        self.at += 1;
-        while let Some(byte) = self.body.get(self.at) {
-            self.at += match byte {
+        self.position += 1;
+        while let Some(byte) = self.body.get(self.position) {
+            self.position += match byte {
                 b'\\' => 2,
                 _ => 1,
             };
@@ -96,21 +94,21 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Whether the string that was skipped names a member.
+    /// Returns whether the string just skipped is an object key.
     fn is_key(&self) -> bool {
-        self.body[self.at.min(self.body.len())..].iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b':')
+        self.body[self.position.min(self.body.len())..].iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b':')
     }
 
     fn key(&mut self, start: usize) {
-        let Ok(Value::String(key)) = json::parse(&self.body[start..self.at.min(self.body.len())]) else { return };
+        let Ok(Value::String(key)) = json::parse(&self.body[start..self.position.min(self.body.len())]) else { return };
         if !self.path.is_empty() {
             self.path.push('.');
         }
         self.path.push_str(&key);
-        if let Some(places) = self.found.get_mut(self.path.as_str()) {
-            match places {
-                None => *places = Some(Places { first: start, second: usize::MAX }),
-                Some(places) if places.second == usize::MAX => places.second = start,
+        if let Some(offsets) = self.found.get_mut(self.path.as_str()) {
+            match offsets {
+                None => *offsets = Some(Offsets { first: start, second: usize::MAX }),
+                Some(offsets) if offsets.second == usize::MAX => offsets.second = start,
                 Some(_) => {}
             }
         }
@@ -122,14 +120,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_found_where_they_stand() {
+    fn finds_field_offsets() {
         let body = br#"{"a":{"x":1,"x":[2,{"y":"}"}]},"b":[{"x":1},{"c\"":"{\"x\":1}","x":1}],"x":1}"#;
         let paths = ["a.x", "a.x[1].y", "b[1].x", "x", "b[0].x", "a.nope"];
-        let places = places(body, paths.into_iter());
-        let mut order: Vec<&str> = places.keys().copied().collect();
-        order.sort_by_key(|path| places[path].first);
+        let offsets = find_offsets(body, paths.into_iter());
+        let mut order: Vec<&str> = offsets.keys().copied().collect();
+        order.sort_by_key(|path| offsets[path].first);
         assert_eq!(order, ["a.x", "a.x[1].y", "b[0].x", "b[1].x", "x"]);
-        assert!(places["a.x"].second > places["a.x"].first && places["a.x"].second < places["a.x[1].y"].first);
-        assert_eq!(places["x"].second, usize::MAX);
+        assert!(offsets["a.x"].second > offsets["a.x"].first && offsets["a.x"].second < offsets["a.x[1].y"].first);
+        assert_eq!(offsets["x"].second, usize::MAX);
     }
 }

@@ -1,4 +1,4 @@
-//! List: a page of a collection at one revision, filtered by selectors.
+//! The list handler: consistent pagination and selector filtering.
 
 use std::sync::Arc;
 
@@ -11,82 +11,80 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use memchr::memmem::Finder;
 
 use super::options::{ListOptions, RevisionMatch};
-use super::store::{self, Stored};
-use super::{Call, Reply};
-use crate::registry::Row;
+use super::store::{self, LazyObject};
+use super::{Call, Output};
+use crate::registry::RegisteredResource;
 use crate::status::ApiError;
 
-/// How many objects are looked at between two chances for other requests to run.
-const CHUNK: usize = 1000;
-/// The same in stored bytes, where objects have to be read to be selected.
+/// Number of objects to filter before yielding to other tasks.
+const CHUNK_OBJECTS: usize = 1000;
+/// Number of stored bytes to filter before yielding to other tasks.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// Answers a GET on a collection.
-pub(super) async fn list(call: &Call<'_>) -> Result<Reply, ApiError> {
+/// Handles a GET on a collection.
+pub(super) async fn list(call: &Call<'_>) -> Result<Output, ApiError> {
     let options = ListOptions::parse(call.query)?;
-    let selection = Selection::of(call.row, &options)?;
-    page(call, &options, &selection).await.map(Reply::List)
+    let predicate = Predicate::new(call.resource, &options)?;
+    page(call, &options, &predicate).await.map(Output::List)
 }
 
-/// A page of a collection, ready to be shown.
+/// A page of a list, ready for rendering.
 pub(crate) struct ListPage {
     pub(super) revision: Revision,
     pub(super) entries: Vec<Arc<Entry>>,
-    /// Where the next page begins; empty if there is none.
+    /// Empty on the last page.
     pub(super) continue_token: String,
-    /// How many come after, where that is known: without selectors.
+    /// The `remainingItemCount`. Unknown if the list has selectors.
     pub(super) remaining: Option<usize>,
 }
 
-/// Which objects a list or a watch is about.
+/// The label and field selectors of a list or watch.
 #[derive(Clone, Debug)]
-pub(super) struct Selection {
+pub(super) struct Predicate {
     labels: LabelSelector,
     fields: FieldSelector,
-    /// What stands in the text of whatever has the labels: their keys, as JSON. Most objects have none of them, and need
-    /// not be taken apart to be told so.
+    /// Searchers for the required label keys, in JSON form. They reject most objects without parsing.
     keys: Vec<Finder<'static>>,
 }
 
-impl Selection {
-    /// What the options select; fields that the kind cannot be selected by are refused.
-    pub(super) fn of(row: &Row, options: &ListOptions) -> Result<Self, ApiError> {
+impl Predicate {
+    /// Builds the predicate. Rejects fields that the kind does not support in selectors.
+    pub(super) fn new(resource: &RegisteredResource, options: &ListOptions) -> Result<Self, ApiError> {
         for term in options.fields.terms() {
-            check_field(row, &term.field)?;
+            check_field(resource, &term.field)?;
         }
-        // Keys of labels have no character that JSON writes otherwise.
+        // Label keys contain no characters that JSON escapes.
         let keys = options.labels.required_keys().map(|key| Finder::new(&format!("\"{key}\"")).into_owned()).collect();
-        Ok(Selection { labels: options.labels.clone(), fields: options.fields.clone(), keys })
+        Ok(Predicate { labels: options.labels.clone(), fields: options.fields.clone(), keys })
     }
 
-    /// The same of the one object that a path names.
-    pub(super) fn of_name(mut self, name: &str) -> Result<Self, ApiError> {
+    /// Restricts the predicate to the object named in the URL.
+    pub(super) fn with_name(mut self, name: &str) -> Result<Self, ApiError> {
         if self.fields.is_everything() {
             self.fields = FieldSelector::of_name(name);
-        } else if self.only_name() != Some(name) {
+        } else if self.required_name() != Some(name) {
             return Err(ApiError::bad_request("fieldSelector metadata.name doesn't match requested name"));
         }
         Ok(self)
     }
 
-    /// Whether everything is selected.
     pub(super) fn is_everything(&self) -> bool {
         self.labels.is_everything() && self.fields.is_everything()
     }
 
-    /// The one name that can be selected at all, if the field selector names it.
-    fn only_name(&self) -> Option<&str> {
+    /// Returns the name that the field selector requires, if any.
+    fn required_name(&self) -> Option<&str> {
         let names = |term: &&FieldTerm| term.field == "metadata.name" && !term.negated;
         self.fields.terms().iter().find(names).map(|term| term.value.as_str())
     }
 
-    /// Whether the stored object is selected.
-    pub(super) fn selects(&self, row: &Row, stored: &Stored<'_>) -> bool {
-        self.is_everything() || (self.selects_names(stored.entry()) && self.selects_content(row, stored))
+    /// Returns whether the stored object matches.
+    pub(super) fn matches(&self, resource: &RegisteredResource, stored: &LazyObject<'_>) -> bool {
+        self.is_everything() || (self.matches_key(stored.entry()) && self.matches_content(resource, stored))
     }
 
-    /// What can be told without reading the object.
-    fn selects_names(&self, entry: &Entry) -> bool {
+    /// Matches the name and namespace terms, which need no parsing.
+    fn matches_key(&self, entry: &Entry) -> bool {
         self.fields.terms().iter().all(|term| {
             let value = match term.field.as_str() {
                 "metadata.name" => &*entry.name,
@@ -97,47 +95,46 @@ impl Selection {
         })
     }
 
-    fn selects_content(&self, row: &Row, stored: &Stored<'_>) -> bool {
-        let of_metadata = |field: &str| matches!(field, "metadata.name" | "metadata.namespace");
-        let needs_fields = self.fields.terms().iter().any(|term| !of_metadata(&term.field));
+    fn matches_content(&self, resource: &RegisteredResource, stored: &LazyObject<'_>) -> bool {
+        let is_key_field = |field: &str| matches!(field, "metadata.name" | "metadata.namespace");
+        let needs_fields = self.fields.terms().iter().any(|term| !is_key_field(&term.field));
         if self.labels.is_everything() && !needs_fields {
             return true;
         }
         if !self.keys.iter().all(|key| key.find(stored.body()).is_some()) {
             return false;
         }
-        let Ok(object) = store::object_of(row, stored.body()) else { return false };
+        let Ok(object) = store::decode(resource, stored.body()) else { return false };
         let labels = object.get("metadata").and_then(|metadata| metadata.get("labels")).and_then(Value::as_object);
         self.labels.matches(labels)
-            && self.fields.terms().iter().filter(|term| !of_metadata(&term.field)).all(|term| {
-                let value = field_value(row, &object, &term.field);
+            && self.fields.terms().iter().filter(|term| !is_key_field(&term.field)).all(|term| {
+                let value = field_value(resource, &object, &term.field);
                 (value == term.value) != term.negated
             })
     }
 }
 
-fn check_field(row: &Row, field: &str) -> Result<(), ApiError> {
-    let selectable = &row.version().selectable_fields;
-    // Cluster-scoped kinds have no namespace to be selected by, but those built-in ones that have no fields
-    // of their own do not look.
-    let knows_namespace = row.kind.namespaced || (!row.kind.custom && selectable.is_empty());
+fn check_field(resource: &RegisteredResource, field: &str) -> Result<(), ApiError> {
+    let selectable = &resource.version().selectable_fields;
+    // Cluster-scoped kinds reject `metadata.namespace`, except built-in kinds without selectable fields of their own.
+    let allows_namespace = resource.kind.namespaced || (!resource.kind.custom && selectable.is_empty());
     if field == "metadata.name"
-        || (field == "metadata.namespace" && knows_namespace)
-        || selectable.iter().any(|have| have == field)
+        || (field == "metadata.namespace" && allows_namespace)
+        || selectable.iter().any(|name| name == field)
     {
         return Ok(());
     }
-    let message = if row.kind.custom || !selectable.is_empty() {
-        row.kind.strategy.unselectable(field)
+    let message = if resource.kind.custom || !selectable.is_empty() {
+        resource.kind.strategy.unselectable(field)
     } else {
         format!("{field:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"")
     };
     Err(ApiError::bad_request(message))
 }
 
-/// The value of a selectable field as text; empty where it is absent.
-fn field_value(row: &Row, object: &Map, field: &str) -> String {
-    if let Some(value) = row.kind.strategy.selected_field(object, field) {
+/// Returns a selectable field as a string, which is empty if the field is unset.
+fn field_value(resource: &RegisteredResource, object: &Map, field: &str) -> String {
+    if let Some(value) = resource.kind.strategy.selected_field(object, field) {
         return value;
     }
     let mut parts = field.split('.');
@@ -149,25 +146,25 @@ fn field_value(row: &Row, object: &Map, field: &str) -> String {
     }
 }
 
-/// Which state a list shows and where it begins.
+/// The revision and key at which a list starts.
 struct Start {
     at: Option<Revision>,
     after: Option<(Arc<str>, Arc<str>)>,
 }
 
 /// Reads one page.
-pub(super) async fn page(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<ListPage, ApiError> {
-    let start = start(call, options, selection).await?;
-    let everything = selection.is_everything();
+pub(super) async fn page(call: &Call<'_>, options: &ListOptions, predicate: &Predicate) -> Result<ListPage, ApiError> {
+    let start = start(call, options, predicate).await?;
+    let everything = predicate.is_everything();
     let (mut at, mut after) = (start.at, start.after);
-    if let (Some(name), None, None) = (only_object(call, selection), at, &after) {
-        return only(call, name, selection).await;
+    if let (Some(name), None, None) = (single_object_name(call, predicate), at, &after) {
+        return list_single(call, name, predicate).await;
     }
     let mut entries = Vec::new();
-    let whole = options.resource_version == "0" && comes_from_cache(call.row);
-    let most = if whole { 0 } else { options.limit };
+    let ignore_limit = options.resource_version == "0" && uses_watch_cache(call.resource);
+    let max_items = if ignore_limit { 0 } else { options.limit };
     loop {
-        let limit = if everything { most } else { CHUNK };
+        let limit = if everything { max_items } else { CHUNK_OBJECTS };
         let query = ListQuery { scope: scope(call), at, after: after.clone(), limit };
         let read = call.cx.server.store().list(query).await;
         let tenant = call.cx.tenant.tenant.as_str();
@@ -183,15 +180,15 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, selection: &Sel
                     read = 0;
                     tokio::task::yield_now().await;
                 }
-                if !selection.selects(call.row, &Stored::of(&entry)) {
+                if !predicate.matches(call.resource, &LazyObject::new(&entry)) {
                     continue;
                 }
             }
             entries.push(entry);
-            let behind = count - index - 1 + page.remaining;
-            if most > 0 && entries.len() == most && behind > 0 {
-                let continue_token = token(call.cx.tenant.tenant.as_str(), page.revision, after.as_ref());
-                let remaining = everything.then_some(behind);
+            let unvisited = count - index - 1 + page.remaining;
+            if max_items > 0 && entries.len() == max_items && unvisited > 0 {
+                let continue_token = encode_token(call.cx.tenant.tenant.as_str(), page.revision, after.as_ref());
+                let remaining = everything.then_some(unvisited);
                 return Ok(ListPage { revision: page.revision, entries, continue_token, remaining });
             }
         }
@@ -202,41 +199,43 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, selection: &Sel
     }
 }
 
-/// Whether kube-apiserver answers a list to which any version will do from a cache, and so whole: all but events.
-fn comes_from_cache(row: &Row) -> bool {
-    row.kind.plural != "events" || !row.kind.shown_group().is_empty()
+/// Returns whether kube-apiserver serves `resourceVersion=0` lists of this kind from its watch cache, which ignores
+/// `limit`. It does so for everything except Events.
+fn uses_watch_cache(resource: &RegisteredResource) -> bool {
+    resource.kind.plural != "events" || !resource.kind.storage_group().is_empty()
 }
 
-/// The name of the one object that can be selected, if there is only one.
-fn only_object<'a>(call: &Call<'_>, selection: &'a Selection) -> Option<&'a str> {
-    selection.only_name().filter(|_| !call.row.kind.namespaced || !call.object_namespace().is_empty())
+/// Returns the object's name if the request can match at most one object.
+fn single_object_name<'a>(call: &Call<'_>, predicate: &'a Predicate) -> Option<&'a str> {
+    predicate.required_name().filter(|_| !call.resource.kind.namespaced || !call.object_namespace().is_empty())
 }
 
-/// The page of the one object that can be selected.
-async fn only(call: &Call<'_>, name: &str, selection: &Selection) -> Result<ListPage, ApiError> {
-    // The revision is read first: the object may be newer than the page says, never older.
+/// Serves a single-object list with a point read.
+async fn list_single(call: &Call<'_>, name: &str, predicate: &Predicate) -> Result<ListPage, ApiError> {
+    // Read the revision first, so the object is never older than the list's revision.
     let revision = call.cx.server.store().revision().await.map_err(|error| store::api_error(&error))?;
-    let found = store::find(call.cx, &store::key(call.cx, call.row, &call.object_namespace(), name)).await?;
-    let entries: Vec<_> = found.into_iter().filter(|entry| selection.selects(call.row, &Stored::of(entry))).collect();
+    let found = store::find(call.cx, &store::key(call.cx, call.resource, &call.object_namespace(), name)).await?;
+    let entries: Vec<_> =
+        found.into_iter().filter(|entry| predicate.matches(call.resource, &LazyObject::new(entry))).collect();
     let revision = entries.iter().map(|entry| entry.revision).fold(revision, Revision::max);
     Ok(ListPage { revision, entries, continue_token: String::new(), remaining: None })
 }
 
-/// The part of the collection that the path names.
+/// Returns the store scope that the URL selects.
 pub(super) fn scope(call: &Call<'_>) -> Scope {
     let namespace = call.object_namespace();
     Scope {
         tenant: call.cx.tenant.tenant.clone(),
-        resource: call.row.kind.resource(),
-        namespace: (call.row.kind.namespaced && !namespace.is_empty()).then(|| Arc::from(namespace)),
+        resource: call.resource.kind.resource(),
+        namespace: (call.resource.kind.namespaced && !namespace.is_empty()).then(|| Arc::from(namespace)),
     }
 }
 
-async fn start(call: &Call<'_>, options: &ListOptions, selection: &Selection) -> Result<Start, ApiError> {
+async fn start(call: &Call<'_>, options: &ListOptions, predicate: &Predicate) -> Result<Start, ApiError> {
     if !options.continue_token.is_empty() {
-        return continued(call.cx.tenant.tenant.as_str(), options);
+        return resume(call.cx.tenant.tenant.as_str(), options);
     }
-    let asked = match options.resource_version.as_str() {
+    let requested = match options.resource_version.as_str() {
         "" | "0" => return Ok(Start { at: None, after: None }),
         text => text.parse().map(Revision).map_err(|_| {
             let text = go_quote(text);
@@ -247,52 +246,53 @@ async fn start(call: &Call<'_>, options: &ListOptions, selection: &Selection) ->
         })?,
     };
     let current = call.cx.server.store().revision().await.map_err(|error| store::api_error(&error))?;
-    if asked > current {
-        return Err(store::too_large_version(asked, current));
+    if requested > current {
+        return Err(store::too_large_version(requested, current));
     }
-    // A limit without a match has always meant exactly this revision, but of lists of one object.
+    // For compatibility, a limit without resourceVersionMatch means Exact, except for single-object lists.
     let exact = match options.resource_version_match {
         Some(version_match) => version_match == RevisionMatch::Exact,
-        None => options.limit > 0 && only_object(call, selection).is_none(),
+        None => options.limit > 0 && single_object_name(call, predicate).is_none(),
     };
-    Ok(Start { at: exact.then_some(asked), after: None })
+    Ok(Start { at: exact.then_some(requested), after: None })
 }
 
-/// The longest token that is read, in bytes: three names of 253 characters and a revision, encoded.
-const TOKEN_LIMIT: usize = 1536;
+/// Maximum size of a continue token. It fits three 253-character names and a revision, encoded.
+const MAX_TOKEN_BYTES: usize = 1536;
 
-/// Where a page after the first begins: the text `v2 REVISION TENANT/NAMESPACE/NAME`, encoded so that nobody
-/// is tempted to rely on it. Revision 0 stands for the newest state.
-fn token(tenant: &str, revision: Revision, after: Option<&(Arc<str>, Arc<str>)>) -> String {
+/// Encodes a continue token: `v2 REVISION TENANT/NAMESPACE/NAME` in base64, so clients treat it as opaque. Revision 0
+/// means the latest state.
+fn encode_token(tenant: &str, revision: Revision, after: Option<&(Arc<str>, Arc<str>)>) -> String {
     let (namespace, name) = after.map(|(namespace, name)| (&**namespace, &**name)).unwrap_or_default();
     URL_SAFE_NO_PAD.encode(format!("v2 {revision} {tenant}/{namespace}/{name}"))
 }
 
-fn continued(tenant: &str, options: &ListOptions) -> Result<Start, ApiError> {
+fn resume(tenant: &str, options: &ListOptions) -> Result<Start, ApiError> {
     let invalid =
-        || ApiError::bad_request("invalid continue token: continue key is not valid: this server has not given it");
-    let start = read_token(tenant, &options.continue_token).ok_or_else(invalid)?;
+        || ApiError::bad_request("invalid continue token: continue key is not valid: it was not issued by this server");
+    let start = decode_token(tenant, &options.continue_token).ok_or_else(invalid)?;
     if !matches!(options.resource_version.as_str(), "" | "0") {
         return Err(ApiError::bad_request("specifying resource version is not allowed when using continue"));
     }
     Ok(start)
 }
 
-/// What a token of this tenant says; those of others are none.
-fn read_token(tenant: &str, token: &str) -> Option<Start> {
-    let token = Some(token).filter(|token| token.len() <= TOKEN_LIMIT)?;
+/// Decodes a continue token. Returns `None` if it is malformed or belongs to another tenant.
+fn decode_token(tenant: &str, token: &str) -> Option<Start> {
+    let token = Some(token).filter(|token| token.len() <= MAX_TOKEN_BYTES)?;
     let text = String::from_utf8(URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
     let (revision, after) = text.strip_prefix("v2 ")?.split_once(' ')?;
     let revision: u64 = revision.parse().ok()?;
-    let (of, after) = after.split_once('/')?;
+    let (token_tenant, after) = after.split_once('/')?;
     let (namespace, name) = after.split_once('/')?;
-    (of == tenant).then(|| Start {
+    (token_tenant == tenant).then(|| Start {
         at: (revision > 0).then_some(Revision(revision)),
         after: Some((Arc::from(namespace), Arc::from(name))),
     })
 }
 
-/// A page whose revision is gone can be had no more, but the newest state of what follows can.
+/// Converts a list error. If a continue token's revision was compacted, the error carries a token that resumes at the
+/// latest revision.
 fn list_error(
     tenant: &str,
     error: &StoreError,
@@ -308,6 +308,6 @@ fn list_error(
          results. Continuing with the provided token results in an inconsistent list - objects that were created, \
          modified, or deleted between the time the first chunk was returned and now may show up in the list.",
     );
-    expired.details.get_or_insert_default().continue_token = token(tenant, Revision(0), after);
+    expired.details.get_or_insert_default().continue_token = encode_token(tenant, Revision(0), after);
     expired
 }

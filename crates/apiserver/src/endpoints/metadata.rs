@@ -1,5 +1,4 @@
-//! Decodes `metadata` as a typed decoder would, keeps what the server alone may set, and holds the name
-//! against the URL's.
+//! Decodes ObjectMeta like Go's typed decoder, preserves server-managed fields, and checks the name against the URL.
 
 use std::collections::BTreeSet;
 
@@ -11,43 +10,43 @@ use crate::registry::DecodeError;
 use crate::server::Context;
 use crate::status::ApiError;
 
-/// Types of the members of object metadata.
+/// The type of an ObjectMeta field.
 #[derive(Clone, Copy)]
 enum Type {
-    Text,
+    String,
     Integer,
     Time,
-    Texts,
-    TextMap,
+    StringList,
+    StringMap,
     Owners,
     ManagedFields,
 }
 
-/// The members of object metadata (`k8s.io/apimachinery/pkg/apis/meta/v1`, ObjectMeta).
-const MEMBERS: [(&str, Type); 15] = [
-    ("annotations", Type::TextMap),
+/// The fields of ObjectMeta (`k8s.io/apimachinery/pkg/apis/meta/v1`).
+const FIELDS: [(&str, Type); 15] = [
+    ("annotations", Type::StringMap),
     ("creationTimestamp", Type::Time),
     ("deletionGracePeriodSeconds", Type::Integer),
     ("deletionTimestamp", Type::Time),
-    ("finalizers", Type::Texts),
-    ("generateName", Type::Text),
+    ("finalizers", Type::StringList),
+    ("generateName", Type::String),
     ("generation", Type::Integer),
-    ("labels", Type::TextMap),
+    ("labels", Type::StringMap),
     ("managedFields", Type::ManagedFields),
-    ("name", Type::Text),
-    ("namespace", Type::Text),
+    ("name", Type::String),
+    ("namespace", Type::String),
     ("ownerReferences", Type::Owners),
-    ("resourceVersion", Type::Text),
-    ("selfLink", Type::Text),
-    ("uid", Type::Text),
+    ("resourceVersion", Type::String),
+    ("selfLink", Type::String),
+    ("uid", Type::String),
 ];
 
-/// The members of an owner reference, and whether they stand there even when empty.
-const OWNER_TEXTS: [&str; 4] = ["apiVersion", "kind", "name", "uid"];
-const OWNER_FLAGS: [&str; 2] = ["blockOwnerDeletion", "controller"];
+/// The string fields of an owner reference. They are serialized even when empty.
+const OWNER_STRING_FIELDS: [&str; 4] = ["apiVersion", "kind", "name", "uid"];
+const OWNER_BOOL_FIELDS: [&str; 2] = ["blockOwnerDeletion", "controller"];
 
-/// Brings `object.metadata` into shape: makes it where it is absent, drops what is unknown (and says
-/// so) or empty, refuses members of the wrong type.
+/// Normalizes `metadata`, creating it if necessary. Drops empty and unknown fields, records the latter in `unknown`,
+/// and rejects type mismatches.
 pub(super) fn decode(object: &mut Map, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
     let value = object.get_or_insert_with("metadata", || Value::Object(Map::new()));
     if value.is_null() {
@@ -56,21 +55,21 @@ pub(super) fn decode(object: &mut Map, unknown: &mut Vec<String>) -> Result<(), 
     let found = type_name(value);
     let Some(metadata) = value.as_object_mut() else { return Err(mismatch(found, "metadata", "v1.ObjectMeta")) };
     metadata.retain(|name, _| {
-        let known = MEMBERS.iter().any(|(member, _)| *member == name);
+        let known = FIELDS.iter().any(|(field, _)| *field == name);
         if !known {
             note(unknown, || format!("metadata.{name}"));
         }
         known
     });
-    for (name, kind) in MEMBERS {
-        if let Some(member) = metadata.get_mut(name) {
-            decode_member(name, kind, member, unknown)?;
+    for (name, kind) in FIELDS {
+        if let Some(field) = metadata.get_mut(name) {
+            decode_field(name, kind, field, unknown)?;
         }
     }
-    // That nobody is to own anything any more is said by an empty list.
+    // Keep an empty `managedFields` list, which resets the managers.
     metadata.retain(|name, value| match name {
         "managedFields" => !value.is_null(),
-        // Zero is not the same as nothing here.
+        // Zero differs from unset here.
         "deletionGracePeriodSeconds" => !value.is_null(),
         _ => !is_empty(value),
     });
@@ -88,47 +87,47 @@ fn is_empty(value: &Value) -> bool {
     }
 }
 
-fn decode_member(name: &str, kind: Type, value: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
+fn decode_field(name: &str, kind: Type, value: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
     let found = type_name(value);
-    let wrong = |expected: &str| mismatch(found, &format!("metadata.{name}"), expected);
+    let type_error = |expected: &str| mismatch(found, &format!("metadata.{name}"), expected);
     match (kind, value) {
         (_, Value::Null) => Ok(()),
-        (Type::Text, Value::String(_)) => Ok(()),
+        (Type::String, Value::String(_)) => Ok(()),
         (Type::ManagedFields, Value::Array(items)) => {
             let mut entries = items.iter_mut().enumerate();
             entries.try_for_each(|(index, entry)| decode_entry(index, entry, unknown))
         }
-        (Type::Text, _) => Err(wrong("string")),
+        (Type::String, _) => Err(type_error("string")),
         (Type::Integer, Value::Number(number)) if number.as_i64().is_some() => Ok(()),
-        (Type::Integer, _) => Err(wrong("int64")),
+        (Type::Integer, _) => Err(type_error("int64")),
         (Type::Time, Value::String(text)) => decode_time(text),
-        (Type::Time, _) => Err(wrong("v1.Time")),
-        (Type::Texts, Value::Array(items)) => items.iter_mut().try_for_each(|item| decode_text(item, name)),
-        (Type::Texts, _) => Err(wrong("[]string")),
-        (Type::TextMap, Value::Object(map)) => map.iter_mut().try_for_each(|(_, item)| decode_text(item, name)),
-        (Type::TextMap, _) => Err(wrong("map[string]string")),
+        (Type::Time, _) => Err(type_error("v1.Time")),
+        (Type::StringList, Value::Array(items)) => items.iter_mut().try_for_each(|item| decode_string(item, name)),
+        (Type::StringList, _) => Err(type_error("[]string")),
+        (Type::StringMap, Value::Object(map)) => map.iter_mut().try_for_each(|(_, item)| decode_string(item, name)),
+        (Type::StringMap, _) => Err(type_error("map[string]string")),
         (Type::Owners, Value::Array(items)) => {
             let mut owners = items.iter_mut().enumerate();
             owners.try_for_each(|(index, owner)| decode_owner(index, owner, unknown))
         }
-        (Type::Owners, _) => Err(wrong("[]v1.OwnerReference")),
-        (Type::ManagedFields, _) => Err(wrong("[]v1.ManagedFieldsEntry")),
+        (Type::Owners, _) => Err(type_error("[]v1.OwnerReference")),
+        (Type::ManagedFields, _) => Err(type_error("[]v1.ManagedFieldsEntry")),
     }
 }
 
-/// A null among texts is an empty one.
-fn decode_text(value: &mut Value, member: &str) -> Result<(), DecodeError> {
+/// Decodes a string. Null becomes the empty string.
+fn decode_string(value: &mut Value, field: &str) -> Result<(), DecodeError> {
     match value {
         Value::String(_) => Ok(()),
         Value::Null => {
             *value = Value::from("");
             Ok(())
         }
-        other => Err(mismatch(type_name(other), &format!("metadata.{member}"), "string")),
+        other => Err(mismatch(type_name(other), &format!("metadata.{field}"), "string")),
     }
 }
 
-/// Times are kept in seconds of UTC.
+/// Normalizes a timestamp to whole seconds in UTC.
 fn decode_time(text: &mut String) -> Result<(), DecodeError> {
     if text.is_empty() {
         return Ok(());
@@ -145,10 +144,10 @@ fn decode_time(text: &mut String) -> Result<(), DecodeError> {
     }
 }
 
-/// A time as metadata shows it.
+/// Formats a timestamp like `metav1.Time`.
 pub(crate) fn format_time(time: jiff::Timestamp) -> String {
     let seconds = time.as_second() - i64::from(time.subsec_nanosecond() < 0);
-    // A whole second shows no fraction.
+    // A whole second is printed without a fraction.
     jiff::Timestamp::from_second(seconds).map_or_else(|_| String::new(), |time| time.to_string())
 }
 
@@ -157,19 +156,19 @@ fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> R
     let found = type_name(owner);
     let Some(map) = owner.as_object_mut() else { return Err(mismatch(found, &path, "v1.OwnerReference")) };
     map.retain(|name, value| {
-        let known = OWNER_TEXTS.contains(&name) || OWNER_FLAGS.contains(&name);
+        let known = OWNER_STRING_FIELDS.contains(&name) || OWNER_BOOL_FIELDS.contains(&name);
         if !known {
             note(unknown, || format!("{path}.{name}"));
         }
         known && !value.is_null()
     });
-    for name in OWNER_TEXTS {
+    for name in OWNER_STRING_FIELDS {
         let value = map.get_or_insert_with(name, || Value::from(""));
         if value.as_str().is_none() {
             return Err(mismatch(type_name(value), &format!("{path}.{name}"), "string"));
         }
     }
-    for name in OWNER_FLAGS {
+    for name in OWNER_BOOL_FIELDS {
         if let Some(value) = map.get(name).filter(|value| value.as_bool().is_none()) {
             return Err(mismatch(type_name(value), &format!("{path}.{name}"), "bool"));
         }
@@ -177,8 +176,8 @@ fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> R
     Ok(())
 }
 
-/// The members of an entry of managed fields that are texts.
-const ENTRY_TEXTS: [&str; 5] = ["apiVersion", "fieldsType", "manager", "operation", "subresource"];
+/// The string fields of a managedFields entry.
+const ENTRY_STRING_FIELDS: [&str; 5] = ["apiVersion", "fieldsType", "manager", "operation", "subresource"];
 
 fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
     let path = format!("metadata.managedFields[{index}]");
@@ -188,7 +187,7 @@ fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> R
     let found = type_name(entry);
     let Some(map) = entry.as_object_mut() else { return Err(mismatch(found, &path, "v1.ManagedFieldsEntry")) };
     map.retain(|name, value| {
-        let known = ENTRY_TEXTS.contains(&name) || matches!(name, "fieldsV1" | "time");
+        let known = ENTRY_STRING_FIELDS.contains(&name) || matches!(name, "fieldsV1" | "time");
         if !known {
             note(unknown, || format!("{path}.{name}"));
         }
@@ -206,7 +205,7 @@ fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> R
     Ok(())
 }
 
-/// A type as Go's decoder calls it.
+/// Returns the name that Go's JSON decoder uses for the value's type.
 fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -225,15 +224,15 @@ fn mismatch(found: &str, path: &str, expected: &str) -> DecodeError {
     }
 }
 
-/// Sets in the metadata of an update what its writer may leave out or may not change.
-pub(super) fn keep_from_old(new: &mut Map, old: &Map, dry_run: bool) {
+/// Copies from `old` the metadata that an update may omit or may not change.
+pub(super) fn preserve_system_fields(new: &mut Map, old: &Map, dry_run: bool) {
     if !new.contains_key("uid") {
         copy(new, old, "uid");
     }
     for field in ["creationTimestamp", "generation", "namespace"] {
         copy(new, old, field);
     }
-    // A deletion that has begun is never taken back.
+    // A deletionTimestamp cannot be removed.
     if old.contains_key("deletionTimestamp") {
         copy(new, old, "deletionTimestamp");
     }
@@ -243,15 +242,15 @@ pub(super) fn keep_from_old(new: &mut Map, old: &Map, dry_run: bool) {
     drop_self_link(new, dry_run);
 }
 
-/// Kubernetes' storage drops it, to which a dry run does not come.
+/// Drops `selfLink`. kube-apiserver does this in the storage layer, which a dry run does not reach.
 pub(super) fn drop_self_link(metadata: &mut Map, dry_run: bool) {
     if !dry_run {
         metadata.remove("selfLink");
     }
 }
 
-/// Of owners that are named more than once the first stays, and the client is warned.
-pub(super) fn drop_repeated_owners(cx: &Context, metadata: &mut Map) {
+/// Removes duplicate owner references, keeping the first, and warns the client.
+pub(super) fn dedup_owner_references(cx: &Context, metadata: &mut Map) {
     let Some(Value::Array(owners)) = metadata.get_mut("ownerReferences") else { return };
     let mut seen = BTreeSet::new();
     let mut repeated: Vec<String> = Vec::new();
@@ -264,7 +263,7 @@ pub(super) fn drop_repeated_owners(cx: &Context, metadata: &mut Map) {
         first
     });
     if !repeated.is_empty() {
-        // A patch is one only once it was applied, which Kubernetes does behind admission.
+        // For a patch, kube-apiserver deduplicates only after mutating admission.
         let when = if cx.info.verb == "patch" { " after mutating admission happens" } else { "" };
         cx.warn(format!(
             ".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references in 1.20+, \
@@ -281,7 +280,7 @@ fn copy(new: &mut Map, old: &Map, field: &str) {
     };
 }
 
-/// An object of a PUT or a patch has the name that the URL has.
+/// Checks that the object's name matches the name in the URL.
 pub(super) fn check_name(object: &Map, path: &str) -> Result<(), ApiError> {
     match metadata_str(object, "name").unwrap_or_default() {
         "" => {
@@ -318,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_shown_in_whole_seconds_as_go_shows_them() {
+    fn formats_times_in_whole_seconds() {
         for time in
             ["2026-01-02T03:04:05Z", "2026-01-02T03:04:05.999999999Z", "1969-12-31T23:59:59.5Z", "0001-01-01T00:00:00Z"]
         {
@@ -328,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_is_decoded_as_typed_metadata() {
+    fn decodes_like_typed_object_meta() {
         check("{}", Ok(("{}", &[])));
         check(r#"{"metadata":null}"#, Ok(("{}", &[])));
         check(r#"{"metadata":{"name":"a","foo":1}}"#, Ok((r#"{"name":"a"}"#, &["metadata.foo"])));

@@ -1,4 +1,4 @@
-//! The generic handlers: one for each verb, for every kind alike.
+//! The generic REST handlers: one per verb, shared by all kinds.
 
 mod admission;
 mod apply;
@@ -31,7 +31,7 @@ use futures::Stream;
 
 use crate::negotiation::{self, Accept, BodyMedia};
 use crate::query::Query;
-use crate::registry::Row;
+use crate::registry::RegisteredResource;
 use crate::server::Context;
 use crate::status::ApiError;
 
@@ -39,39 +39,39 @@ pub(crate) use delete::delete_entry;
 pub(crate) use list::ListPage;
 pub(crate) use managed_fields::manager_name;
 pub(crate) use options::Propagation;
-pub(crate) use pods::await_account;
+pub(crate) use pods::wait_for_default_account;
 pub(crate) use route::negotiate;
 pub(crate) use store::api_error;
 
-/// A request to a resource that exists.
+/// A request to a registered resource.
 pub(crate) struct Call<'a> {
     pub(crate) cx: &'a Context,
-    pub(crate) row: &'a Row,
+    pub(crate) resource: &'a RegisteredResource,
     pub(crate) query: &'a Query,
     pub(crate) accept: Accept,
     pub(crate) content_type: Option<&'a str>,
     pub(crate) body: Bytes,
 }
 
-/// What a handler answers with.
-pub(crate) enum Reply {
+/// A handler's result, before rendering.
+pub(crate) enum Output {
     /// One object, in its stored form.
     Object { code: u16, body: Bytes },
     /// A page of a collection.
     List(ListPage),
-    /// Nothing at all: 204.
-    Nothing,
-    /// Something that is not stored.
+    /// 204 No Content.
+    NoContent,
+    /// A value that is not stored, such as a Status or a Scale.
     Value { code: u16, value: Value },
-    /// Events.
+    /// A stream of encoded watch events.
     Watch(Pin<Box<dyn Stream<Item = Bytes> + Send>>),
 }
 
 impl Call<'_> {
-    /// The namespace that objects of this request lie in; empty for cluster-scoped kinds (the path of a
-    /// namespace names itself).
+    /// Returns the namespace of the requested objects. It is empty for cluster-scoped kinds, including Namespaces,
+    /// whose URL puts their own name in the namespace position.
     fn object_namespace(&self) -> String {
-        if self.row.kind.namespaced { self.cx.info.namespace.clone() } else { String::new() }
+        if self.resource.kind.namespaced { self.cx.info.namespace.clone() } else { String::new() }
     }
 
     fn body_media(&self) -> Result<BodyMedia, ApiError> {
@@ -79,21 +79,21 @@ impl Call<'_> {
     }
 }
 
-/// Answers a request.
-pub(crate) async fn answer(call: &Call<'_>) -> Result<render::Rendered, ApiError> {
-    let reply = match call.cx.info.subresource.as_str() {
+/// Dispatches a request to its handler and renders the result.
+pub(crate) async fn handle(call: &Call<'_>) -> Result<render::Rendered, ApiError> {
+    let output = match call.cx.info.subresource.as_str() {
         "" => main_resource(call).await?,
         name => Box::pin(subresource(call, name)).await?,
     };
-    render::render(call, reply).await
+    render::render(call, output).await
 }
 
-async fn main_resource(call: &Call<'_>) -> Result<Reply, ApiError> {
+async fn main_resource(call: &Call<'_>) -> Result<Output, ApiError> {
     match call.cx.info.verb {
         "get" => get::get(call).await,
         "list" => list::list(call).await,
         "watch" => watch::watch(call).await,
-        // In boxes, so that the state of a read does not have the size of the largest write.
+        // Box the write futures, so the future of a read stays small.
         "create" => Box::pin(create::create(call)).await,
         "update" => Box::pin(update::update(call)).await,
         "patch" => Box::pin(patch::patch(call)).await,
@@ -103,8 +103,8 @@ async fn main_resource(call: &Call<'_>) -> Result<Reply, ApiError> {
     }
 }
 
-async fn subresource(call: &Call<'_>, name: &str) -> Result<Reply, ApiError> {
-    let subresources = &call.row.version().subresources;
+async fn subresource(call: &Call<'_>, name: &str) -> Result<Output, ApiError> {
+    let subresources = &call.resource.version().subresources;
     if name == "scale" && subresources.scale.is_some() {
         return scale::scale(call).await;
     }
@@ -115,13 +115,13 @@ async fn subresource(call: &Call<'_>, name: &str) -> Result<Reply, ApiError> {
     match (connect, call.cx.info.verb) {
         (Some((_, connect)), _) if connect.streams() => {
             connect.stream(call.cx, call.query).await?;
-            Ok(Reply::Nothing)
+            Ok(Output::NoContent)
         }
         (Some((subresource, connect)), "create") => {
             let options = options::WriteOptions::parse(call.query, "CreateOptions")?;
-            let object = decode::connected(call, subresource, options.field_validation)?;
+            let object = decode::subresource_object(call, subresource, options.field_validation)?;
             let value = connect.create(call.cx, object, options.dry_run).await?;
-            Ok(Reply::Value { code: 201, value })
+            Ok(Output::Value { code: 201, value })
         }
         (_, "get") => get::get(call).await,
         (_, "update") => update::update(call).await,

@@ -1,5 +1,5 @@
-//! The options of requests, as `meta.k8s.io` defines them: read from the query, for deletes also from
-//! the body, and validated (`k8s.io/apimachinery/pkg/apis/meta/v1/validation`).
+//! Parses and validates the `meta.k8s.io` request options (`k8s.io/apimachinery/pkg/apis/meta/v1/validation`). They
+//! come from the query string, or for deletes also from the body.
 
 use std::num::{IntErrorKind, ParseIntError};
 
@@ -11,7 +11,7 @@ use allotment_machinery::selector::{FieldSelector, FieldSelectorError, LabelSele
 use crate::query::Query;
 use crate::status::ApiError;
 
-/// What happens to fields that a kind does not know and to keys that stand twice.
+/// The treatment of unknown and duplicate fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FieldValidation {
     /// They are dropped.
@@ -19,7 +19,7 @@ pub(crate) enum FieldValidation {
     /// They are dropped with a warning.
     #[default]
     Warn,
-    /// The request is refused.
+    /// The request is rejected.
     Strict,
 }
 
@@ -28,18 +28,17 @@ pub(crate) enum FieldValidation {
 pub(crate) struct WriteOptions {
     pub(crate) dry_run: bool,
     pub(crate) field_validation: FieldValidation,
-    /// Whether the body gives a number another type than the stored one has; found when it is read.
-    pub(crate) retyped: bool,
+    /// Whether the body changes a number's type between integer and float. Set during decoding.
+    pub(crate) number_type_changed: bool,
 }
 
-/// The longest `fieldManager`, in bytes.
-const FIELD_MANAGER_LIMIT: usize = 128;
+const MAX_FIELD_MANAGER_BYTES: usize = 128;
 
 impl WriteOptions {
     /// Reads `CreateOptions` or `UpdateOptions`.
     pub(crate) fn parse(query: &Query, kind: &'static str) -> Result<Self, ApiError> {
         let (options, errors) = WriteOptions::read(query);
-        refuse(kind, &errors)?;
+        to_result(kind, &errors)?;
         Ok(options)
     }
 
@@ -49,29 +48,29 @@ impl WriteOptions {
         if query.get("force").is_some() {
             errors.push(FieldError::forbidden(&Path::new("force"), "may not be specified for non-apply patch"));
         }
-        refuse("PatchOptions", &errors)?;
+        to_result("PatchOptions", &errors)?;
         Ok(options)
     }
 
-    /// Reads `PatchOptions` of an apply, and whether fields are taken from whoever owns them.
+    /// Reads the `PatchOptions` of an apply. Also returns `force`.
     pub(crate) fn parse_apply(query: &Query) -> Result<(Self, bool), ApiError> {
         let (options, mut errors) = WriteOptions::read(query);
         if query.text("fieldManager").is_empty() {
             errors.insert(0, FieldError::required(&Path::new("fieldManager"), "is required for apply patch"));
         }
-        refuse("PatchOptions", &errors)?;
+        to_result("PatchOptions", &errors)?;
         Ok((options, query.flag("force")))
     }
 
     fn read(query: &Query) -> (Self, Vec<FieldError>) {
         let mut errors = Vec::new();
         let manager = query.text("fieldManager");
-        if manager.len() > FIELD_MANAGER_LIMIT {
-            errors.push(FieldError::too_long(&Path::new("fieldManager"), FIELD_MANAGER_LIMIT));
+        if manager.len() > MAX_FIELD_MANAGER_BYTES {
+            errors.push(FieldError::too_long(&Path::new("fieldManager"), MAX_FIELD_MANAGER_BYTES));
         }
         if let Some((position, character)) = manager.chars().enumerate().find(|(_, c)| c.is_control()) {
             let detail = format!("invalid character U+{:04X} (at position {position})", u32::from(character));
-            errors.push(FieldError::invalid(&Path::new("fieldManager"), shown(manager), detail));
+            errors.push(FieldError::invalid(&Path::new("fieldManager"), quoted(manager), detail));
         }
         let dry_run: Vec<&str> = query.all("dryRun").collect();
         errors.extend(check_dry_run(&dry_run));
@@ -85,12 +84,12 @@ impl WriteOptions {
                 FieldValidation::Warn
             }
         };
-        (WriteOptions { dry_run: !dry_run.is_empty(), field_validation, retyped: false }, errors)
+        (WriteOptions { dry_run: !dry_run.is_empty(), field_validation, number_type_changed: false }, errors)
     }
 }
 
-/// A text quoted as Go quotes it, the bell included.
-fn shown(text: &str) -> ShownValue {
+/// Quotes a string like Go, which escapes BEL as `\a`.
+fn quoted(text: &str) -> ShownValue {
     if text.contains('\u{7}') {
         ShownValue::raw(format!("\"{}\"", text.replace('\u{7}', "\\a")))
     } else {
@@ -104,30 +103,30 @@ fn check_dry_run(values: &[&str]) -> Option<FieldError> {
     other.then(|| FieldError::not_supported(&Path::new("dryRun"), &all, &["All"]))
 }
 
-fn refuse(kind: &'static str, errors: &[FieldError]) -> Result<(), ApiError> {
+fn to_result(kind: &'static str, errors: &[FieldError]) -> Result<(), ApiError> {
     if errors.is_empty() { Ok(()) } else { Err(ApiError::invalid("meta.k8s.io", kind, "", errors)) }
 }
 
-/// A whole number in an option.
+/// Parses an integer query parameter.
 fn integer(query: &Query, name: &str) -> Result<Option<i64>, ApiError> {
     let Some(text) = query.get(name) else { return Ok(None) };
     text.parse().map(Some).map_err(|error: ParseIntError| {
-        let why = match error.kind() {
+        let reason = match error.kind() {
             IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => "value out of range",
             _ => "invalid syntax",
         };
-        ApiError::bad_request(format!("strconv.ParseInt: parsing {}: {why}", go_quote(text)))
+        ApiError::bad_request(format!("strconv.ParseInt: parsing {}: {reason}", go_quote(text)))
     })
 }
 
-/// Which revision a list may show.
+/// The value of `resourceVersionMatch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RevisionMatch {
     NotOlderThan,
     Exact,
 }
 
-/// `ListOptions`.
+/// The options of a list or watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListOptions {
     pub(crate) labels: LabelSelector,
@@ -142,7 +141,7 @@ pub(crate) struct ListOptions {
 }
 
 impl ListOptions {
-    /// Reads the options of a list or a watch. What cannot be read is told of before what does not go together.
+    /// Reads the options of a list or watch. Parse errors take precedence over validation errors.
     pub(crate) fn parse(query: &Query) -> Result<Self, ApiError> {
         let timeout = integer(query, "timeoutSeconds")?;
         let limit = integer(query, "limit")?.unwrap_or_default();
@@ -153,7 +152,7 @@ impl ListOptions {
         let mut options = ListOptions {
             labels,
             fields,
-            // A negative limit is none.
+            // A negative limit means no limit.
             limit: usize::try_from(limit).unwrap_or_default(),
             continue_token: query.text("continue").to_owned(),
             resource_version: query.text("resourceVersion").to_owned(),
@@ -164,7 +163,7 @@ impl ListOptions {
         };
         let watch = query.flag("watch");
         let mut version_match = query.text("resourceVersionMatch");
-        // A watch of the newest state, or of any, has always begun with what there is.
+        // For compatibility, a watch with an unset or zero resourceVersion sends initial events.
         let from_now = matches!(options.resource_version.as_str(), "" | "0");
         if watch && from_now && options.send_initial_events.is_none() && version_match.is_empty() {
             (options.send_initial_events, version_match) = (Some(true), "NotOlderThan");
@@ -175,14 +174,14 @@ impl ListOptions {
             _ => None,
         };
         let errors = if watch { options.check_watch(version_match) } else { options.check(version_match) };
-        refuse("ListOptions", &errors)?;
+        to_result("ListOptions", &errors)?;
         Ok(options)
     }
 
-    /// `ValidateListOptions`: which options go together.
+    /// Rejects invalid combinations of options (`ValidateListOptions`).
     fn check(&self, version_match: &str) -> Vec<FieldError> {
-        let at_match = Path::new("resourceVersionMatch");
-        let forbidden = |detail: &str| FieldError::forbidden(&at_match, detail);
+        let path = Path::new("resourceVersionMatch");
+        let forbidden = |detail: &str| FieldError::forbidden(&path, detail);
         let mut errors = Vec::new();
         if !version_match.is_empty() {
             if self.resource_version.is_empty() {
@@ -192,7 +191,7 @@ impl ListOptions {
                 errors.push(forbidden("resourceVersionMatch is forbidden when continue is provided"));
             }
             if self.resource_version_match.is_none() {
-                errors.push(FieldError::not_supported(&at_match, version_match, &["Exact", "NotOlderThan", ""]));
+                errors.push(FieldError::not_supported(&path, version_match, &["Exact", "NotOlderThan", ""]));
             }
             if self.resource_version_match == Some(RevisionMatch::Exact) && self.resource_version == "0" {
                 let detail = "resourceVersionMatch \"exact\" is forbidden for resourceVersion \"0\"";
@@ -200,15 +199,15 @@ impl ListOptions {
             }
         }
         if self.send_initial_events.is_some() {
-            let at = Path::new("sendInitialEvents");
-            errors.push(FieldError::forbidden(&at, "sendInitialEvents is forbidden for list"));
+            let field_path = Path::new("sendInitialEvents");
+            errors.push(FieldError::forbidden(&field_path, "sendInitialEvents is forbidden for list"));
         }
         errors
     }
 
     fn check_watch(&self, version_match: &str) -> Vec<FieldError> {
-        let at = Path::new("resourceVersionMatch");
-        let forbidden = |detail: &str| FieldError::forbidden(&at, detail);
+        let field_path = Path::new("resourceVersionMatch");
+        let forbidden = |detail: &str| FieldError::forbidden(&field_path, detail);
         let mut errors = Vec::new();
         if self.send_initial_events.is_some() && version_match != "NotOlderThan" {
             errors.push(forbidden("sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"));
@@ -220,7 +219,7 @@ impl ListOptions {
             errors.push(forbidden("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"));
         }
         if version_match != "NotOlderThan" {
-            errors.push(FieldError::not_supported(&at, version_match, &["NotOlderThan"]));
+            errors.push(FieldError::not_supported(&field_path, version_match, &["NotOlderThan"]));
         }
         if !self.continue_token.is_empty() {
             errors.push(forbidden("resourceVersionMatch is forbidden when continue is provided"));
@@ -229,7 +228,7 @@ impl ListOptions {
     }
 }
 
-/// What happens to the dependents of a deleted object.
+/// The deletion propagation policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Propagation {
     Foreground,
@@ -237,31 +236,31 @@ pub(crate) enum Propagation {
     Orphan,
 }
 
-/// `DeleteOptions`.
+/// The options of a delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DeleteOptions {
     pub(crate) dry_run: bool,
     pub(crate) propagation: Option<Propagation>,
     pub(crate) uid: Option<String>,
     pub(crate) resource_version: Option<String>,
-    /// `orphanDependents: false` was given, and so a deletion that takes time is answered with 202.
-    pub(crate) answers_accepted: bool,
+    /// Set by `orphanDependents: false`. A deletion that does not complete immediately then returns 202.
+    pub(crate) respond_accepted: bool,
 }
 
 impl DeleteOptions {
-    /// Reads the options of a delete: those of the body, if there is one, else those of the query.
+    /// Reads the options from the body if there is one, otherwise from the query string.
     pub(crate) fn parse(query: &Query, body: Option<&Value>) -> Result<Self, ApiError> {
-        let source = match body {
-            Some(body) => Source::of_body(body)?,
-            None => Source::of_query(query)?,
+        let raw = match body {
+            Some(body) => RawDeleteOptions::from_body(body)?,
+            None => RawDeleteOptions::from_query(query)?,
         };
-        source.validate()
+        raw.validate()
     }
 }
 
-/// Options as they were given.
+/// Delete options before validation.
 #[derive(Default)]
-struct Source {
+struct RawDeleteOptions {
     dry_run: Vec<String>,
     propagation: Option<String>,
     orphan: Option<bool>,
@@ -269,10 +268,10 @@ struct Source {
     resource_version: Option<String>,
 }
 
-impl Source {
-    fn of_query(query: &Query) -> Result<Self, ApiError> {
+impl RawDeleteOptions {
+    fn from_query(query: &Query) -> Result<Self, ApiError> {
         integer(query, "gracePeriodSeconds")?;
-        Ok(Source {
+        Ok(RawDeleteOptions {
             dry_run: query.all("dryRun").map(str::to_owned).collect(),
             propagation: query.get("propagationPolicy").map(str::to_owned),
             orphan: query.get("orphanDependents").map(|_| query.flag("orphanDependents")),
@@ -281,15 +280,15 @@ impl Source {
         })
     }
 
-    fn of_body(body: &Value) -> Result<Self, ApiError> {
+    fn from_body(body: &Value) -> Result<Self, ApiError> {
         let text = |path: &[&str]| body.at(path).and_then(Value::as_str).map(str::to_owned);
         if let Some(kind) = text(&["kind"]).filter(|kind| kind != "DeleteOptions") {
             let version = text(&["apiVersion"]).unwrap_or_default();
-            let message = format!("no kind {kind:?} is registered for version {version:?} as options of a delete");
+            let message = format!("no kind {kind:?} is registered for version {version:?}; expected DeleteOptions");
             return Err(ApiError::bad_request(message));
         }
         let dry_run = body.get("dryRun").and_then(Value::as_array).unwrap_or_default();
-        Ok(Source {
+        Ok(RawDeleteOptions {
             dry_run: dry_run.iter().map(|value| value.as_str().unwrap_or_default().to_owned()).collect(),
             propagation: text(&["propagationPolicy"]),
             orphan: body.get("orphanDependents").and_then(Value::as_bool),
@@ -300,11 +299,11 @@ impl Source {
 
     fn validate(self) -> Result<DeleteOptions, ApiError> {
         let mut errors = Vec::new();
-        let at_policy = Path::new("propagationPolicy");
+        let path = Path::new("propagationPolicy");
         let policy = self.propagation.as_deref();
         if let (Some(policy), Some(_)) = (policy, self.orphan) {
             let detail = "orphanDependents and deletionPropagation cannot be both set";
-            errors.push(FieldError::invalid(&at_policy, policy, detail));
+            errors.push(FieldError::invalid(&path, policy, detail));
         }
         let propagation = match policy {
             None => None,
@@ -313,20 +312,20 @@ impl Source {
             Some("Orphan") => Some(Propagation::Orphan),
             Some(other) => {
                 let supported = ["Foreground", "Background", "Orphan", "nil"];
-                errors.push(FieldError::not_supported(&at_policy, other, &supported));
+                errors.push(FieldError::not_supported(&path, other, &supported));
                 None
             }
         };
         let dry_run: Vec<&str> = self.dry_run.iter().map(String::as_str).collect();
         errors.extend(check_dry_run(&dry_run));
-        refuse("DeleteOptions", &errors)?;
-        let of_orphan = self.orphan.map(|orphan| if orphan { Propagation::Orphan } else { Propagation::Background });
+        to_result("DeleteOptions", &errors)?;
+        let from_orphan = self.orphan.map(|orphan| if orphan { Propagation::Orphan } else { Propagation::Background });
         Ok(DeleteOptions {
             dry_run: !dry_run.is_empty(),
-            propagation: propagation.or(of_orphan),
+            propagation: propagation.or(from_orphan),
             uid: self.uid.filter(|uid| !uid.is_empty()),
             resource_version: self.resource_version.filter(|version| !version.is_empty()),
-            answers_accepted: self.orphan == Some(false),
+            respond_accepted: self.orphan == Some(false),
         })
     }
 }
@@ -344,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn list_options_that_do_not_go_together_are_refused() {
+    fn rejects_conflicting_list_options() {
         const CONTINUED: &str =
             "resourceVersionMatch: Forbidden: resourceVersionMatch is forbidden when continue is provided";
         const SENT: &str = "sendInitialEvents: Forbidden: sendInitialEvents is forbidden for list";
@@ -364,8 +363,8 @@ mod tests {
     }
 
     #[test]
-    fn options_that_cannot_be_read_are_told_of_first() {
-        for (query, why) in [
+    fn parse_errors_precede_validation_errors() {
+        for (query, reason) in [
             ("limit=x", "strconv.ParseInt: parsing \"x\": invalid syntax"),
             ("limit=", "strconv.ParseInt: parsing \"\": invalid syntax"),
             ("limit=x&timeoutSeconds=99999999999999999999", "parsing \"99999999999999999999\": value out of range"),
@@ -373,22 +372,22 @@ mod tests {
             ("fieldSelector=nope", "invalid selector"),
         ] {
             let error = ListOptions::parse(&Query::parse(&format!("{query}&sendInitialEvents=true"))).expect_err(query);
-            assert!(error.code == 400 && error.message.contains(why), "{query}: {}", error.message);
+            assert!(error.code == 400 && error.message.contains(reason), "{query}: {}", error.message);
         }
     }
 
     #[test]
-    fn options_of_a_delete_come_from_the_body_if_there_is_one() {
+    fn delete_options_prefer_the_body() {
         let query = Query::parse("propagationPolicy=Orphan&dryRun=All");
-        let of_query = DeleteOptions::parse(&query, None).expect("valid");
-        assert_eq!((of_query.propagation, of_query.dry_run), (Some(Propagation::Orphan), true));
+        let from_query = DeleteOptions::parse(&query, None).expect("valid");
+        assert_eq!((from_query.propagation, from_query.dry_run), (Some(Propagation::Orphan), true));
         let body = allotment_machinery::json!({"kind": "DeleteOptions", "propagationPolicy": "Background"});
-        let of_body = DeleteOptions::parse(&query, Some(&body)).expect("valid");
-        assert_eq!((of_body.propagation, of_body.dry_run), (Some(Propagation::Background), false));
+        let from_body = DeleteOptions::parse(&query, Some(&body)).expect("valid");
+        assert_eq!((from_body.propagation, from_body.dry_run), (Some(Propagation::Background), false));
     }
 
     #[test]
-    fn options_of_a_write_are_validated() {
+    fn validates_write_options() {
         let parse = |query: &str| WriteOptions::parse(&Query::parse(query), "CreateOptions");
         assert!(parse("dryRun=All&dryRun=All").expect("valid").dry_run);
         for query in ["dryRun=all", "dryRun=", "fieldValidation=strict", "fieldManager=%07"] {

@@ -1,4 +1,4 @@
-//! What a reply shows: whole objects, tables, metadata alone; as JSON or YAML.
+//! Renders responses as full objects, Tables or PartialObjectMetadata, in JSON or YAML.
 
 use std::sync::Arc;
 
@@ -12,41 +12,41 @@ use jiff::Timestamp;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::list::ListPage;
-use super::watch::{put_whole_frame, value_frame};
-use super::{Call, Reply, store, table};
-use crate::body::{Piece, ResponseBody};
+use super::watch::{value_frame, write_stored_frame};
+use super::{Call, Output, store, table};
+use crate::body::{ResponseBody, Segment};
 use crate::negotiation::{self, Accept, Form, Media};
-use crate::registry::Row;
+use crate::registry::RegisteredResource;
 use crate::status::ApiError;
 
-/// How many bytes of objects may be made anew where the request is served: about as many as one object may have.
-/// Longer lists wait for their turn, and are made beside everything else.
-const AT_ONCE: usize = 1024 * 1024;
+/// Maximum size of a list that is re-encoded inline, roughly that of one large object. Larger lists are queued and
+/// encoded on a blocking thread.
+const MAX_INLINE_BYTES: usize = 1024 * 1024;
 
-/// A rendered reply.
+/// A rendered response.
 pub(crate) struct Rendered {
     pub(crate) code: u16,
     pub(crate) content_type: &'static str,
     pub(crate) body: ResponseBody,
 }
 
-/// Renders a reply as the client accepts it.
-pub(super) async fn render(call: &Call<'_>, reply: Reply) -> Result<Rendered, ApiError> {
+/// Renders a handler's result in the negotiated format.
+pub(super) async fn render(call: &Call<'_>, output: Output) -> Result<Rendered, ApiError> {
     let accept = call.accept;
     let content_type = accept.media.content_type();
-    let (code, body) = match reply {
-        Reply::Nothing => return Ok(Rendered { code: 204, content_type: "", body: ResponseBody::empty() }),
-        Reply::Value { code, value } => (code, encoded(&value, accept)),
-        Reply::Object { code, body } => (code, object(call, &body)?),
-        // In a box, so that other replies do not have its size.
-        Reply::List(page) if !is_short(call, &page) => (200, Box::pin(long_list(call, &page)).await?),
-        Reply::List(page) => (200, list(call, &page)?),
-        Reply::Watch(frames) => (200, ResponseBody::stream(frames)),
+    let (code, body) = match output {
+        Output::NoContent => return Ok(Rendered { code: 204, content_type: "", body: ResponseBody::empty() }),
+        Output::Value { code, value } => (code, encoded(&value, accept)),
+        Output::Object { code, body } => (code, object(call, &body)?),
+        // Box the future, so other responses do not pay for its size.
+        Output::List(page) if !is_cheap(call, &page) => (200, Box::pin(large_list(call, &page)).await?),
+        Output::List(page) => (200, list(call, &page)?),
+        Output::Watch(frames) => (200, ResponseBody::stream(frames)),
     };
     Ok(Rendered { code, content_type, body })
 }
 
-/// Any value as the client accepts it.
+/// Encodes a value in the negotiated media type.
 pub(crate) fn encoded(value: &Value, accept: Accept) -> ResponseBody {
     match accept.media {
         Media::Json if accept.pretty => ResponseBody::full(pretty(value)),
@@ -59,7 +59,7 @@ pub(crate) fn encoded(value: &Value, accept: Accept) -> ResponseBody {
     }
 }
 
-/// JSON with one member a line.
+/// Formats JSON with one field per line.
 fn pretty(value: &Value) -> String {
     let mut out = String::new();
     pretty_into(value, 0, &mut out);
@@ -85,12 +85,12 @@ fn pretty_into(value: &Value, depth: usize, out: &mut String) {
         }
         Value::Object(map) if !map.is_empty() => {
             out.push('{');
-            for (index, (key, member)) in map.iter().enumerate() {
+            for (index, (key, value)) in map.iter().enumerate() {
                 out.push_str(if index > 0 { "," } else { "" });
                 line(out, depth + 1);
                 out.push_str(&Value::from(key).to_string());
                 out.push_str(": ");
-                pretty_into(member, depth + 1, out);
+                pretty_into(value, depth + 1, out);
             }
             line(out, depth);
             out.push('}');
@@ -99,11 +99,12 @@ fn pretty_into(value: &Value, depth: usize, out: &mut String) {
     }
 }
 
-fn wrong_form(call: &Call<'_>, list: bool) -> ApiError {
-    let kind = if list { &call.row.kind.list_kind } else { &call.row.kind.kind };
-    // The package of the internal type, which has the name of the group's first part.
-    let package = call.row.kind.shown_group().split('.').next().filter(|group| !group.is_empty()).unwrap_or("core");
-    let (group, kind) = match (call.row.kind.custom, list) {
+fn form_mismatch(call: &Call<'_>, list: bool) -> ApiError {
+    let kind = if list { &call.resource.kind.list_kind } else { &call.resource.kind.kind };
+    // The Go package of the internal type is named after the group's first label.
+    let package =
+        call.resource.kind.storage_group().split('.').next().filter(|group| !group.is_empty()).unwrap_or("core");
+    let (group, kind) = match (call.resource.kind.custom, list) {
         (true, true) => ("unstructured", "UnstructuredList"),
         (true, false) => ("unstructured", "Unstructured"),
         (false, _) => (package, kind.as_str()),
@@ -117,42 +118,42 @@ fn wrong_form(call: &Call<'_>, list: bool) -> ApiError {
 }
 
 fn object(call: &Call<'_>, body: &Bytes) -> Result<ResponseBody, ApiError> {
-    let Call { row, accept, .. } = *call;
-    let body = &store::in_version(row, body)?;
+    let Call { resource, accept, .. } = *call;
+    let body = &store::convert(resource, body)?;
     match accept.form {
-        Form::Whole if accept.media == Media::Json && !accept.pretty => {
-            let mut out = type_prefix(&row.api_version(), &row.kind.kind);
+        Form::Full if accept.media == Media::Json && !accept.pretty => {
+            let mut out = type_prefix(&resource.api_version(), &resource.kind.kind);
             out.reserve_exact(body.len());
             out.extend_from_slice(&body[1..]);
             out.push(b'\n');
             Ok(ResponseBody::full(out))
         }
-        Form::Whole => Ok(encoded(&whole(row, body)?, accept)),
-        Form::Partial { list: true } => Err(wrong_form(call, false)),
-        Form::Partial { list: false } => Ok(encoded(&partial_of(body, accept.meta_version)?, accept)),
+        Form::Full => Ok(encoded(&full_object(resource, body)?, accept)),
+        Form::Partial { list: true } => Err(form_mismatch(call, false)),
+        Form::Partial { list: false } => Ok(encoded(&partial_from_stored(body, accept.meta_version)?, accept)),
         Form::Table => {
-            let shape = Shape::of(call)?;
-            let object = whole_map(row, body)?;
+            let renderer = Renderer::for_table(call)?;
+            let object = full_object_map(resource, body)?;
             let metadata = row_metadata(&object);
-            let rows = vec![shape.table_row(row, &object)];
-            Ok(encoded(&table::table(accept.meta_version, metadata, Some(table::columns(row)), rows), accept))
+            let rows = vec![renderer.table_row(resource, &object)];
+            Ok(encoded(&table::table(accept.meta_version, metadata, Some(table::columns(resource)), rows), accept))
         }
     }
 }
 
-/// Whether a list is made in no time: as it is stored, or of few bytes.
-fn is_short(call: &Call<'_>, page: &ListPage) -> bool {
-    let Call { row, accept, .. } = *call;
-    let as_stored = accept.form == Form::Whole && accept.media == Media::Json && !accept.pretty;
-    (as_stored && !store::needs_work(row))
-        || page.entries.iter().map(|entry| entry.body_len()).sum::<usize>() <= AT_ONCE
+/// Returns whether a list is cheap to render: it is small or needs no re-encoding.
+fn is_cheap(call: &Call<'_>, page: &ListPage) -> bool {
+    let Call { resource, accept, .. } = *call;
+    let as_stored = accept.form == Form::Full && accept.media == Media::Json && !accept.pretty;
+    (as_stored && !store::needs_conversion(resource))
+        || page.entries.iter().map(|entry| entry.body_len()).sum::<usize>() <= MAX_INLINE_BYTES
 }
 
-/// A list that takes long to make. Few are made at once, those of each tenant and user in turn, and each on a thread
-/// that serves nobody else meanwhile.
-async fn long_list(call: &Call<'_>, page: &ListPage) -> Result<ResponseBody, ApiError> {
+/// Renders an expensive list without blocking the async workers. Concurrency is limited, with fair queuing by tenant
+/// and user.
+async fn large_list(call: &Call<'_>, page: &ListPage) -> Result<ResponseBody, ApiError> {
     let cx = call.cx;
-    let _turn = cx.server.long_replies().take(&cx.tenant.tenant, &cx.user.name).await?;
+    let _seat = cx.server.large_list_seats().acquire(&cx.tenant.tenant, &cx.user.name).await?;
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(|| list(call, page)),
         _ => list(call, page),
@@ -160,78 +161,79 @@ async fn long_list(call: &Call<'_>, page: &ListPage) -> Result<ResponseBody, Api
 }
 
 fn list(call: &Call<'_>, page: &ListPage) -> Result<ResponseBody, ApiError> {
-    let Call { row, accept, .. } = *call;
-    let metadata = list_metadata(row, accept, page);
-    let bodies = page.entries.iter().map(|entry| store::in_version(row, &entry.body()));
+    let Call { resource, accept, .. } = *call;
+    let metadata = list_metadata(resource, accept, page);
+    let bodies = page.entries.iter().map(|entry| store::convert(resource, &entry.body()));
     match accept.form {
-        Form::Whole if accept.media == Media::Json && !accept.pretty => {
-            // Behind the brace of items of custom kinds goes their type.
-            let from = usize::from(row.kind.custom);
-            let items = page.entries.iter().map(|entry| store::entry_in_version(call.cx, row, entry));
-            let items: Vec<Piece> = items.map(|entry| Ok(Piece::of(&entry?, from))).collect::<Result<_, ApiError>>()?;
-            Ok(ResponseBody::pieces(list_pieces(row, &metadata, items)))
+        Form::Full if accept.media == Media::Json && !accept.pretty => {
+            // Skip the opening brace of custom resources, so `apiVersion` and `kind` can be prepended.
+            let from = usize::from(resource.kind.custom);
+            let items = page.entries.iter().map(|entry| store::convert_entry(call.cx, resource, entry));
+            let items: Vec<Segment> =
+                items.map(|entry| Ok(Segment::from_entry(&entry?, from))).collect::<Result<_, ApiError>>()?;
+            Ok(ResponseBody::segments(list_segments(resource, &metadata, items)))
         }
-        Form::Whole => {
-            let items: Result<Vec<Value>, ApiError> = bodies.map(|body| item(row, &body?)).collect();
-            let (kind, version) = (row.kind.list_kind.as_str(), row.api_version());
+        Form::Full => {
+            let items: Result<Vec<Value>, ApiError> = bodies.map(|body| item(resource, &body?)).collect();
+            let (kind, version) = (resource.kind.list_kind.as_str(), resource.api_version());
             Ok(encoded(&json!({"apiVersion": version, "kind": kind, "metadata": metadata, "items": (items?)}), accept))
         }
-        Form::Partial { list: false } => Err(wrong_form(call, true)),
+        Form::Partial { list: false } => Err(form_mismatch(call, true)),
         Form::Partial { list: true } => {
-            let items = bodies.map(|body| partial_of(&body?, accept.meta_version));
+            let items = bodies.map(|body| partial_from_stored(&body?, accept.meta_version));
             let version = format!("meta.k8s.io/{}", accept.meta_version);
             let mut list = json!({"kind": "PartialObjectMetadataList", "apiVersion": version, "metadata": metadata});
             if page.entries.is_empty() {
-                // As Kubernetes has it: no items are null here, while whole lists have an empty one.
+                // kube-apiserver returns null here, although a full list has an empty array.
                 list.as_object_mut().map(|list| list.insert("items", Value::Null));
                 return Ok(encoded(&list, accept));
             }
-            made_anew(list, "items", items, accept)
+            encode_list(list, "items", items, accept)
         }
         Form::Table => {
-            let shape = Shape::of(call)?;
-            let rows = bodies.map(|body| Ok(shape.table_row(row, &whole_map(row, &body?)?)));
-            let mut table = table::table(accept.meta_version, metadata, Some(table::columns(row)), Vec::new());
+            let renderer = Renderer::for_table(call)?;
+            let rows = bodies.map(|body| Ok(renderer.table_row(resource, &full_object_map(resource, &body?)?)));
+            let mut table = table::table(accept.meta_version, metadata, Some(table::columns(resource)), Vec::new());
             if page.entries.is_empty() {
-                if table::is_plain(row) {
+                if table::has_default_columns(resource) {
                     table.as_object_mut().map(|table| table.insert("rows", Value::Null));
                 }
                 return Ok(encoded(&table, accept));
             }
-            made_anew(table, "rows", rows, accept)
+            encode_list(table, "rows", rows, accept)
         }
     }
 }
 
-/// `list` with `items` as its `member`. As compact JSON each is written as soon as it is made, so that neither all
-/// values have to be there at once nor all texts be written at one go.
-fn made_anew(
+/// Encodes `list` with `items` in its `field`. For compact JSON, each item is encoded as it is produced, which avoids
+/// holding all parsed values or one large buffer.
+fn encode_list(
     mut list: Value,
-    member: &'static str,
+    field: &'static str,
     items: impl Iterator<Item = Result<Value, ApiError>>,
     accept: Accept,
 ) -> Result<ResponseBody, ApiError> {
     if accept.media != Media::Json || accept.pretty {
         let items: Vec<Value> = items.collect::<Result<_, _>>()?;
-        list.as_object_mut().map(|list| list.insert(member, items));
+        list.as_object_mut().map(|list| list.insert(field, items));
         return Ok(encoded(&list, accept));
     }
     let items: Vec<Bytes> = items.map(|item| Ok(Bytes::from(item?.to_vec()))).collect::<Result<_, ApiError>>()?;
-    list.as_object_mut().map(|list| list.remove(member));
+    list.as_object_mut().map(|list| list.remove(field));
     let mut head = list.to_vec();
     head.truncate(head.len() - 1);
-    head.extend_from_slice(format!(",\"{member}\":[").as_bytes());
+    head.extend_from_slice(format!(",\"{field}\":[").as_bytes());
     let comma = Bytes::from_static(b",");
     let items = items.into_iter().enumerate();
     let items = items.flat_map(|(index, item)| [if index > 0 { comma.clone() } else { Bytes::new() }, item]);
-    Ok(ResponseBody::pieces([Bytes::from(head)].into_iter().chain(items).chain([Bytes::from_static(b"]}\n")])))
+    Ok(ResponseBody::segments([Bytes::from(head)].into_iter().chain(items).chain([Bytes::from_static(b"]}\n")])))
 }
 
-fn list_metadata(row: &Row, accept: Accept, page: &ListPage) -> Value {
+fn list_metadata(resource: &RegisteredResource, accept: Accept, page: &ListPage) -> Value {
     let mut metadata = Map::new();
     metadata.insert("resourceVersion", page.revision.to_string());
-    // Lists of custom kinds always have the member, as in Kubernetes, but not as tables.
-    if (row.kind.custom && accept.form == Form::Whole) || !page.continue_token.is_empty() {
+    // As in Kubernetes, lists of custom resources always include `continue`, except as Tables.
+    if (resource.kind.custom && accept.form == Form::Full) || !page.continue_token.is_empty() {
         metadata.insert("continue", page.continue_token.as_str());
     }
     if let Some(remaining) = page.remaining.and_then(|count| i64::try_from(count).ok()) {
@@ -240,51 +242,52 @@ fn list_metadata(row: &Row, accept: Accept, page: &ListPage) -> Value {
     Value::Object(metadata)
 }
 
-/// The bytes of a list: what stands before the items, the items as they are stored, those of custom kinds without their
-/// brace, and the end.
-fn list_pieces(row: &Row, metadata: &Value, items: Vec<Piece>) -> Vec<Piece> {
-    let item_prefix = row.kind.custom.then(|| Bytes::from(type_prefix(&row.api_version(), &row.kind.kind)));
-    let mut head = type_prefix(&row.api_version(), &row.kind.list_kind);
+/// Assembles a list from its header, the stored items and its trailer. Items of custom resources must come without
+/// their opening brace.
+fn list_segments(resource: &RegisteredResource, metadata: &Value, items: Vec<Segment>) -> Vec<Segment> {
+    let item_prefix =
+        resource.kind.custom.then(|| Bytes::from(type_prefix(&resource.api_version(), &resource.kind.kind)));
+    let mut head = type_prefix(&resource.api_version(), &resource.kind.list_kind);
     head.extend_from_slice(b"\"metadata\":");
     head.extend_from_slice(&metadata.to_vec());
     head.extend_from_slice(b",\"items\":[");
-    let mut pieces = Vec::with_capacity(items.len() * 3 + 2);
-    pieces.push(Bytes::from(head).into());
+    let mut segments = Vec::with_capacity(items.len() * 3 + 2);
+    segments.push(Bytes::from(head).into());
     for (index, item) in items.into_iter().enumerate() {
         if index > 0 {
-            pieces.push(Bytes::from_static(b",").into());
+            segments.push(Bytes::from_static(b",").into());
         }
-        pieces.extend(item_prefix.clone().map(Piece::from));
-        pieces.push(item);
+        segments.extend(item_prefix.clone().map(Segment::from));
+        segments.push(item);
     }
-    pieces.push(Bytes::from_static(b"]}\n").into());
-    pieces
+    segments.push(Bytes::from_static(b"]}\n").into());
+    segments
 }
 
-fn parsed(body: &[u8]) -> Result<Map, ApiError> {
+fn parse_stored(body: &[u8]) -> Result<Map, ApiError> {
     match json::parse(body) {
         Ok(Value::Object(map)) => Ok(map),
-        _ => Err(ApiError::internal("a stored object cannot be read")),
+        _ => Err(ApiError::internal("failed to decode a stored object")),
     }
 }
 
-fn whole_map(row: &Row, body: &[u8]) -> Result<Map, ApiError> {
-    let mut object = parsed(body)?;
-    object.insert("apiVersion", row.api_version());
-    object.insert("kind", row.kind.kind.as_str());
+fn full_object_map(resource: &RegisteredResource, body: &[u8]) -> Result<Map, ApiError> {
+    let mut object = parse_stored(body)?;
+    object.insert("apiVersion", resource.api_version());
+    object.insert("kind", resource.kind.kind.as_str());
     Ok(object)
 }
 
-fn whole(row: &Row, body: &[u8]) -> Result<Value, ApiError> {
-    whole_map(row, body).map(Value::Object)
+fn full_object(resource: &RegisteredResource, body: &[u8]) -> Result<Value, ApiError> {
+    full_object_map(resource, body).map(Value::Object)
 }
 
-/// An item of a list; those of built-in kinds do not repeat their type.
-fn item(row: &Row, body: &[u8]) -> Result<Value, ApiError> {
-    if row.kind.custom { whole(row, body) } else { parsed(body).map(Value::Object) }
+/// Decodes a list item. Items of built-in kinds omit `apiVersion` and `kind`.
+fn item(resource: &RegisteredResource, body: &[u8]) -> Result<Value, ApiError> {
+    if resource.kind.custom { full_object(resource, body) } else { parse_stored(body).map(Value::Object) }
 }
 
-/// The metadata of a table of one object: its version, unless it has none, as after a dry run.
+/// Returns the metadata of a single-object Table. A dry-run result may have no resourceVersion.
 fn row_metadata(object: &Map) -> Value {
     match metadata_str(object, "resourceVersion") {
         Some(version) => json!({ "resourceVersion": version }),
@@ -292,24 +295,24 @@ fn row_metadata(object: &Map) -> Value {
     }
 }
 
-/// The metadata of a stored object; nothing else of it is read, which may be a hundred times as much.
-fn partial_of(body: &[u8], version: &str) -> Result<Value, ApiError> {
+/// Builds a PartialObjectMetadata. Parses only the metadata, since the rest can be a hundred times larger.
+fn partial_from_stored(body: &[u8], version: &str) -> Result<Value, ApiError> {
     match stored_metadata(body).and_then(|text| json::parse(text).ok()) {
-        Some(metadata) => Ok(partial_with(metadata, version)),
-        None => Ok(partial(&parsed(body)?, version)),
+        Some(metadata) => Ok(partial_from_metadata(metadata, version)),
+        None => Ok(partial(&parse_stored(body)?, version)),
     }
 }
 
 fn partial(object: &Map, version: &str) -> Value {
-    partial_with(object.get("metadata").cloned().unwrap_or_else(|| Value::Object(Map::new())), version)
+    partial_from_metadata(object.get("metadata").cloned().unwrap_or_else(|| Value::Object(Map::new())), version)
 }
 
-fn partial_with(metadata: Value, version: &str) -> Value {
+fn partial_from_metadata(metadata: Value, version: &str) -> Value {
     let version = format!("meta.k8s.io/{version}");
     json!({"kind": "PartialObjectMetadata", "apiVersion": version, "metadata": metadata})
 }
 
-/// What rows of a table show of their objects (`includeObject`).
+/// The `includeObject` option of a Table request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum IncludeObject {
     None,
@@ -317,18 +320,18 @@ enum IncludeObject {
     Object,
 }
 
-/// The shape of the events of a watch and of the rows of a table.
-pub(super) struct Shape {
+/// A renderer for watch events and Table rows.
+pub(super) struct Renderer {
     accept: Accept,
     include: IncludeObject,
     clock: Arc<dyn allotment_machinery::seams::Clock>,
-    /// Whether the columns of the table have been told; later events leave them out.
-    told_columns: bool,
+    /// Whether the column definitions have been sent. Later events omit them.
+    sent_columns: bool,
 }
 
-impl Shape {
-    fn of(call: &Call<'_>) -> Result<Self, ApiError> {
-        let shape = Shape::whole(call);
+impl Renderer {
+    fn for_table(call: &Call<'_>) -> Result<Self, ApiError> {
+        let renderer = Renderer::new(call);
         let include = match call.query.text("includeObject") {
             "" | "Metadata" => IncludeObject::Metadata,
             "None" => IncludeObject::None,
@@ -342,98 +345,99 @@ impl Shape {
                 return Err(ApiError::bad_request(message));
             }
         };
-        Ok(Shape { include, ..shape })
+        Ok(Renderer { include, ..renderer })
     }
 
-    fn whole(call: &Call<'_>) -> Self {
+    fn new(call: &Call<'_>) -> Self {
         let clock = Arc::clone(call.cx.server.clock());
-        Shape { accept: call.accept, include: IncludeObject::Metadata, clock, told_columns: false }
+        Renderer { accept: call.accept, include: IncludeObject::Metadata, clock, sent_columns: false }
     }
 
-    /// The shape of the events of a watch, which come in a form that can be streamed.
-    pub(super) fn of_watch(call: &Call<'_>) -> Result<Self, ApiError> {
-        let shape = match call.accept.form {
-            Form::Table => Shape::of(call)?,
-            _ => Shape::whole(call),
+    /// Creates the renderer for a watch. Fails if the media type cannot be streamed.
+    pub(super) fn for_watch(call: &Call<'_>) -> Result<Self, ApiError> {
+        let renderer = match call.accept.form {
+            Form::Table => Renderer::for_table(call)?,
+            _ => Renderer::new(call),
         };
         negotiation::check_streams(call.accept)?;
-        Ok(shape)
+        Ok(renderer)
     }
 
-    /// Whether no event can be shown, since none is a list. Such a watch is taken, and ends with the first.
-    pub(super) fn shows_no_events(&self) -> bool {
+    /// Returns whether the client requested a list type, which no event can have. Such a watch is accepted and ends at
+    /// its first event.
+    pub(super) fn cannot_render_events(&self) -> bool {
         self.accept.form == Form::Partial { list: true }
     }
 
-    /// Whether events show objects just as they are stored.
-    pub(super) fn is_as_stored(&self, row: &Row) -> bool {
-        self.accept.form == Form::Whole && !store::needs_work(row)
+    /// Returns whether events can use the stored bytes unchanged.
+    pub(super) fn is_as_stored(&self, resource: &RegisteredResource) -> bool {
+        self.accept.form == Form::Full && !store::needs_conversion(resource)
     }
 
-    /// The frame of an event.
-    pub(super) fn event(&mut self, row: &Row, kind: &str, body: &Bytes) -> Bytes {
-        // A stored object that cannot be read was refused when it was written; an empty frame ends nothing.
-        self.try_event(row, kind, body).unwrap_or_else(|error| value_frame("ERROR", &error.to_value()))
+    /// Encodes a watch event.
+    pub(super) fn event(&mut self, resource: &RegisteredResource, kind: &str, body: &Bytes) -> Bytes {
+        // Stored objects were validated on write, so this should not fail. If it does, send an ERROR event.
+        self.try_event(resource, kind, body).unwrap_or_else(|error| value_frame("ERROR", &error.to_value()))
     }
 
-    fn try_event(&mut self, row: &Row, kind: &str, body: &Bytes) -> Result<Bytes, ApiError> {
-        let body = store::in_version(row, body)?;
+    fn try_event(&mut self, resource: &RegisteredResource, kind: &str, body: &Bytes) -> Result<Bytes, ApiError> {
+        let body = store::convert(resource, body)?;
         Ok(match self.accept.form {
-            Form::Whole => {
+            Form::Full => {
                 let mut out = Vec::new();
-                put_whole_frame(&type_prefix(&row.api_version(), &row.kind.kind), kind, &body, &mut out);
+                write_stored_frame(&type_prefix(&resource.api_version(), &resource.kind.kind), kind, &body, &mut out);
                 Bytes::from(out)
             }
-            Form::Partial { .. } => value_frame(kind, &partial_of(&body, self.accept.meta_version)?),
+            Form::Partial { .. } => value_frame(kind, &partial_from_stored(&body, self.accept.meta_version)?),
             Form::Table => {
-                let object = whole_map(row, &body)?;
-                value_frame(kind, &self.event_table(row, &object))
+                let object = full_object_map(resource, &body)?;
+                value_frame(kind, &self.event_table(resource, &object))
             }
         })
     }
 
-    fn event_table(&mut self, row: &Row, object: &Map) -> Value {
-        let columns = (!std::mem::replace(&mut self.told_columns, true)).then(|| table::columns(row));
-        let rows = vec![self.table_row(row, object)];
+    fn event_table(&mut self, resource: &RegisteredResource, object: &Map) -> Value {
+        let columns = (!std::mem::replace(&mut self.sent_columns, true)).then(|| table::columns(resource));
+        let rows = vec![self.table_row(resource, object)];
         table::table(self.accept.meta_version, row_metadata(object), columns, rows)
     }
 
-    /// The frame that tells how far the watch has come.
-    pub(super) fn bookmark(&mut self, row: &Row, revision: Revision, ends_initial: bool) -> Bytes {
+    /// Encodes a BOOKMARK event.
+    pub(super) fn bookmark(&mut self, resource: &RegisteredResource, revision: Revision, ends_initial: bool) -> Bytes {
         let mut metadata = Map::new();
         metadata.insert("resourceVersion", revision.to_string());
         if ends_initial {
             metadata.insert("annotations", json!({"k8s.io/initial-events-end": "true"}));
         }
         let mut object = Map::new();
-        if !row.kind.custom {
-            // It is an object of which nothing else is set: members that are never left out are there. A table
-            // knows of nothing that could not be read.
-            let _ = row.version().schema.decode(&mut object);
+        if !resource.kind.custom {
+            // Build the type's zero value, including fields that are never omitted. Decoding an empty object cannot
+            // fail.
+            let _ = resource.version().schema.decode(&mut object);
         }
-        object.insert("apiVersion", row.api_version());
-        object.insert("kind", row.kind.kind.as_str());
+        object.insert("apiVersion", resource.api_version());
+        object.insert("kind", resource.kind.kind.as_str());
         object.insert("metadata", metadata);
-        row.kind.strategy.fill_bookmark(&mut object);
+        resource.kind.strategy.fill_bookmark(&mut object);
         let value = match self.accept.form {
-            Form::Whole => Value::Object(object),
+            Form::Full => Value::Object(object),
             Form::Partial { .. } => partial(&object, self.accept.meta_version),
-            Form::Table => self.event_table(row, &object),
+            Form::Table => self.event_table(resource, &object),
         };
         value_frame("BOOKMARK", &value)
     }
 
-    /// The row of an object.
-    pub(super) fn table_row(&self, row: &Row, object: &Map) -> Value {
+    /// Builds the Table row of an object.
+    pub(super) fn table_row(&self, resource: &RegisteredResource, object: &Map) -> Value {
         let now: Timestamp = self.clock.now();
         let mut table_row = Map::new();
-        table_row.insert("cells", table::cells(row, object, now));
-        let shown = match self.include {
+        table_row.insert("cells", table::cells(resource, object, now));
+        let included = match self.include {
             IncludeObject::None => Value::Null,
             IncludeObject::Metadata => partial(object, self.accept.meta_version),
             IncludeObject::Object => Value::Object(object.clone()),
         };
-        table_row.insert("object", shown);
+        table_row.insert("object", included);
         Value::Object(table_row)
     }
 }

@@ -1,4 +1,4 @@
-//! `/scale`: the desired and the present number of something, whatever it is.
+//! The `scale` subresource, for built-in kinds and custom resources.
 
 use allotment_machinery::apply::{
     FieldSet, Managers, PathElement, ReplicasPaths, SCALE_VERSION, TypeRef, Versions, set_managers,
@@ -10,20 +10,22 @@ use allotment_machinery::jsonpath::JsonPath;
 use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_machinery::schema::NamedSchema;
 
-use super::apply::{Configuration, refused};
+use super::apply::{Configuration, apply_error};
 use super::get::check_revision;
 use super::options::WriteOptions;
-use super::store::{self, about};
-use super::update::{ATTEMPTS, Revision, check_uid, replace_owned};
-use super::{Call, Reply, decode, managed_fields, metadata, patch};
+use super::store::{self, subject};
+use super::update::{MAX_ATTEMPTS, RevisionSource, check_uid, replace_tracked};
+use super::{Call, Output, decode, managed_fields, metadata, patch};
 use crate::builtin;
 use crate::negotiation::BodyMedia;
-use crate::registry::{Row, Scale};
+use crate::registry::{RegisteredResource, Scale};
 use crate::status::ApiError;
 
-/// Answers a request on `/scale`.
-pub(super) async fn scale(call: &Call<'_>) -> Result<Reply, ApiError> {
-    let Some(scale) = call.row.version().subresources.scale.clone() else { return Err(ApiError::unknown_resource()) };
+/// Handles a request on `/scale`.
+pub(super) async fn scale(call: &Call<'_>) -> Result<Output, ApiError> {
+    let Some(scale) = call.resource.version().subresources.scale.clone() else {
+        return Err(ApiError::unknown_resource());
+    };
     match call.cx.info.verb {
         "get" => get(call, &scale).await,
         "update" | "patch" => set(call, &scale).await,
@@ -31,17 +33,17 @@ pub(super) async fn scale(call: &Call<'_>) -> Result<Reply, ApiError> {
     }
 }
 
-async fn get(call: &Call<'_>, scale: &Scale) -> Result<Reply, ApiError> {
+async fn get(call: &Call<'_>, scale: &Scale) -> Result<Output, ApiError> {
     check_revision(call).await?;
-    let key = store::named(call)?;
-    let entry = store::get(call.cx, call.row, &key).await?;
-    let object = store::object_of(call.row, &entry.body())?;
+    let key = store::request_key(call)?;
+    let entry = store::get(call.cx, call.resource, &key).await?;
+    let object = store::decode(call.resource, &entry.body())?;
     check_present(scale, &object)?;
-    Ok(Reply::Value { code: 200, value: scale_of(scale, &object) })
+    Ok(Output::Value { code: 200, value: scale_of(scale, &object) })
 }
 
-async fn set(call: &Call<'_>, scale: &Scale) -> Result<Reply, ApiError> {
-    let Call { cx, row, .. } = call;
+async fn set(call: &Call<'_>, scale: &Scale) -> Result<Output, ApiError> {
+    let Call { cx, resource, .. } = call;
     let applies = cx.info.verb == "patch" && patch::is_apply(call);
     let (options, force) = match cx.info.verb {
         "patch" if applies => WriteOptions::parse_apply(call.query)?,
@@ -49,60 +51,58 @@ async fn set(call: &Call<'_>, scale: &Scale) -> Result<Reply, ApiError> {
         _ => (WriteOptions::parse(call.query, "UpdateOptions")?, false),
     };
     let sent = match cx.info.verb {
-        "update" => Some(wanted(call, parsed(call, call.body_media()?)?)?),
+        "update" => Some(decode_scale(call, parse_body(call, call.body_media()?)?)?),
         _ => None,
     };
-    let key = store::named(call)?;
+    let key = store::request_key(call)?;
     let mut change = sent.map(Change::Update);
-    let mut attempts = 0..ATTEMPTS;
+    let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
-        let current = store::get(cx, row, &key).await?;
-        // What is to be applied is read once it is known that there is something to apply it to.
+        let current = store::get(cx, resource, &key).await?;
+        // Decode the apply configuration only after the object is known to exist.
         let change = match &change {
             Some(change) => change,
             None if applies => change.insert(Change::Apply(configuration(call, options)?, force)),
             None => change.insert(Change::Patch),
         };
-        let old = store::object_of(row, &current.body())?;
-        let object = scaled(call, scale, &old, change)?;
-        check_uid(row, &object, &current, options.dry_run)?;
-        match replace_owned(cx, row, current, old, object, options, Revision::Patched).await {
+        let old = store::decode(resource, &current.body())?;
+        let object = apply_change(call, scale, &old, change)?;
+        check_uid(resource, &object, &current, options.dry_run)?;
+        match replace_tracked(cx, resource, current, old, object, options, RevisionSource::Patched).await {
             Ok(body) => {
-                let value = scale_of(scale, &store::object_of(row, &body)?);
-                return Ok(Reply::Value { code: 200, value });
+                let value = scale_of(scale, &store::decode(resource, &body)?);
+                return Ok(Output::Value { code: 200, value });
             }
-            Err(raced) => raced.again(&mut attempts)?,
+            Err(failure) => failure.retry(&mut attempts)?,
         }
     }
-    Err(ApiError::conflict(about(row, &key.name), "the object keeps changing; please try again"))
+    Err(ApiError::conflict(subject(resource, &key.name), "the object keeps changing; please try again"))
 }
 
-/// The body of an apply to a scale.
+/// Decodes the body of an apply to `/scale`.
 fn configuration(call: &Call<'_>, options: WriteOptions) -> Result<Configuration, ApiError> {
     let mut config = Configuration::read(call, options.field_validation)?;
     config.check_kind(SCALE_VERSION, "Scale")?;
-    config.check_unmanaged()?;
+    config.reject_managed_fields()?;
     Ok(config)
 }
 
 /// A request to change a scale.
 enum Change {
-    /// To what it says.
-    Update(Wanted),
-    /// To what its patch makes of the scale.
+    Update(DesiredScale),
     Patch,
-    /// To what it says of the scale, by force or not.
+    /// The configuration and the value of `force`.
     Apply(Configuration, bool),
 }
 
-/// What the request makes of an object: another number, and perhaps another owner of it.
-fn scaled(call: &Call<'_>, scale: &Scale, old: &Map, change: &Change) -> Result<Map, ApiError> {
-    let Call { cx, row, .. } = call;
+/// Returns the parent object with the new replica count and updated managedFields.
+fn apply_change(call: &Call<'_>, scale: &Scale, old: &Map, change: &Change) -> Result<Map, ApiError> {
+    let Call { cx, resource, .. } = call;
     let mut object = old.clone();
     let entries = managed_fields::take_entries(&mut object);
     let managers = Managers::decode(entries.as_ref()).unwrap_or_default();
-    let paths = replicas_paths(row);
-    let of_scale = paths.to_scale(&managers);
+    let paths = replicas_paths(resource);
+    let scale_managers = paths.to_scale(&managers);
     let mut live = scale_of(scale, &object);
     if let Some(spec) = live.get_mut("spec").and_then(Value::as_object_mut)
         && check_present(scale, &object).is_err()
@@ -112,59 +112,60 @@ fn scaled(call: &Call<'_>, scale: &Scale, old: &Map, change: &Change) -> Result<
     let live = live.as_object().cloned().unwrap_or_default();
     let (versions, now) = (ScaleVersions(builtin::scale_schema()), managed_fields::now(cx));
     let writer = managed_fields::writer(cx, &versions, SCALE_VERSION, &now);
-    let (wanted, of_scale) = match change {
+    let (desired, scale_managers) = match change {
         Change::Apply(config, force) => {
-            let done = writer.apply(&live, &empty_scale(), &config.object, of_scale, *force).map_err(refused)?;
-            config.complain(call)?;
-            (wanted(call, Value::Object(done.object))?, done.managers)
+            let applied =
+                writer.apply(&live, &empty_scale(), &config.object, scale_managers, *force).map_err(apply_error)?;
+            config.report_strict_errors(call)?;
+            (decode_scale(call, Value::Object(applied.object))?, applied.managers)
         }
         Change::Update(_) | Change::Patch => {
-            let wanted = match change {
-                Change::Update(wanted) => wanted.clone(),
-                _ => wanted(call, patched(call, scale, &object)?)?,
+            let desired = match change {
+                Change::Update(desired) => desired.clone(),
+                _ => decode_scale(call, patched(call, scale, &object)?)?,
             };
             let mut new = live.clone();
             if let Some(spec) = new.object_mut("spec") {
-                match wanted.replicas {
+                match desired.replicas {
                     0 => spec.remove("replicas"),
                     count => spec.insert("replicas", count),
                 };
             }
-            // Where they cannot be compared, what is known of owners would be wrong from now on.
-            let managers = writer.update(&live, &new, of_scale).unwrap_or_default();
-            (wanted, managers)
+            // If the objects cannot be compared, drop the managers rather than keep wrong ones.
+            let managers = writer.update(&live, &new, scale_managers).unwrap_or_default();
+            (desired, managers)
         }
     };
-    check_replicas(call, &wanted)?;
-    set_replicas(scale, &mut object, &wanted)?;
-    // What has just come to contain the number has defaults, which nobody owns.
-    row.version().schema.default(&mut object);
-    set_managers(&mut object, &paths.to_object(&managers, of_scale, &row.api_version()));
+    check_replicas(call, &desired)?;
+    set_replicas(scale, &mut object, &desired)?;
+    // Newly created parent fields may have defaults, which no manager owns.
+    resource.version().schema.default(&mut object);
+    set_managers(&mut object, &paths.to_object(&managers, scale_managers, &resource.api_version()));
     Ok(object)
 }
 
-/// The number in the scale of an object that has none (the smallest `int32`), so that any is a change.
+/// The sentinel for an unset replica count (the minimum `int32`), so that any value is a change.
 const NO_REPLICAS: i64 = -2_147_483_648;
 
-/// A scale of which nothing is said.
+/// Returns the zero value of a Scale.
 fn empty_scale() -> Map {
     let empty = json!({"kind": "Scale", "apiVersion": SCALE_VERSION, "spec": {}, "status": {"replicas": 0}});
     empty.as_object().cloned().unwrap_or_default()
 }
 
-/// Where the versions of the kind keep the number.
-fn replicas_paths(row: &Row) -> ReplicasPaths {
+/// Returns the path of the replica count in each version of the kind.
+fn replicas_paths(resource: &RegisteredResource) -> ReplicasPaths {
     let mut paths = ReplicasPaths::default();
-    for version in &row.kind.versions {
+    for version in &resource.kind.versions {
         let scale = version.subresources.scale.as_ref();
         let steps =
             scale.map(|scale| scale.spec_replicas.trim_start_matches('.').split('.').map(PathElement::field).collect());
-        paths.add(&version.api_version(&row.kind.group), steps);
+        paths.add(&version.api_version(&resource.kind.group), steps);
     }
     paths
 }
 
-/// Scales have one version.
+/// The field manager's view of Scale, which has one version.
 struct ScaleVersions(NamedSchema);
 
 impl Versions for ScaleVersions {
@@ -173,7 +174,7 @@ impl Versions for ScaleVersions {
     }
 
     fn convert(&self, _object: &Map, from: &str, to: &str) -> Result<Map, String> {
-        Err(format!("scales of {from} are not to be had as {to}"))
+        Err(format!("cannot convert a Scale from {from} to {to}"))
     }
 
     fn reset_fields(&self, _api_version: &str) -> Option<&FieldSet> {
@@ -181,11 +182,11 @@ impl Versions for ScaleVersions {
     }
 }
 
-/// A custom object that has no number yet has no scale that could be shown.
+/// Fails if the object has no replica count, which is possible for custom resources.
 fn check_present(scale: &Scale, object: &Map) -> Result<(), ApiError> {
     let path = &scale.spec_replicas;
-    let whole = Value::Object(object.clone());
-    let found = path.parse::<JsonPath>().is_ok_and(|path| path.first(&whole).is_some());
+    let root = Value::Object(object.clone());
+    let found = path.parse::<JsonPath>().is_ok_and(|path| path.first(&root).is_some());
     if found { Ok(()) } else { Err(ApiError::internal(format!("the spec replicas field {path:?} does not exist"))) }
 }
 
@@ -195,33 +196,33 @@ fn number_at(path: &str, object: &Value) -> i64 {
     found.first().and_then(|value| value.as_i64()).unwrap_or_default()
 }
 
-/// The `Scale` of an object.
+/// Builds the Scale of an object.
 fn scale_of(scale: &Scale, object: &Map) -> Value {
     let metadata = object.get("metadata").and_then(Value::as_object);
-    let mut of = Map::new();
+    let mut scale_metadata = Map::new();
     for field in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
         if let Some(value) = metadata.and_then(|metadata| metadata.get(field)) {
-            of.insert(field, value.clone());
+            scale_metadata.insert(field, value.clone());
         }
     }
-    let whole = Value::Object(object.clone());
+    let root = Value::Object(object.clone());
     let mut spec = Map::new();
-    let replicas = number_at(&scale.spec_replicas, &whole);
+    let replicas = number_at(&scale.spec_replicas, &root);
     if replicas != 0 {
         spec.insert("replicas", replicas);
     }
     let mut status = Map::new();
-    status.insert("replicas", number_at(&scale.status_replicas, &whole));
+    status.insert("replicas", number_at(&scale.status_replicas, &root));
     let selector = scale.label_selector.as_deref().and_then(|path| path.parse::<JsonPath>().ok());
-    let selector = selector.as_ref().and_then(|path| path.find(&whole).first().and_then(|value| selector_text(value)));
+    let selector = selector.as_ref().and_then(|path| path.find(&root).first().and_then(|value| selector_text(value)));
     if let Some(text) = selector.filter(|text| !text.is_empty()) {
         status.insert("selector", text);
     }
-    json!({"kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": of, "spec": spec, "status": status})
+    json!({"kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": scale_metadata, "spec": spec, "status": status})
 }
 
-/// A selector as text, be it that already (custom kinds), labels (ReplicationControllers) or a `LabelSelector` (other
-/// workloads).
+/// Formats a selector that is a string (custom resources), a label map (ReplicationControllers) or a `LabelSelector`
+/// (other workloads).
 fn selector_text(value: &Value) -> Option<String> {
     let is_labels = |map: &Map| map.iter().all(|(_, value)| value.as_str().is_some());
     match value {
@@ -233,23 +234,23 @@ fn selector_text(value: &Value) -> Option<String> {
     }
 }
 
-/// What the request asks for: the number, and the object that it expects.
+/// The requested replica count and its preconditions.
 #[derive(Clone)]
-struct Wanted {
+struct DesiredScale {
     replicas: i64,
     resource_version: Option<String>,
     uid: Option<String>,
 }
 
-/// The body of an update or a patch.
-fn parsed(call: &Call<'_>, media: BodyMedia) -> Result<Value, ApiError> {
-    let body = decode::parse(media, &call.body, call.row);
-    body.map(|body| body.value).map_err(|fault| ApiError::bad_request(format!("the body is no Scale: {fault}")))
+/// Parses the body of an update or a patch.
+fn parse_body(call: &Call<'_>, media: BodyMedia) -> Result<Value, ApiError> {
+    let body = decode::parse(media, &call.body, call.resource);
+    body.map(|body| body.value).map_err(|error| ApiError::bad_request(format!("failed to parse the Scale: {error}")))
 }
 
-/// What a patch makes of the `Scale` of an object. Patches are JSON, whatever kind of patch they are.
+/// Applies the request's patch to the object's Scale. These patch types are all encoded as JSON.
 fn patched(call: &Call<'_>, scale: &Scale, object: &Map) -> Result<Value, ApiError> {
-    let patch = parsed(call, BodyMedia::Json)?;
+    let patch = parse_body(call, BodyMedia::Json)?;
     let mut current = scale_of(scale, object);
     if let Some(metadata) = current.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.remove("resourceVersion");
@@ -257,12 +258,12 @@ fn patched(call: &Call<'_>, scale: &Scale, object: &Map) -> Result<Value, ApiErr
     patch::apply_to_value(call, current, patch)
 }
 
-fn wanted(call: &Call<'_>, body: Value) -> Result<Wanted, ApiError> {
+fn decode_scale(call: &Call<'_>, body: Value) -> Result<DesiredScale, ApiError> {
     let is_patch = call.cx.info.verb == "patch";
-    let Value::Object(mut body) = body else { return Err(ApiError::bad_request("the body is no Scale")) };
+    let Value::Object(mut body) = body else { return Err(ApiError::bad_request("the Scale must be an object")) };
     let kind = body.get("kind").and_then(Value::as_str).unwrap_or("Scale");
     if kind != "Scale" {
-        return Err(ApiError::bad_request(format!("the body is no Scale but of kind {kind:?}")));
+        return Err(ApiError::bad_request(format!("expected kind Scale, but got {kind:?}")));
     }
     let version = body.get("apiVersion").and_then(Value::as_str).unwrap_or_default();
     if !is_patch && !matches!(version, "" | SCALE_VERSION) {
@@ -271,49 +272,49 @@ fn wanted(call: &Call<'_>, body: Value) -> Result<Wanted, ApiError> {
         );
         return Err(ApiError::bad_request(message));
     }
-    if let Some(message) = builtin::message_of_kind("autoscaling/v1", "Scale")
-        && let Err(error) = builtin::decode_whole(message, &mut body)
+    if let Some(message) = builtin::message_for_kind("autoscaling/v1", "Scale")
+        && let Err(error) = builtin::decode_with_metadata(message, &mut body)
     {
-        let why = error.message;
+        let reason = error.message;
         return Err(match is_patch {
-            true => patch::invalid_result(&why),
-            false => ApiError::bad_request(format!("Scale in version \"v1\" cannot be handled as a Scale: {why}")),
+            true => patch::invalid_result(&reason),
+            false => ApiError::bad_request(format!("Scale in version \"v1\" cannot be handled as a Scale: {reason}")),
         });
     }
     metadata::check_name(&body, &call.cx.info.name)?;
     let namespace = metadata_str(&body, "namespace").unwrap_or_default();
-    if call.row.kind.namespaced && !namespace.is_empty() && namespace != call.cx.info.namespace {
+    if call.resource.kind.namespaced && !namespace.is_empty() && namespace != call.cx.info.namespace {
         let message = "the namespace of the provided object does not match the namespace sent on the request";
         return Err(ApiError::bad_request(message));
     }
     let replicas = body.get("spec").and_then(|spec| spec.get("replicas")).and_then(Value::as_i64).unwrap_or_default();
     let text = |field: &str| metadata_str(&body, field).filter(|text| !text.is_empty()).map(str::to_owned);
-    // Custom kinds have to be told which version is meant once any is named.
-    let resource_version = text("resourceVersion").filter(|version| version != "0" || call.row.kind.custom);
-    Ok(Wanted { replicas, resource_version, uid: text("uid") })
+    // For custom resources, "0" does not make the update unconditional.
+    let resource_version = text("resourceVersion").filter(|version| version != "0" || call.resource.kind.custom);
+    Ok(DesiredScale { replicas, resource_version, uid: text("uid") })
 }
 
-/// Custom kinds say in their own words what is wrong with the number, wherever it comes from.
-fn check_replicas(call: &Call<'_>, wanted: &Wanted) -> Result<(), ApiError> {
-    if wanted.replicas >= 0 || call.row.kind.custom {
+/// Rejects a negative count. Custom resources are checked by their strategy, with a different message.
+fn check_replicas(call: &Call<'_>, desired: &DesiredScale) -> Result<(), ApiError> {
+    if desired.replicas >= 0 || call.resource.kind.custom {
         return Ok(());
     }
-    let at = Path::new("spec").child("replicas");
-    let error = FieldError::invalid(&at, wanted.replicas, "must be greater than or equal to 0");
+    let path = Path::new("spec").child("replicas");
+    let error = FieldError::invalid(&path, desired.replicas, "must be greater than or equal to 0");
     Err(ApiError::invalid("autoscaling", "Scale", &call.cx.info.name, &[error]))
 }
 
-fn set_replicas(scale: &Scale, object: &mut Map, wanted: &Wanted) -> Result<(), ApiError> {
+fn set_replicas(scale: &Scale, object: &mut Map, desired: &DesiredScale) -> Result<(), ApiError> {
     let path = scale.spec_replicas.parse::<JsonPath>().ok();
-    if !path.is_some_and(|path| path.set(object, Value::from(wanted.replicas))) {
-        return Err(ApiError::internal("the path of the replicas names no member that can be set"));
+    if !path.is_some_and(|path| path.set(object, Value::from(desired.replicas))) {
+        return Err(ApiError::internal("the spec replicas path does not refer to a field that can be set"));
     }
     let Some(metadata) = metadata_mut(object) else { return Ok(()) };
-    // Without a revision of its own, the request is for whatever is there now.
-    if let Some(version) = &wanted.resource_version {
+    // Without a resourceVersion, the update is unconditional.
+    if let Some(version) = &desired.resource_version {
         metadata.insert("resourceVersion", version.as_str());
     }
-    if let Some(uid) = &wanted.uid {
+    if let Some(uid) = &desired.uid {
         metadata.insert("uid", uid.as_str());
     }
     Ok(())
@@ -324,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_selector_is_a_text_labels_or_a_label_selector() {
+    fn formats_all_selector_types() {
         for (selector, expect) in [
             (json!("a=b"), "a=b"),
             (json!({"b": "2", "a": "1"}), "a=1,b=2"),

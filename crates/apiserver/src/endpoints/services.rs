@@ -1,47 +1,46 @@
-//! What writes of Services need beyond other writes: cluster addresses and node ports, held while the write
-//! runs.
+//! Allocates cluster IPs and node ports for Service writes.
 
 use allotment_machinery::json::Map;
 use allotment_machinery::object::metadata_str;
 
-use crate::builtin::Refusal;
-use crate::registry::Row;
-use crate::server::{Claims, Context, Held, Outcome};
+use crate::builtin::AllocationError;
+use crate::registry::RegisteredResource;
+use crate::server::{Context, Reservation, ReserveError, ServiceAllocator};
 use crate::status::ApiError;
 
-fn is_service(row: &Row) -> bool {
-    row.kind.group.is_empty() && row.kind.plural == "services"
+fn is_service(resource: &RegisteredResource) -> bool {
+    resource.kind.group.is_empty() && resource.kind.plural == "services"
 }
 
-/// Gives a Service that is created or changed what it needs, before it is judged. The claims are held until
-/// what is returned is dropped; `None` for all other kinds.
+/// Allocates a Service's cluster IPs and node ports before validation. They stay reserved until the result is dropped.
+/// Returns `None` for other kinds.
 pub(super) async fn before_write(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     old: Option<&Map>,
     object: &mut Map,
-) -> Result<Option<Held>, ApiError> {
-    if !is_service(row) || !cx.info.subresource.is_empty() {
+) -> Result<Option<Reservation>, ApiError> {
+    if !is_service(resource) || !cx.info.subresource.is_empty() {
         return Ok(None);
     }
     let text = |field: &str| metadata_str(object, field).unwrap_or_default().to_owned();
     let (namespace, name) = (text("namespace"), text("name"));
-    match Claims::allocate(cx, (&namespace, &name), old, object).await {
-        Ok(held) => Ok(Some(held)),
-        Err(Outcome::Failed(error)) => Err(error),
-        Err(Outcome::Refused(Refusal::Full(why))) => Err(ApiError::internal(why)),
-        Err(Outcome::Refused(Refusal::Invalid(errors))) => {
-            Err(ApiError::invalid(row.kind.shown_group(), &row.kind.kind, &name, &errors))
+    match ServiceAllocator::allocate(cx, (&namespace, &name), old, object).await {
+        Ok(reservation) => Ok(Some(reservation)),
+        Err(ReserveError::Failed(error)) => Err(error),
+        Err(ReserveError::Rejected(AllocationError::Full(reason))) => Err(ApiError::internal(reason)),
+        Err(ReserveError::Rejected(AllocationError::Invalid(errors))) => {
+            Err(ApiError::invalid(resource.kind.storage_group(), &resource.kind.kind, &name, &errors))
         }
     }
 }
 
-/// Gives back what a write held, unless nobody knows whether the write came to be.
-pub(super) fn after_write(held: Option<Held>, error: Option<&ApiError>) {
-    const UNKNOWN: u16 = 504;
-    if let Some(held) = held
-        && error.is_some_and(|error| error.code == UNKNOWN)
+/// Releases a write's reservation, unless the outcome of the write is unknown.
+pub(super) fn after_write(reservation: Option<Reservation>, error: Option<&ApiError>) {
+    const UNKNOWN_OUTCOME: u16 = 504;
+    if let Some(reservation) = reservation
+        && error.is_some_and(|error| error.code == UNKNOWN_OUTCOME)
     {
-        held.keep();
+        reservation.keep();
     }
 }

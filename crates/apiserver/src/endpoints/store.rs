@@ -1,4 +1,4 @@
-//! What handlers ask of the store, with its errors as clients see them and lost replies found out.
+//! Store access for the handlers. Converts store errors to API errors and resolves writes whose response was lost.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -11,75 +11,73 @@ use allotment_store::{Entry, Expect, Key, Resource, Revision, StoreError, Write}
 use bytes::Bytes;
 
 use super::Call;
-use crate::registry::Row;
+use crate::registry::RegisteredResource;
 use crate::server::Context;
-use crate::status::{About, ApiError, Cause, Details};
+use crate::status::{ApiError, Cause, Details, ErrorSubject};
 
-/// The largest object that is stored, in bytes: what etcd takes by default, so that objects can move.
-const OBJECT_LIMIT: usize = 1_572_864;
+/// Maximum size of a stored object. It equals etcd's default limit, so objects can move to other API servers.
+const MAX_OBJECT_BYTES: usize = 1_572_864;
 
-/// A stored object that is looked at more than once: where it is held packed, it is unpacked once, and only if it is
-/// needed.
-pub(super) struct Stored<'a> {
+/// A stored object that is decompressed lazily and at most once.
+pub(super) struct LazyObject<'a> {
     entry: &'a Entry,
     body: OnceCell<Cow<'a, Bytes>>,
 }
 
-impl<'a> Stored<'a> {
-    pub(super) fn of(entry: &'a Entry) -> Self {
-        Stored { entry, body: OnceCell::new() }
+impl<'a> LazyObject<'a> {
+    pub(super) fn new(entry: &'a Entry) -> Self {
+        LazyObject { entry, body: OnceCell::new() }
     }
 
     pub(super) fn entry(&self) -> &'a Entry {
         self.entry
     }
 
-    /// The stored form.
+    /// Returns the uncompressed bytes.
     pub(super) fn body(&self) -> &Bytes {
         self.body.get_or_init(|| self.entry.body())
     }
 }
 
-/// The key of an object of a row.
-pub(super) fn key(cx: &Context, row: &Row, namespace: &str, name: &str) -> Key {
+/// Returns the store key of an object.
+pub(super) fn key(cx: &Context, resource: &RegisteredResource, namespace: &str, name: &str) -> Key {
     Key {
         tenant: cx.tenant.tenant.clone(),
-        resource: row.kind.resource(),
+        resource: resource.kind.resource(),
         namespace: Arc::from(namespace),
         name: Arc::from(name),
     }
 }
 
-/// The key of the object that a request names. Names that could not be told from parts of a path are refused
-/// (`k8s.io/apimachinery/pkg/api/validate/content`), by Kubernetes' store and so after all else.
-pub(super) fn named(call: &Call<'_>) -> Result<Key, ApiError> {
+/// Returns the key of the requested object. Rejects names that are not valid path segments
+/// (`k8s.io/apimachinery/pkg/api/validate/content`). kube-apiserver checks this last, in the storage layer.
+pub(super) fn request_key(call: &Call<'_>) -> Result<Key, ApiError> {
     let name = call.cx.info.name.as_str();
-    let fault = match name {
+    let detail = match name {
         "." | ".." => format!("may not be '{name}'"),
         _ if name.contains('%') => "may not contain '%'".to_owned(),
-        _ => return Ok(key(call.cx, call.row, &call.object_namespace(), name)),
+        _ => return Ok(key(call.cx, call.resource, &call.object_namespace(), name)),
     };
-    Err(ApiError::bad_request(format!("Name parameter invalid: {}: {fault}", go_quote(name))))
+    Err(ApiError::bad_request(format!("Name parameter invalid: {}: {detail}", go_quote(name))))
 }
 
-/// What errors call an object of a row.
-pub(super) fn about<'a>(row: &'a Row, name: &'a str) -> About<'a> {
-    About { group: &row.kind.group, resource: &row.kind.plural, name }
+/// Identifies an object in errors.
+pub(super) fn subject<'a>(resource: &'a RegisteredResource, name: &'a str) -> ErrorSubject<'a> {
+    ErrorSubject { group: &resource.kind.group, resource: &resource.kind.plural, name }
 }
 
-/// Why a write did not happen.
-pub(super) enum Refused {
-    /// The object is not as expected; what is there now.
+/// The reason a write failed.
+pub(super) enum WriteError {
+    /// The precondition failed. Holds the current entry, if any.
     Conflict(Option<Arc<Entry>>),
-    /// Anything else.
     Failed(ApiError),
 }
 
-/// An error of the store as clients see it.
+/// Converts a store error into an API error.
 pub(crate) fn api_error(error: &StoreError) -> ApiError {
     match error {
         StoreError::Conflict { .. } => ApiError::new(409, "Conflict", "the object has been modified"),
-        // The control plane went while it was asked; from now on its paths lead nowhere either.
+        // The tenant was deleted during the request. Later requests also get 404.
         StoreError::NoTenant { .. } => ApiError::unknown_resource(),
         StoreError::Compacted { asked, oldest } => {
             ApiError::expired(format!("too old resource version: {asked} ({oldest})"))
@@ -89,112 +87,112 @@ pub(crate) fn api_error(error: &StoreError) -> ApiError {
             507,
             "InternalError",
             format!(
-                "the store takes no writes until its disk is mended and the server started again; nothing was \
-                 written, and reads go on: {reason}"
+                "the store is read-only until the disk problem is fixed and the server is restarted; nothing was \
+                 written, and reads still work: {reason}"
             ),
         ),
         StoreError::Unknown { reason } => ApiError::new(
             504,
             "Timeout",
-            format!(
-                "whether the write happened is not known; read the object again before writing it once more: {reason}"
-            ),
+            format!("the outcome of the write is unknown; read the object before retrying: {reason}"),
         ),
-        StoreError::Unavailable { .. } => ApiError::unavailable("the store does not answer; nothing was written"),
+        StoreError::Unavailable { .. } => ApiError::unavailable("the store is unavailable; nothing was written"),
     }
 }
 
-/// 504: the client has seen a revision that this server has not.
-pub(super) fn too_large_version(asked: Revision, current: Revision) -> ApiError {
+/// Builds the 504 error for a resourceVersion that is ahead of the store.
+pub(super) fn too_large_version(requested: Revision, current: Revision) -> ApiError {
     let cause = Cause {
         reason: "ResourceVersionTooLarge".to_owned(),
         message: "Too large resource version".to_owned(),
         ..Cause::default()
     };
     let details = Details { causes: vec![cause], retry_after_seconds: 1, ..Details::default() };
-    let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
+    let message = format!("Timeout: Too large resource version: {requested}, current: {current}");
     ApiError { details: Some(Box::new(details)), ..ApiError::new(504, "Timeout", message) }
 }
 
-/// The newest state of an object.
+/// Reads the latest version of an object, if it exists.
 pub(super) async fn find(cx: &Context, key: &Key) -> Result<Option<Arc<Entry>>, ApiError> {
     cx.server.store().get(key).await.map_err(|error| api_error(&error))
 }
 
-/// The newest state of an object; 404 where there is none.
-pub(super) async fn get(cx: &Context, row: &Row, key: &Key) -> Result<Arc<Entry>, ApiError> {
-    find(cx, key).await?.ok_or_else(|| ApiError::not_found(about(row, &key.name)))
+/// Reads the latest version of an object, or fails with 404.
+pub(super) async fn get(cx: &Context, resource: &RegisteredResource, key: &Key) -> Result<Arc<Entry>, ApiError> {
+    find(cx, key).await?.ok_or_else(|| ApiError::not_found(subject(resource, &key.name)))
 }
 
 /// Creates or replaces an object.
-pub(super) async fn put(cx: &Context, key: Key, expect: Expect, body: Encoded) -> Result<Arc<Entry>, Refused> {
-    if body.bytes.len() > OBJECT_LIMIT {
-        return Err(Refused::Failed(ApiError::too_large(format_args!("an object may have {OBJECT_LIMIT} bytes"))));
+pub(super) async fn put(cx: &Context, key: Key, expect: Expect, body: Encoded) -> Result<Arc<Entry>, WriteError> {
+    if body.bytes.len() > MAX_OBJECT_BYTES {
+        return Err(WriteError::Failed(ApiError::too_large(format_args!(
+            "the object exceeds the limit of {MAX_OBJECT_BYTES} bytes"
+        ))));
     }
     let write = Write::Put { key: key.clone(), expect, body: body.clone() };
     let entry = match cx.server.store().commit(write).await {
         Ok(outcome) => outcome.entry,
-        Err(StoreError::Conflict { current }) => return Err(Refused::Conflict(current)),
-        // The reply was lost. If what we meant to write is there, it was written.
+        Err(StoreError::Conflict { current }) => return Err(WriteError::Conflict(current)),
+        // The response was lost. If the store has our content, the write succeeded.
         Err(error @ StoreError::Unknown { .. }) => match cx.server.store().get(&key).await {
             Ok(Some(entry)) if entry.has_body(&body.at_revision(entry.revision.0)) => Some(entry),
-            _ => return Err(Refused::Failed(api_error(&error))),
+            _ => return Err(WriteError::Failed(api_error(&error))),
         },
-        Err(error) => return Err(Refused::Failed(api_error(&error))),
+        Err(error) => return Err(WriteError::Failed(api_error(&error))),
     };
     let entry =
-        entry.ok_or_else(|| Refused::Failed(ApiError::internal("the store answered a write without the object")))?;
-    cx.server.await_followed(&key.resource, entry.revision).await;
+        entry.ok_or_else(|| WriteError::Failed(ApiError::internal("the store did not return the written object")))?;
+    cx.server.wait_for_cache_sync(&key.resource, entry.revision).await;
     Ok(entry)
 }
 
-/// Takes an object away; its last state at the revision of the deletion, unless the store's reply was lost.
-pub(super) async fn delete(cx: &Context, key: Key, expect: Revision) -> Result<Option<Arc<Entry>>, Refused> {
+/// Deletes an object. Returns its final state at the deletion's revision, or `None` if the store's response was lost.
+pub(super) async fn delete(cx: &Context, key: Key, expect: Revision) -> Result<Option<Arc<Entry>>, WriteError> {
     let resource: Resource = key.resource.clone();
     let write = Write::Delete { key: key.clone(), expect, last: None };
     let outcome = match cx.server.store().commit(write).await {
         Ok(outcome) => outcome,
-        Err(StoreError::Conflict { current }) => return Err(Refused::Conflict(current)),
-        // The reply was lost. If the object is gone, what was asked for has happened.
+        Err(StoreError::Conflict { current }) => return Err(WriteError::Conflict(current)),
+        // The response was lost. If the object no longer exists, the delete succeeded.
         Err(error @ StoreError::Unknown { .. }) => match cx.server.store().get(&key).await {
             Ok(None) => return Ok(None),
-            _ => return Err(Refused::Failed(api_error(&error))),
+            _ => return Err(WriteError::Failed(api_error(&error))),
         },
-        Err(error) => return Err(Refused::Failed(api_error(&error))),
+        Err(error) => return Err(WriteError::Failed(api_error(&error))),
     };
-    cx.server.await_followed(&resource, outcome.revision).await;
+    cx.server.wait_for_cache_sync(&resource, outcome.revision).await;
     Ok(outcome.entry)
 }
 
-/// Whether stored bytes are not simply those of an object of the row's version.
-pub(super) fn needs_work(row: &Row) -> bool {
-    row.kind.strategy.stores_other_form() || row.version().schema.reads_need_work()
+/// Returns whether stored objects must be converted to be served in this version.
+pub(super) fn needs_conversion(resource: &RegisteredResource) -> bool {
+    resource.kind.strategy.stores_other_form() || resource.version().schema.reads_need_work()
 }
 
-/// A stored object as an object of the row's version, with `apiVersion` and `kind`.
-pub(super) fn object_of(row: &Row, body: &[u8]) -> Result<Map, ApiError> {
+/// Decodes a stored object into the requested version, with `apiVersion` and `kind`.
+pub(super) fn decode(resource: &RegisteredResource, body: &[u8]) -> Result<Map, ApiError> {
     let parsed = json::parse(body).ok();
     let Some(Value::Object(mut object)) = parsed else {
-        return Err(ApiError::internal("a stored object cannot be read"));
+        return Err(ApiError::internal("failed to decode a stored object"));
     };
-    if needs_work(row) {
-        row.kind.strategy.to_shown(&mut object);
-        row.version().schema.read_stored(&mut object);
+    if needs_conversion(resource) {
+        resource.kind.strategy.to_shown(&mut object);
+        resource.version().schema.read_stored(&mut object);
     }
-    object.insert("apiVersion", row.api_version());
-    object.insert("kind", row.kind.kind.as_str());
+    object.insert("apiVersion", resource.api_version());
+    object.insert("kind", resource.kind.kind.as_str());
     Ok(object)
 }
 
-/// An object of the row's version as it is stored.
-pub(super) fn encode(row: &Row, object: &Map) -> Result<Encoded, ApiError> {
-    let storage = row.kind.versions.iter().find(|version| version.storage);
-    let other_version = storage.filter(|version| version.name != row.version().name);
-    let encoded = if row.kind.strategy.stores_other_form() || other_version.is_some() {
+/// Converts an object to the storage version and encodes it.
+pub(super) fn encode(resource: &RegisteredResource, object: &Map) -> Result<Encoded, ApiError> {
+    let storage = resource.kind.versions.iter().find(|version| version.storage);
+    let other_version = storage.filter(|version| version.name != resource.version().name);
+    let encoded = if resource.kind.strategy.stores_other_form() || other_version.is_some() {
         let mut stored = object.clone();
-        row.kind.strategy.to_stored(&mut stored);
+        resource.kind.strategy.to_stored(&mut stored);
         if let Some(version) = other_version {
-            // What the version that is stored does not know is lost, as in Kubernetes.
+            // As in Kubernetes, fields that the storage version lacks are pruned.
             let decoded = version.schema.decode(&mut stored);
             decoded.map_err(|error| ApiError::bad_request(error.message))?;
         }
@@ -205,35 +203,39 @@ pub(super) fn encode(row: &Row, object: &Map) -> Result<Encoded, ApiError> {
     encoded.ok_or_else(|| ApiError::internal("an object without a UID cannot be stored"))
 }
 
-/// An object as it is written. Who owns what in it is let go of if it is too large with that, as in Kubernetes.
-pub(super) fn encode_to_write(row: &Row, object: &mut Map) -> Result<Encoded, ApiError> {
-    let encoded = encode(row, object)?;
-    if encoded.bytes.len() <= OBJECT_LIMIT {
+/// Encodes an object for a write. As in Kubernetes, drops managedFields if the object would otherwise be too large.
+pub(super) fn encode_to_write(resource: &RegisteredResource, object: &mut Map) -> Result<Encoded, ApiError> {
+    let encoded = encode(resource, object)?;
+    if encoded.bytes.len() <= MAX_OBJECT_BYTES {
         return Ok(encoded);
     }
     match metadata_mut(object).and_then(|metadata| metadata.remove("managedFields")) {
-        Some(_) => encode(row, object),
+        Some(_) => encode(resource, object),
         None => Ok(encoded),
     }
 }
 
-/// A stored object as one of the row's version, held as the store would hold that, so that a long list of large ones is
-/// not there whole. It was made anew only if it had to be.
-pub(super) fn entry_in_version(cx: &Context, row: &Row, entry: &Arc<Entry>) -> Result<Arc<Entry>, ApiError> {
-    if !needs_work(row) {
+/// Converts an entry to the requested version, if necessary. Large results are compressed like stored entries, so a
+/// long list is never fully expanded in memory.
+pub(super) fn convert_entry(
+    cx: &Context,
+    resource: &RegisteredResource,
+    entry: &Arc<Entry>,
+) -> Result<Arc<Entry>, ApiError> {
+    if !needs_conversion(resource) {
         return Ok(Arc::clone(entry));
     }
-    let object = object_of(row, &entry.body())?;
+    let object = decode(resource, &entry.body())?;
     let encoded = Encoded::of(&object).ok_or_else(|| ApiError::internal("a stored object has no UID"))?;
     Ok(Arc::new(Entry::of(entry.key(&cx.tenant.tenant), entry.revision, encoded)))
 }
 
-/// The stored bytes as an item of the row's version: without `apiVersion` and `kind`.
-pub(super) fn in_version(row: &Row, body: &Bytes) -> Result<Bytes, ApiError> {
-    if !needs_work(row) {
+/// Converts stored bytes to the requested version, without `apiVersion` and `kind`.
+pub(super) fn convert(resource: &RegisteredResource, body: &Bytes) -> Result<Bytes, ApiError> {
+    if !needs_conversion(resource) {
         return Ok(body.clone());
     }
-    let object = object_of(row, body)?;
+    let object = decode(resource, body)?;
     let revision =
         allotment_machinery::object::metadata_str(&object, "resourceVersion").and_then(|text| text.parse().ok());
     let encoded = Encoded::of(&object).ok_or_else(|| ApiError::internal("a stored object has no UID"))?;

@@ -1,4 +1,4 @@
-//! Tables (`meta.k8s.io`, Table): what `kubectl get` shows.
+//! Builds the `meta.k8s.io` Tables that `kubectl get` prints.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
@@ -6,10 +6,10 @@ use allotment_machinery::object::metadata_str;
 use jiff::Timestamp;
 
 use crate::builtin::since;
-use crate::registry::{Column, Row};
+use crate::registry::{Column, RegisteredResource};
 use allotment_machinery::jsonpath::JsonPath;
 
-/// A table; `columns` are left out where the client has them already.
+/// Builds a Table. `columns` is `None` if the client already has them.
 pub(super) fn table(version: &str, metadata: Value, columns: Option<Value>, rows: Vec<Value>) -> Value {
     let version = format!("meta.k8s.io/{version}");
     let columns = columns.unwrap_or(Value::Null);
@@ -18,15 +18,15 @@ pub(super) fn table(version: &str, metadata: Value, columns: Option<Value>, rows
     })
 }
 
-/// Whether a built-in kind has no table of its own: Kubernetes then shows an empty one without a list of rows.
-pub(super) fn is_plain(row: &Row) -> bool {
+/// Returns whether a built-in kind uses the default columns. kube-apiserver then returns null rows for an empty list.
+pub(super) fn has_default_columns(resource: &RegisteredResource) -> bool {
     let plain = ["Name", "Created At"];
-    !row.kind.custom && row.version().columns.iter().map(|column| column.name.as_str()).eq(plain)
+    !resource.kind.custom && resource.version().columns.iter().map(|column| column.name.as_str()).eq(plain)
 }
 
-/// The column definitions of a row of the registry.
-pub(super) fn columns(row: &Row) -> Value {
-    let columns = row.version().columns.iter().map(|column| {
+/// Returns a resource's column definitions.
+pub(super) fn columns(resource: &RegisteredResource) -> Value {
+    let columns = resource.version().columns.iter().map(|column| {
         json!({
             "name": (column.name.as_str()), "type": (column.kind.as_str()), "format": (column.format.as_str()),
             "description": (column.description.as_str()), "priority": (column.priority)
@@ -35,12 +35,12 @@ pub(super) fn columns(row: &Row) -> Value {
     Value::Array(columns.collect())
 }
 
-/// The cells of an object, one for each column.
-pub(super) fn cells(row: &Row, object: &Map, now: Timestamp) -> Vec<Value> {
-    if let Some(cells) = row.kind.strategy.cells(object, now) {
+/// Returns an object's cells, one per column.
+pub(super) fn cells(resource: &RegisteredResource, object: &Map, now: Timestamp) -> Vec<Value> {
+    if let Some(cells) = resource.kind.strategy.cells(object, now) {
         return cells;
     }
-    row.version().columns.iter().map(|column| cell(column, row.kind.custom, object, now)).collect()
+    resource.version().columns.iter().map(|column| cell(column, resource.kind.custom, object, now)).collect()
 }
 
 fn cell(column: &Column, custom: bool, object: &Map, now: Timestamp) -> Value {
@@ -56,7 +56,7 @@ fn cell(column: &Column, custom: bool, object: &Map, now: Timestamp) -> Value {
         ("number", [Value::Number(number)]) => Value::Number(number.clone()),
         ("boolean", [Value::Bool(value)]) => Value::Bool(*value),
         ("integer" | "number" | "boolean", _) => Value::Null,
-        // Built-in kinds show times as they are.
+        // Built-in kinds print the timestamp rather than an age.
         ("date", [Value::String(text)]) if !custom => Value::from(text.as_str()),
         ("date", [value]) => Value::from(since(Some(value), now).unwrap_or_else(|| "<invalid>".to_owned())),
         ("date", _) => Value::Null,

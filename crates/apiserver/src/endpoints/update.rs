@@ -1,4 +1,4 @@
-//! Update: replaces an object, its status or another part of it, by compare-and-swap.
+//! The update handler: replaces an object or a subresource with a compare-and-swap.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,101 +10,108 @@ use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_store::{Entry, Expect, Key};
 use bytes::Bytes;
 
-use super::admission::{Admission, Turns};
-use super::crds::Turn;
+use super::admission::{Admission, Locks};
+use super::crds::NamingGuard;
 use super::options::WriteOptions;
-use super::store::{self, Refused, about};
-use super::{Call, Reply, crds, create, decode, managed_fields, metadata, services};
+use super::store::{self, WriteError, subject};
+use super::{Call, Output, crds, create, decode, managed_fields, metadata, services};
 use crate::auth::check_escalation;
-use crate::registry::{Operation, Row};
-use crate::server::{AdmissionOperation, Context, Held};
+use crate::registry::{Operation, RegisteredResource};
+use crate::server::{AdmissionOperation, Context, Reservation};
 use crate::status::ApiError;
 
-/// How often a write that names no revision is tried again when somebody else was faster.
-pub(super) const ATTEMPTS: usize = 10;
+/// Maximum attempts for an unconditional write that loses races with concurrent writes.
+pub(super) const MAX_ATTEMPTS: usize = 10;
 
-/// What a conflict says.
+/// The message for an optimistic concurrency conflict.
 pub(super) const MODIFIED: &str =
     "the object has been modified; please apply your changes to the latest version and try again";
 
-/// Answers a PUT on an object or on a part of it.
-pub(super) async fn update(call: &Call<'_>) -> Result<Reply, ApiError> {
-    let Call { cx, row, .. } = call;
+/// Handles a PUT on an object or a subresource.
+pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
+    let Call { cx, resource, .. } = call;
     let options = WriteOptions::parse(call.query, "UpdateOptions")?;
-    let mut object = decode::object(cx, row, call.body_media()?, &call.body, options.field_validation)?;
-    check_names(cx, row, &mut object)?;
-    let key = store::named(call)?;
-    let mut attempts = 0..ATTEMPTS;
+    let mut object = decode::object(cx, resource, call.body_media()?, &call.body, options.field_validation)?;
+    check_names(cx, resource, &mut object)?;
+    let key = store::request_key(call)?;
+    let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
         let Some(current) = store::find(cx, &key).await? else {
-            if row.kind.strategy.creates_on_update() && cx.info.subresource.is_empty() {
-                check_creation(row, &object, &key, options.dry_run)?;
+            if resource.kind.strategy.creates_on_update() && cx.info.subresource.is_empty() {
+                check_creation(resource, &object, &key, options.dry_run)?;
                 if let Some(metadata) = metadata_mut(&mut object).filter(|_| !options.dry_run) {
                     metadata.remove("resourceVersion");
                 }
-                // Unlike a POST, it may say that the object is being deleted.
-                managed_fields::own_created(cx, row, &mut object);
-                let body = create::store_new(cx, row, object, options.dry_run).await?;
-                return Ok(Reply::Object { code: 201, body });
+                // Unlike a POST, a PUT that creates the object may set a deletionTimestamp.
+                managed_fields::track_create(cx, resource, &mut object);
+                let body = create::store_new(cx, resource, object, options.dry_run).await?;
+                return Ok(Output::Object { code: 201, body });
             }
-            return Err(ApiError::not_found(about(row, &key.name)));
+            return Err(ApiError::not_found(subject(resource, &key.name)));
         };
-        check_uid(row, &object, &current, options.dry_run)?;
-        // One that names its revision is tried once, and needs no copy.
-        let once = given_revision(&object).is_ok_and(|revision| revision != 0);
-        let sent = if once { std::mem::take(&mut object) } else { object.clone() };
-        match replace(cx, row, current, sent, options, Revision::Sent).await {
-            Ok(body) => return Ok(Reply::Object { code: 200, body }),
-            Err(raced) => raced.again(&mut attempts)?,
+        check_uid(resource, &object, &current, options.dry_run)?;
+        // A conditional update is never retried, so it needs no copy.
+        let conditional = parse_revision(&object).is_ok_and(|revision| revision != 0);
+        let sent = if conditional { std::mem::take(&mut object) } else { object.clone() };
+        match replace(cx, resource, current, sent, options, RevisionSource::Sent).await {
+            Ok(body) => return Ok(Output::Object { code: 200, body }),
+            Err(failure) => failure.retry(&mut attempts)?,
         }
     }
-    Err(ApiError::conflict(about(row, &key.name), MODIFIED))
+    Err(ApiError::conflict(subject(resource, &key.name), MODIFIED))
 }
 
-fn check_names(cx: &Context, row: &Row, object: &mut Map) -> Result<(), ApiError> {
-    create::check_path_namespace(row, object, &cx.info.namespace)?;
+fn check_names(cx: &Context, resource: &RegisteredResource, object: &mut Map) -> Result<(), ApiError> {
+    create::check_path_namespace(resource, object, &cx.info.namespace)?;
     metadata::check_name(object, &cx.info.name)
 }
 
-/// A UID in the body of a PUT is a precondition.
-pub(super) fn check_uid(row: &Row, object: &Map, current: &Entry, dry_run: bool) -> Result<(), ApiError> {
+/// Checks the UID in the body, which acts as a precondition.
+pub(super) fn check_uid(
+    resource: &RegisteredResource,
+    object: &Map,
+    current: &Entry,
+    dry_run: bool,
+) -> Result<(), ApiError> {
     let Some(uid) = metadata_str(object, "uid") else { return Ok(()) };
     if current.has_uid(uid) {
         return Ok(());
     }
     let stored = allotment_machinery::json::parse(&current.body()).ok();
-    let have = stored.as_ref().and_then(|stored| stored.at(&["metadata", "uid"])).and_then(Value::as_str);
-    match have {
-        Some(have) if have != uid => {
-            let place = Place { row, namespace: &current.namespace, name: &current.name, dry_run };
-            Err(place.other_uid(uid, have))
+    let actual = stored.as_ref().and_then(|stored| stored.at(&["metadata", "uid"])).and_then(Value::as_str);
+    match actual {
+        Some(actual) if actual != uid => {
+            let key = EtcdKey { resource, namespace: &current.namespace, name: &current.name, dry_run };
+            Err(key.uid_mismatch(uid, actual))
         }
         _ => Ok(()),
     }
 }
 
-/// What a PUT that creates may say of what is not there: no UID, and a version that could be one.
-fn check_creation(row: &Row, object: &Map, key: &Key, dry_run: bool) -> Result<(), ApiError> {
+/// Validates a PUT that creates the object: it must have no UID, and any resourceVersion must be a number.
+fn check_creation(resource: &RegisteredResource, object: &Map, key: &Key, dry_run: bool) -> Result<(), ApiError> {
     match metadata_str(object, "uid").filter(|uid| !uid.is_empty()) {
-        Some(uid) => Err(Place { row, namespace: &key.namespace, name: &key.name, dry_run }.other_uid(uid, "")),
-        None => given_revision(object).map(|_| ()),
+        Some(uid) => {
+            Err(EtcdKey { resource, namespace: &key.namespace, name: &key.name, dry_run }.uid_mismatch(uid, ""))
+        }
+        None => parse_revision(object).map(|_| ()),
     }
 }
 
-/// Where an object lies whose UID is another one than that of the body.
-struct Place<'a> {
-    row: &'a Row,
+/// The parts of the etcd key that kube-apiserver includes in precondition errors.
+struct EtcdKey<'a> {
+    resource: &'a RegisteredResource,
     namespace: &'a str,
     name: &'a str,
     dry_run: bool,
 }
 
-impl Place<'_> {
-    /// 409. A dry run does not come to the storage, and so does not put its prefix before the key.
-    fn other_uid(&self, uid: &str, have: &str) -> ApiError {
-        let kind = &self.row.kind;
-        // Where etcd keeps them there; some have older names.
-        let place = match kind.plural.as_str() {
+impl EtcdKey<'_> {
+    /// Builds the 409 error. A dry run does not reach the storage layer, so its key has no `/registry` prefix.
+    fn uid_mismatch(&self, uid: &str, actual: &str) -> ApiError {
+        let kind = &self.resource.kind;
+        // Some resources have legacy names in etcd.
+        let plural = match kind.plural.as_str() {
             _ if kind.custom => format!("{}/{}", kind.group, kind.plural),
             "services" => "services/specs".to_owned(),
             "endpoints" => "services/endpoints".to_owned(),
@@ -115,16 +122,16 @@ impl Place<'_> {
         };
         let namespace = if self.namespace.is_empty() { String::new() } else { format!("{}/", self.namespace) };
         let (prefix, name) = (if self.dry_run { "" } else { "/registry" }, self.name);
-        let why = format!(
-            "StorageError: invalid object, Code: 4, Key: {prefix}/{place}/{namespace}{name}, ResourceVersion: 0, \
-             AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {have}",
+        let reason = format!(
+            "StorageError: invalid object, Code: 4, Key: {prefix}/{plural}/{namespace}{name}, ResourceVersion: 0, \
+             AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {actual}",
         );
-        ApiError::conflict(about(self.row, name), &why)
+        ApiError::conflict(subject(self.resource, name), &reason)
     }
 }
 
-/// The revision that an object names; 0 where it names none.
-fn given_revision(object: &Map) -> Result<u64, ApiError> {
+/// Parses an object's resourceVersion. Returns 0 if it is unset.
+fn parse_revision(object: &Map) -> Result<u64, ApiError> {
     match metadata_str(object, "resourceVersion").unwrap_or_default() {
         "" => Ok(0),
         text => text
@@ -133,101 +140,103 @@ fn given_revision(object: &Map) -> Result<u64, ApiError> {
     }
 }
 
-/// Why a replacement did not happen.
-pub(super) enum Raced {
-    /// Somebody else was faster, and the client named no revision: try again on the newest state.
-    Again,
-    /// The same of one whose turn came after that: nothing was judged yet.
-    Overtaken,
-    /// It cannot be done.
+/// The error of one update attempt.
+pub(super) enum AttemptError {
+    /// An unconditional write lost a race. Retry on the latest state.
+    Conflict,
+    /// The object changed during the wait for admission locks, before any validation.
+    Stale,
+    /// A permanent error.
     Failed(ApiError),
 }
 
-impl Raced {
-    /// Has it tried again, if it can be. Who was overtaken lost no attempt: somebody else got on.
-    pub(super) fn again(self, attempts: &mut Range<usize>) -> Result<(), ApiError> {
+impl AttemptError {
+    /// Returns `Ok` if the update should be retried. A change during the lock wait does not use up an attempt, because
+    /// another write made progress.
+    pub(super) fn retry(self, attempts: &mut Range<usize>) -> Result<(), ApiError> {
         match self {
-            Raced::Again => _ = attempts.next(),
-            Raced::Overtaken => {}
-            Raced::Failed(error) => return Err(error),
+            AttemptError::Conflict => _ = attempts.next(),
+            AttemptError::Stale => {}
+            AttemptError::Failed(error) => return Err(error),
         }
         Ok(())
     }
 }
 
-impl From<ApiError> for Raced {
+impl From<ApiError> for AttemptError {
     fn from(error: ApiError) -> Self {
-        Raced::Failed(error)
+        AttemptError::Failed(error)
     }
 }
 
-/// Whose word the revision is that an object to be written names.
+/// The origin of the resourceVersion in the object being written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Revision {
-    /// The client's: if somebody else was faster, it has to know.
+pub(super) enum RevisionSource {
+    /// The client sent it, so a conflict is returned to the client.
     Sent,
-    /// That of the object that a patch was applied to: if somebody else was faster, it is applied again.
+    /// It comes from the object that was patched, so a conflict causes a retry.
     Patched,
 }
 
-/// Puts `object` in the place of `current`, and says who owns what from now on; returns the stored form
-/// afterwards.
+/// Updates the managedFields of `object` and stores it in place of `current`. Returns the stored bytes.
 pub(super) async fn replace(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     current: Arc<Entry>,
     mut object: Map,
     options: WriteOptions,
-    revision: Revision,
-) -> Result<Bytes, Raced> {
-    let mut old = store::object_of(row, &current.body())?;
+    revision: RevisionSource,
+) -> Result<Bytes, AttemptError> {
+    let mut old = store::decode(resource, &current.body())?;
     let entries = managed_fields::take_entries(&mut old);
-    managed_fields::own_updated(cx, row, &old, entries.as_ref(), &mut object);
-    let options = WriteOptions { retyped: row.version().schema.settle_numbers(&mut object), ..options };
+    managed_fields::track_update(cx, resource, &old, entries.as_ref(), &mut object);
+    let options =
+        WriteOptions { number_type_changed: resource.version().schema.settle_numbers(&mut object), ..options };
     if let (Some(metadata), Some(entries)) = (metadata_mut(&mut old), entries) {
         metadata.insert("managedFields", entries);
     }
-    replace_owned(cx, row, current, old, object, options, revision).await
+    replace_tracked(cx, resource, current, old, object, options, revision).await
 }
 
-/// Puts `object`, of which it is said who owns what, in the place of `current`, which is `old`.
-pub(super) async fn replace_owned(
+/// Like [`replace`], for an object whose managedFields are already updated. `old` is the decoded form of `current`.
+pub(super) async fn replace_tracked(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     current: Arc<Entry>,
     old: Map,
     mut object: Map,
     options: WriteOptions,
-    revision: Revision,
-) -> Result<Bytes, Raced> {
-    let conditional = check_revision(row, &mut object, &current)? && revision == Revision::Sent;
-    // As admission sees it, so that it is not copied for each look.
+    revision: RevisionSource,
+) -> Result<Bytes, AttemptError> {
+    let conditional = check_revision(resource, &mut object, &current)? && revision == RevisionSource::Sent;
+    // Convert once to the type that admission takes, to avoid a copy per phase.
     let old = Value::Object(old);
-    let modified = |raced| match raced {
-        Raced::Again | Raced::Overtaken if conditional => {
-            Raced::Failed(ApiError::conflict(about(row, &current.name), MODIFIED))
+    let modified = |error| match error {
+        AttemptError::Conflict | AttemptError::Stale if conditional => {
+            AttemptError::Failed(ApiError::conflict(subject(resource, &current.name), MODIFIED))
         }
-        raced => raced,
+        error => error,
     };
-    let (object, held, _turns) = prepared(cx, row, &old, object, &current, options).await.map_err(modified)?;
-    write(cx, row, &current, object, options.dry_run).await.map_err(|raced| {
-        if let Raced::Failed(error) = &raced {
-            services::after_write(held, Some(error));
+    let (object, reservation, _locks) =
+        prepare_update(cx, resource, &old, object, &current, options).await.map_err(modified)?;
+    write(cx, resource, &current, object, options.dry_run).await.map_err(|failure| {
+        if let AttemptError::Failed(error) = &failure {
+            services::after_write(reservation, Some(error));
         }
-        modified(raced)
+        modified(failure)
     })
 }
 
-/// Checks the revision that the writer expects and sets the current one; whether the writer named one.
-fn check_revision(row: &Row, object: &mut Map, current: &Entry) -> Result<bool, ApiError> {
-    let expected = given_revision(object)?;
-    if expected == 0 && !row.kind.strategy.updates_unconditionally() {
+/// Checks the object's resourceVersion and sets the current one. Returns whether the update is conditional.
+fn check_revision(resource: &RegisteredResource, object: &mut Map, current: &Entry) -> Result<bool, ApiError> {
+    let expected = parse_revision(object)?;
+    if expected == 0 && !resource.kind.strategy.updates_unconditionally() {
         let at = Path::new("metadata").child("resourceVersion");
         let error = FieldError::invalid(&at, 0_i64, "must be specified for an update");
-        return Err(ApiError::invalid(row.kind.shown_group(), &row.kind.plural, &current.name, &[error]));
+        return Err(ApiError::invalid(resource.kind.storage_group(), &resource.kind.plural, &current.name, &[error]));
     }
     if expected != 0 && expected != current.revision.0 {
-        return Err(ApiError::conflict(about(row, &current.name), MODIFIED));
+        return Err(ApiError::conflict(subject(resource, &current.name), MODIFIED));
     }
     if let Some(metadata) = metadata_mut(object) {
         metadata.insert("resourceVersion", current.revision.to_string());
@@ -235,65 +244,67 @@ fn check_revision(row: &Row, object: &mut Map, current: &Entry) -> Result<bool, 
     Ok(expected != 0)
 }
 
-/// Runs everything that makes of what the client sent the object that is written.
-async fn prepared(
+/// Runs admission, the strategy hooks and validation. Returns the object to store and the guards to hold during the
+/// write.
+async fn prepare_update(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     before: &Value,
     mut object: Map,
     current: &Entry,
     options: WriteOptions,
-) -> Result<(Map, Option<Held>, (Turns, Turn)), Raced> {
+) -> Result<(Map, Option<Reservation>, (Locks, NamingGuard)), AttemptError> {
     let subresource = cx.info.subresource.as_str();
     let empty = Map::new();
     let old = before.as_object().unwrap_or(&empty);
     let old_metadata = old.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
     if let Some(metadata) = metadata_mut(&mut object) {
-        metadata::keep_from_old(metadata, old_metadata, options.dry_run);
-        metadata::drop_repeated_owners(cx, metadata);
+        metadata::preserve_system_fields(metadata, old_metadata, options.dry_run);
+        metadata::dedup_owner_references(cx, metadata);
     }
     if subresource == "status" {
-        object = with_status_of(row, old, object);
+        object = merge_status(resource, old, object);
     }
     let operation = AdmissionOperation::Update;
     let (namespace, name) = (&*current.namespace, &*current.name);
-    let admission = Admission { cx, row, operation, namespace, name, dry_run: options.dry_run };
-    let (object, turns) = admission.turn(object, Some(before)).await?;
-    if admission.is_overtaken(&turns, current).await? {
-        return Err(Raced::Overtaken);
+    let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
+    let (object, locks) = admission.lock(object, Some(before)).await?;
+    if admission.is_stale(&locks, current).await? {
+        return Err(AttemptError::Stale);
     }
     let mut object = admission.mutate(object, Some(before)).await?;
-    check_escalation(cx, &row.kind.group, &row.kind.plural, &object, Some(old)).await?;
+    check_escalation(cx, &resource.kind.group, &resource.kind.plural, &object, Some(old)).await?;
     let operation = Operation::Update { old, subresource };
-    let held = services::before_write(cx, row, Some(old), &mut object).await?;
-    row.kind.strategy.prepare(operation, &mut object);
-    count_generation(row, subresource, options.retyped, old, &mut object);
-    if subresource == "scale" && row.kind.custom {
-        // A number at a place that no schema knows is a change all the same, and nowhere to be found.
-        row.version().schema.decode(&mut object).map_err(|error| ApiError::bad_request(error.message))?;
+    let reservation = services::before_write(cx, resource, Some(old), &mut object).await?;
+    resource.kind.strategy.prepare(operation, &mut object);
+    update_generation(resource, subresource, options.number_type_changed, old, &mut object);
+    if subresource == "scale" && resource.kind.custom {
+        // A replica count outside the schema increments the generation and is then pruned.
+        resource.version().schema.decode(&mut object).map_err(|error| ApiError::bad_request(error.message))?;
     }
-    validate(row, operation, old, &object, name)?;
-    for text in row.kind.strategy.warnings(operation, &object) {
+    validate(resource, operation, old, &object, name)?;
+    for text in resource.kind.strategy.warnings(operation, &object) {
         cx.warn(text);
     }
-    row.kind.strategy.canonicalise(&mut object);
-    managed_fields::keep_times(old, &mut object);
+    resource.kind.strategy.canonicalise(&mut object);
+    managed_fields::ignore_timestamp_changes(old, &mut object);
     let mut object = admission.validate(object, Some(before)).await?;
-    let turn = crds::before_write(cx, row, &mut object).await?;
-    Ok((object, held, (turns, turn)))
+    let naming_guard = crds::before_write(cx, resource, &mut object).await?;
+    Ok((object, reservation, (locks, naming_guard)))
 }
 
-/// `/status` takes the status, who owns it and, of most built-in kinds, metadata.
-fn with_status_of(row: &Row, old: &Map, mut new: Map) -> Map {
-    let keeps_metadata = row.kind.custom || row.kind.strategy.status_keeps_metadata();
-    let members: &[&str] = if keeps_metadata { &["status"] } else { &["metadata", "status"] };
+/// Builds the result of a `/status` update: the old object with the new status and managedFields. Most built-in kinds
+/// also take the new metadata.
+fn merge_status(resource: &RegisteredResource, old: &Map, mut new: Map) -> Map {
+    let keeps_metadata = resource.kind.custom || resource.kind.strategy.status_keeps_metadata();
+    let fields: &[&str] = if keeps_metadata { &["status"] } else { &["metadata", "status"] };
     let entries = managed_fields::take_entries(&mut new);
-    // What is replaced may be nearly all of it, and is not copied before.
-    let kept = old.iter().filter(|(name, _)| !members.contains(name));
+    // The replaced fields may be most of the object, so do not copy them.
+    let kept = old.iter().filter(|(name, _)| !fields.contains(name));
     let mut object: Map = kept.map(|(name, value)| (name.to_owned(), value.clone())).collect();
-    for member in members {
-        if let Some(value) = new.remove(member) {
-            object.insert(*member, value);
+    for field in fields {
+        if let Some(value) = new.remove(field) {
+            object.insert(*field, value);
         }
     }
     if let Some(metadata) = metadata_mut(&mut object) {
@@ -305,20 +316,26 @@ fn with_status_of(row: &Row, old: &Map, mut new: Map) -> Map {
     object
 }
 
-/// Counts a change of what is neither metadata nor status; that of a number's type is one.
-fn count_generation(row: &Row, subresource: &str, retyped: bool, old: &Map, new: &mut Map) {
-    if !row.kind.strategy.counts_generation() || subresource == "status" {
+/// Increments the generation if anything outside metadata and status has changed, including a number's type.
+fn update_generation(
+    resource: &RegisteredResource,
+    subresource: &str,
+    number_type_changed: bool,
+    old: &Map,
+    new: &mut Map,
+) {
+    if !resource.kind.strategy.counts_generation() || subresource == "status" {
         return;
     }
-    let counts_status = row.kind.custom && !row.version().subresources.status;
+    let counts_status = resource.kind.custom && !resource.version().subresources.status;
     let counted = |(key, _): &(&str, &Value)| *key != "metadata" && (counts_status || *key != "status");
     let same = || old.iter().filter(counted).eq(new.iter().filter(counted));
     let metadata = |object: &'_ Map| {
-        let name = row.kind.strategy.counts_metadata()?;
+        let name = resource.kind.strategy.counts_metadata()?;
         let value = object.get("metadata").and_then(|metadata| metadata.get(name));
         value.filter(|value| value.as_object().is_none_or(|map| !map.is_empty())).cloned()
     };
-    if !retyped && same() && metadata(old) == metadata(new) {
+    if !number_type_changed && same() && metadata(old) == metadata(new) {
         return;
     }
     if let Some(metadata) = metadata_mut(new) {
@@ -327,67 +344,80 @@ fn count_generation(row: &Row, subresource: &str, retyped: bool, old: &Map, new:
     }
 }
 
-fn validate(row: &Row, operation: Operation<'_>, old: &Map, new: &Map, name: &str) -> Result<(), ApiError> {
-    create::check_kind(row, Some(old), new)?;
+fn validate(
+    resource: &RegisteredResource,
+    operation: Operation<'_>,
+    old: &Map,
+    new: &Map,
+    name: &str,
+) -> Result<(), ApiError> {
+    create::check_kind(resource, Some(old), new)?;
     let empty = Map::new();
     let old_metadata = old.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
     let new_metadata = new.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
-    // Kubernetes judges metadata in layers, and each tells what it finds.
-    let checks = row.kind.strategy.metadata_checks();
-    let mut errors = told(&rules::validate_update(new_metadata, old_metadata), 1 + checks.change);
-    errors.extend(told(&rules::validate_always(new_metadata), 1 + checks.whole));
+    // kube-apiserver validates metadata in several layers, and each reports the same errors.
+    let checks = resource.kind.strategy.metadata_checks();
+    let mut errors = repeat_errors(&rules::validate_update(new_metadata, old_metadata), 1 + checks.change);
+    errors.extend(repeat_errors(&rules::validate_always(new_metadata), 1 + checks.whole));
     if checks.core {
-        errors.extend(told(&rules::validate_core_finalizers(new_metadata), checks.change + checks.whole));
+        errors.extend(repeat_errors(&rules::validate_core_finalizers(new_metadata), checks.change + checks.whole));
     }
-    let schema = &row.version().schema;
+    let schema = &resource.version().schema;
     errors.extend(match operation {
         Operation::Update { subresource: "status", .. } => schema.validate_status(old, new),
         _ => schema.validate(Some(old), new),
     });
-    errors.extend(row.kind.strategy.validate(operation, new));
+    errors.extend(resource.kind.strategy.validate(operation, new));
     if errors.is_empty() {
         Ok(())
     } else {
-        Err(ApiError::invalid(row.kind.shown_group(), &row.kind.kind, name, &errors))
+        Err(ApiError::invalid(resource.kind.storage_group(), &resource.kind.kind, name, &errors))
     }
 }
 
-/// Faults as often as they are found.
-fn told(errors: &[FieldError], times: usize) -> Vec<FieldError> {
+/// Repeats the errors `times` times.
+fn repeat_errors(errors: &[FieldError], times: usize) -> Vec<FieldError> {
     (0..times).flat_map(|_| errors.iter().cloned()).collect()
 }
 
-/// Whether nothing holds the object back any more whose deletion has begun.
-fn is_emptied(row: &Row, object: &Map) -> bool {
+/// Returns whether the object is terminating and nothing blocks its deletion any longer.
+fn is_finalized(resource: &RegisteredResource, object: &Map) -> bool {
     let metadata = object.get("metadata").and_then(Value::as_object);
     let deleting = metadata.is_some_and(|metadata| metadata.contains_key("deletionTimestamp"));
     let finalizers = metadata.and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-    deleting && finalizers.unwrap_or_default().is_empty() && !row.kind.strategy.holds_deletion(object)
+    deleting && finalizers.unwrap_or_default().is_empty() && !resource.kind.strategy.holds_deletion(object)
 }
 
-async fn write(cx: &Context, row: &Row, current: &Entry, mut object: Map, dry_run: bool) -> Result<Bytes, Raced> {
-    let encoded = if dry_run { store::encode(row, &object) } else { store::encode_to_write(row, &mut object) }?;
+async fn write(
+    cx: &Context,
+    resource: &RegisteredResource,
+    current: &Entry,
+    mut object: Map,
+    dry_run: bool,
+) -> Result<Bytes, AttemptError> {
+    let encoded =
+        if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let unchanged = Bytes::from(encoded.at_revision(current.revision.0));
-    let emptied = is_emptied(row, &object);
-    if dry_run || (current.has_body(&unchanged) && !emptied) {
+    let finalized = is_finalized(resource, &object);
+    if dry_run || (current.has_body(&unchanged) && !finalized) {
         return Ok(unchanged);
     }
     let key = current.key(&cx.tenant.tenant);
-    let written = if emptied {
-        // The last finalizer is gone: the object goes with it, and the client sees its last state at
-        // the old revision, as in Kubernetes.
+    let written = if finalized {
+        // Removing the last finalizer deletes the object. As in Kubernetes, the response has its final state at the old
+        // revision.
         store::delete(cx, key, current.revision).await.map(|_| unchanged)
     } else {
         let entry = store::put(cx, key, Expect::Revision(current.revision), encoded).await;
         entry.map(|entry| entry.body().into_owned())
     };
-    written.map_err(|refused| match refused {
-        Refused::Conflict(_) => Raced::Again,
-        Refused::Failed(error) => Raced::Failed(error),
+    written.map_err(|error| match error {
+        WriteError::Conflict(_) => AttemptError::Conflict,
+        WriteError::Failed(error) => AttemptError::Failed(error),
     })
 }
 
-/// A value as an error shows it, without what it holds.
-pub(super) fn unshown() -> ShownValue {
+/// Returns the placeholder for a value that an error must not reveal.
+pub(super) fn redacted() -> ShownValue {
     ShownValue::raw("\"(not shown)\"")
 }

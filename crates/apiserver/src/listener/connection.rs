@@ -1,7 +1,7 @@
-//! What one connection is doing: whether its client is known, which requests run, which replies lie unread.
+//! Per-connection state: authentication, requests in flight and unread responses.
 //!
-//! Requests carry it in their extensions, so that what outlives its client still counts against the
-//! connection that it came by.
+//! Each request holds the state in its extensions, so work that outlives its client still counts against the connection
+//! limit.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,72 +20,77 @@ use tokio_util::sync::CancellationToken;
 use super::limits::Limits;
 use crate::body::ResponseBody;
 
-/// A reply of which nothing lies unread.
-const READ: u64 = 0;
+/// Marks a response that is not waiting for the client to read.
+const NOT_BLOCKED: u64 = 0;
 
-/// One connection, as long as it is open or something that it asked for runs.
-pub struct Visit {
+/// The state of a connection. It lives until the connection has closed and its requests have finished.
+pub struct ConnectionState {
     opened: Instant,
     first_request: Duration,
     idle: Duration,
     body: Duration,
     unread: Duration,
-    /// Cancelled to make room for others.
+    /// Cancelled to free the slot for a new connection.
     pub(super) evicted: CancellationToken,
     state: Mutex<State>,
-    /// Its place among all connections.
-    _place: OwnedSemaphorePermit,
+    /// Counts against the connection limit.
+    _permit: OwnedSemaphorePermit,
 }
 
-impl fmt::Debug for Visit {
+impl fmt::Debug for ConnectionState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Visit").finish_non_exhaustive()
+        f.debug_struct("ConnectionState").finish_non_exhaustive()
     }
 }
 
 struct State {
-    /// Whether a request of it came from somebody whom a tenant knows.
-    known: bool,
-    /// Since when there has been no request.
+    /// Whether any request on this connection was authenticated.
+    authenticated: bool,
+    /// The time at which the last request finished.
     idle_since: Instant,
-    next: u64,
-    /// Requests that run or are being answered, each with the milliseconds since the connection was opened at which
-    /// its client was given a part and asked for no other yet; [`READ`] where it waits for us.
-    running: BTreeMap<u64, Arc<AtomicU64>>,
+    next_id: u64,
+    /// The requests in flight. Each value is the time at which the response started waiting for the client to read, in
+    /// milliseconds since `opened`, or [`NOT_BLOCKED`].
+    in_flight: BTreeMap<u64, Arc<AtomicU64>>,
 }
 
-/// How readily a connection is given up for another one; the least goes first.
+/// A connection's rank for eviction. The lowest is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Standing {
-    /// Nobody has been known yet. The longer ago it was opened, the sooner it goes.
-    Unknown(Instant),
-    /// No request. The longer, the sooner it goes.
+pub(super) enum EvictionRank {
+    /// Not authenticated since it was opened at this time.
+    Unauthenticated(Instant),
+    /// Idle since this time.
     Idle(Instant),
 }
 
-/// When a connection has to be looked at, and when it is over.
+/// The result of checking a connection's timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    /// It may go on, and be judged again then.
+pub(super) enum TimeoutCheck {
+    /// No timeout has expired. Check again at this time.
     Until(Instant),
-    /// It had no request for too long.
+    /// The idle timeout has expired.
     Idle,
-    /// Its client does not read.
+    /// The client has stopped reading a response.
     Unread,
 }
 
-impl Visit {
-    pub(super) fn new(limits: &Limits, place: OwnedSemaphorePermit) -> Self {
+impl ConnectionState {
+    pub(super) fn new(limits: &Limits, permit: OwnedSemaphorePermit) -> Self {
         let opened = Instant::now();
-        Visit {
+        ConnectionState {
             opened,
             first_request: limits.first_request,
             idle: limits.idle,
             body: limits.body,
             unread: limits.unread,
             evicted: CancellationToken::new(),
-            state: Mutex::new(State { known: false, idle_since: opened, next: 0, running: BTreeMap::new() }),
-            _place: place,
+            state: Mutex::new(State {
+                authenticated: false,
+                idle_since: opened,
+                next_id: 0,
+                in_flight: BTreeMap::new(),
+            }),
+            _permit: permit,
         }
     }
 
@@ -93,98 +98,101 @@ impl Visit {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that somebody asks whom a tenant knows, or who otherwise asks for what is there to be asked for.
-    pub fn known(&self) {
-        self.lock().known = true;
+    /// Marks the client as authenticated, or otherwise legitimate. The connection gets the longer idle timeout and is
+    /// evicted after unauthenticated ones.
+    pub fn mark_authenticated(&self) {
+        self.lock().authenticated = true;
     }
 
-    /// How long the client may take to send a body.
+    /// Returns the timeout for reading a request body.
     pub(crate) fn body_timeout(&self) -> Duration {
         self.body
     }
 
-    /// Notes a request, which runs until what is answered is dropped.
-    pub(super) fn begin(self: &Arc<Self>) -> Running {
+    /// Registers a request, which is in flight until the guard is dropped.
+    pub(super) fn begin(self: &Arc<Self>) -> RequestGuard {
         let mut state = self.lock();
-        let (id, unread) = (state.next, Arc::new(AtomicU64::new(READ)));
-        state.next += 1;
-        state.running.insert(id, Arc::clone(&unread));
-        Running { visit: Arc::clone(self), id, unread }
+        let (id, unread) = (state.next_id, Arc::new(AtomicU64::new(NOT_BLOCKED)));
+        state.next_id += 1;
+        state.in_flight.insert(id, Arc::clone(&unread));
+        RequestGuard { connection: Arc::clone(self), id, unread }
     }
 
-    /// How readily it is given up; `None` where it must not be, since somebody who is known is being answered.
-    pub(super) fn standing(&self) -> Option<Standing> {
+    /// Returns the eviction rank, or `None` while an authenticated client has a request in flight.
+    pub(super) fn eviction_rank(&self) -> Option<EvictionRank> {
         let state = self.lock();
-        match (state.known, state.running.is_empty()) {
-            (false, _) => Some(Standing::Unknown(self.opened)),
-            (true, true) => Some(Standing::Idle(state.idle_since)),
+        match (state.authenticated, state.in_flight.is_empty()) {
+            (false, _) => Some(EvictionRank::Unauthenticated(self.opened)),
+            (true, true) => Some(EvictionRank::Idle(state.idle_since)),
             (true, false) => None,
         }
     }
 
-    /// Judges the connection by its clock.
-    pub(super) fn judge(&self) -> Verdict {
+    pub(super) fn check_timeouts(&self) -> TimeoutCheck {
         let now = Instant::now();
         let state = self.lock();
-        // What changes after this moment ends after it by one of these at least.
+        // A timeout that starts later cannot expire before this.
         let soonest = now + self.unread.min(self.idle).min(self.first_request);
-        let (end, verdict) = if state.running.is_empty() {
-            (Some(state.idle_since + if state.known { self.idle } else { self.first_request }), Verdict::Idle)
+        let (end, expired) = if state.in_flight.is_empty() {
+            (
+                Some(state.idle_since + if state.authenticated { self.idle } else { self.first_request }),
+                TimeoutCheck::Idle,
+            )
         } else {
-            let unread = state.running.values().map(|at| at.load(Ordering::Relaxed)).filter(|at| *at != READ);
-            (unread.min().map(|at| self.opened + Duration::from_millis(at) + self.unread), Verdict::Unread)
+            let unread = state.in_flight.values().map(|at| at.load(Ordering::Relaxed)).filter(|at| *at != NOT_BLOCKED);
+            (unread.min().map(|at| self.opened + Duration::from_millis(at) + self.unread), TimeoutCheck::Unread)
         };
         match end {
-            Some(end) if end <= now => verdict,
-            Some(end) => Verdict::Until(end.min(soonest)),
-            None => Verdict::Until(soonest),
+            Some(end) if end <= now => expired,
+            Some(end) => TimeoutCheck::Until(end.min(soonest)),
+            None => TimeoutCheck::Until(soonest),
         }
     }
 }
 
-/// A request that runs.
-pub(super) struct Running {
-    visit: Arc<Visit>,
+/// The guard of a request in flight.
+pub(super) struct RequestGuard {
+    connection: Arc<ConnectionState>,
     id: u64,
     unread: Arc<AtomicU64>,
 }
 
-impl Running {
-    /// A part was handed over, and there is more.
-    fn gave(&self) {
-        let at = u64::try_from(self.visit.opened.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.unread.store(at.max(READ + 1), Ordering::Relaxed);
+impl RequestGuard {
+    /// Records that a frame was sent and the response now waits for the client.
+    fn frame_sent(&self) {
+        let at = u64::try_from(self.connection.opened.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.unread.store(at.max(NOT_BLOCKED + 1), Ordering::Relaxed);
     }
 
-    /// The next part is asked for.
-    fn asked(&self) {
-        self.unread.store(READ, Ordering::Relaxed);
+    /// Records that the client is ready for the next frame.
+    fn frame_requested(&self) {
+        self.unread.store(NOT_BLOCKED, Ordering::Relaxed);
     }
 }
 
-impl Drop for Running {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
-        let mut state = self.visit.lock();
-        state.running.remove(&self.id);
-        if state.running.is_empty() {
+        let mut state = self.connection.lock();
+        state.in_flight.remove(&self.id);
+        if state.in_flight.is_empty() {
             state.idle_since = Instant::now();
         }
     }
 }
 
-/// A reply's body that notes how its client reads it.
-pub(super) struct Reply {
+/// A response body that tracks whether the client is reading.
+pub(super) struct TrackedBody {
     body: ResponseBody,
-    running: Running,
+    in_flight: RequestGuard,
 }
 
-impl Reply {
-    pub(super) fn new(body: ResponseBody, running: Running) -> Self {
-        Reply { body, running }
+impl TrackedBody {
+    pub(super) fn new(body: ResponseBody, in_flight: RequestGuard) -> Self {
+        TrackedBody { body, in_flight }
     }
 }
 
-impl Body for Reply {
+impl Body for TrackedBody {
     type Data = Bytes;
     type Error = std::convert::Infallible;
 
@@ -192,11 +200,11 @@ impl Body for Reply {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, std::convert::Infallible>>> {
-        let reply = self.get_mut();
-        reply.running.asked();
-        let polled = Pin::new(&mut reply.body).poll_frame(cx);
+        let body = self.get_mut();
+        body.in_flight.frame_requested();
+        let polled = Pin::new(&mut body.body).poll_frame(cx);
         if matches!(polled, Poll::Ready(Some(_))) {
-            reply.running.gave();
+            body.in_flight.frame_sent();
         }
         polled
     }
@@ -217,66 +225,69 @@ mod tests {
 
     use super::*;
 
-    fn visit() -> Arc<Visit> {
-        let place = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("there is room");
-        Arc::new(Visit::new(&Limits::default(), place))
+    fn connection() -> Arc<ConnectionState> {
+        let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("a permit is available");
+        Arc::new(ConnectionState::new(&Limits::default(), permit))
     }
 
-    async fn pass(time: Duration) {
+    async fn advance(time: Duration) {
         tokio::time::advance(time).await;
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_has_less_time_for_its_first_request_than_between_requests() {
+    async fn first_request_timeout_is_shorter_than_idle_timeout() {
         let limits = Limits::default();
-        let visit = visit();
+        let connection = connection();
         let opened = Instant::now();
-        assert_eq!(visit.judge(), Verdict::Until(opened + limits.first_request));
-        assert!(matches!(visit.standing(), Some(Standing::Unknown(_))));
-        visit.known();
-        pass(limits.first_request).await;
-        assert!(matches!(visit.judge(), Verdict::Until(_)));
-        drop(visit.begin());
+        assert_eq!(connection.check_timeouts(), TimeoutCheck::Until(opened + limits.first_request));
+        assert!(matches!(connection.eviction_rank(), Some(EvictionRank::Unauthenticated(_))));
+        connection.mark_authenticated();
+        advance(limits.first_request).await;
+        assert!(matches!(connection.check_timeouts(), TimeoutCheck::Until(_)));
+        drop(connection.begin());
         let since = Instant::now();
-        assert_eq!(visit.standing(), Some(Standing::Idle(since)));
-        pass(limits.idle - Duration::from_millis(1)).await;
-        assert_eq!(visit.judge(), Verdict::Until(since + limits.idle));
-        pass(Duration::from_millis(1)).await;
-        assert_eq!(visit.judge(), Verdict::Idle);
+        assert_eq!(connection.eviction_rank(), Some(EvictionRank::Idle(since)));
+        advance(limits.idle - Duration::from_millis(1)).await;
+        assert_eq!(connection.check_timeouts(), TimeoutCheck::Until(since + limits.idle));
+        advance(Duration::from_millis(1)).await;
+        assert_eq!(connection.check_timeouts(), TimeoutCheck::Idle);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_running_request_keeps_its_connection_unless_its_reply_lies_unread() {
+    async fn active_request_times_out_only_when_unread() {
         let limits = Limits::default();
-        let visit = visit();
-        visit.known();
+        let connection = connection();
+        connection.mark_authenticated();
         let frames = futures::stream::iter([Bytes::from_static(b"a"), Bytes::from_static(b"b")]);
-        let mut reply = Reply::new(
+        let mut body = TrackedBody::new(
             ResponseBody::stream(futures::StreamExt::chain(frames, futures::stream::pending())),
-            visit.begin(),
+            connection.begin(),
         );
-        pass(limits.unread * 10).await;
-        assert!(matches!(visit.judge(), Verdict::Until(_)), "it waits for us");
-        assert_eq!(visit.standing(), None);
+        advance(limits.unread * 10).await;
+        assert!(matches!(connection.check_timeouts(), TimeoutCheck::Until(_)), "the client is waiting for the server");
+        assert_eq!(connection.eviction_rank(), None);
         for _ in 0..2 {
-            let _ = reply.frame().await.expect("a frame");
-            pass(limits.unread - Duration::from_secs(1)).await;
-            assert!(matches!(visit.judge(), Verdict::Until(_)), "it was read in time");
+            let _ = body.frame().await.expect("a frame");
+            advance(limits.unread - Duration::from_secs(1)).await;
+            assert!(matches!(connection.check_timeouts(), TimeoutCheck::Until(_)), "it was read in time");
         }
-        pass(Duration::from_secs(1)).await;
-        assert_eq!(visit.judge(), Verdict::Unread);
-        assert!(futures::FutureExt::now_or_never(reply.frame()).is_none(), "there is no third frame");
-        assert!(matches!(visit.judge(), Verdict::Until(_)), "its client waits again");
-        drop(reply);
-        assert_eq!(visit.standing(), Some(Standing::Idle(Instant::now())));
+        advance(Duration::from_secs(1)).await;
+        assert_eq!(connection.check_timeouts(), TimeoutCheck::Unread);
+        assert!(futures::FutureExt::now_or_never(body.frame()).is_none(), "there is no third frame");
+        assert!(
+            matches!(connection.check_timeouts(), TimeoutCheck::Until(_)),
+            "the client is waiting for the server again"
+        );
+        drop(body);
+        assert_eq!(connection.eviction_rank(), Some(EvictionRank::Idle(Instant::now())));
     }
 
     #[test]
-    fn unknown_connections_go_before_idle_ones_and_older_before_newer() {
+    fn evicts_unauthenticated_then_idle_oldest_first() {
         let early = Instant::now();
         let late = early + Duration::from_secs(1);
-        assert!(Standing::Unknown(late) < Standing::Idle(early));
-        assert!(Standing::Unknown(early) < Standing::Unknown(late));
-        assert!(Standing::Idle(early) < Standing::Idle(late));
+        assert!(EvictionRank::Unauthenticated(late) < EvictionRank::Idle(early));
+        assert!(EvictionRank::Unauthenticated(early) < EvictionRank::Unauthenticated(late));
+        assert!(EvictionRank::Idle(early) < EvictionRank::Idle(late));
     }
 }

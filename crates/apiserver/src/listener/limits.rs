@@ -1,30 +1,28 @@
-//! The bounds that a listener keeps to.
+//! Connection limits and timeouts.
 
 use std::time::Duration;
 
-/// What one listener lets its clients have, at most. [`Limits::default`] is what a server keeps to; others are
-/// for few file descriptors, and for tests that cannot wait.
+/// The limits of one listener. Servers use [`Limits::default`], unless they have few file descriptors. Tests use
+/// shorter timeouts.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Connections at once: each watch of an old client takes one of its own.
+    /// Maximum concurrent connections. An HTTP/1.1 client needs one for each watch.
     pub connections: usize,
-    /// Requests at once on one HTTP/2 connection, those included whose client has gone while they run. As in
-    /// kube-apiserver.
+    /// Maximum concurrent requests per HTTP/2 connection, as in kube-apiserver. Includes cancelled requests that are
+    /// still running.
     pub streams: u32,
-    /// How long a TLS handshake may take.
+    /// The TLS handshake timeout.
     pub handshake: Duration,
-    /// How long a client may take for its first request once it is connected. kube-apiserver gives 32 s for
-    /// the head of a request.
+    /// The timeout for a connection's first request. kube-apiserver allows 32 s for request headers.
     pub first_request: Duration,
-    /// How long a connection may be without a request. Go's clients close idle connections after 90 s; this is
-    /// longer, so that they come first.
+    /// The idle timeout. It exceeds the 90 s of Go clients, so the client closes first.
     pub idle: Duration,
-    /// How long a client may take to send a body. kube-apiserver gives a whole request 60 s.
+    /// The timeout for reading a request body. kube-apiserver allows 60 s for a whole request.
     pub body: Duration,
-    /// How long a client may take nothing of what it is sent.
+    /// The write timeout: how long a client may read nothing from its socket.
     pub stalled: Duration,
-    /// How long a client may take from its connection and still leave one reply unread of which there is more, as
-    /// HTTP/2 lets it. Who looks at one screenful for longer has to ask again.
+    /// How long an HTTP/2 client may leave one response unread while it still reads from the connection. A client that
+    /// pauses for longer, for example in a pager, must repeat the request.
     pub unread: Duration,
 }
 

@@ -1,8 +1,7 @@
-//! The API on a socket: HTTP/1.1 and HTTP/2, over TLS or, for tests and behind proxies, plain.
+//! Serves HTTP/1.1 and HTTP/2 on a socket, over TLS or, for tests and behind proxies, in plain text.
 //!
-//! Everything that a client could make grow is bounded here: connections, streams, header sections, the
-//! time for a handshake, for a request's head, for an idle connection, for a reply that nobody reads. When all
-//! connections are taken, those whose client nobody knows go first ([`places`]).
+//! The listener limits connections, streams and header sizes. It times out handshakes, request headers, idle
+//! connections and unread responses. At the connection limit, it evicts unauthenticated clients first (see `slots`).
 
 mod connection;
 mod limits;
@@ -36,78 +35,84 @@ use crate::body::ResponseBody;
 use crate::service::{ApiService, ConnectionTenant};
 use crate::tls::Peer;
 
-pub use connection::Visit;
+pub use connection::ConnectionState;
 pub use limits::Limits;
 
-use connection::{Reply, Standing, Verdict};
-use slots::{Places, Seat};
-use write_timeout::Patience;
+use connection::{EvictionRank, TimeoutCheck, TrackedBody};
+use slots::{Slot, Slots};
+use write_timeout::WriteTimeout;
 
-/// Streams that a client may open and reset before they were looked at (CVE-2023-44487).
+#[doc(hidden)]
+pub use self::RequestHandler as Answer;
+#[expect(deprecated, reason = "keeps the former public path")]
+pub use crate::deprecated::Visit;
+
+/// Maximum streams that a client may reset before the server accepts them (CVE-2023-44487).
 const MAX_PENDING_RESETS: usize = 32;
-/// Streams that we reset because of the client's errors before the connection ends.
+/// Maximum streams that the server resets for protocol errors before it closes the connection.
 const MAX_LOCAL_RESETS: usize = 256;
-/// The largest header section, in bytes.
+/// Maximum size of a request's header section.
 const MAX_HEADER_BYTES: u32 = 64 * 1024;
-/// The most headers of a request.
 const MAX_HEADERS: usize = 128;
-/// How often an HTTP/2 peer that is silent is asked whether it is there, and how long it may take.
-const PING_PERIOD: Duration = Duration::from_secs(30);
+/// The interval between HTTP/2 keep-alive pings.
+const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long an idle connection may take to end once it is told to.
-const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How much of a reply lies ready for a client that does not take it: two portions of a body.
+/// The timeout for gracefully closing an idle connection.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum bytes buffered for a response that the client is not reading: two body chunks.
 const MAX_SEND_BUFFER: usize = 128 * 1024;
-/// How long running requests may take to end when the server stops.
+/// How long requests in flight may take to finish at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait when the process has no file descriptors left.
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+/// Delay after a failed accept, which usually means that file descriptors are exhausted.
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What answers the requests of a listener. Each carries its connection's [`Visit`] in its extensions, as an `Arc`;
-/// whoever is not noted as known there has less time and gives its place to others.
-pub trait Answer: Clone + Send + Sync + 'static {
-    /// Answers one request.
+/// A handler for a listener's requests.
+///
+/// Each request has an `Arc` of its [`ConnectionState`] in its extensions. Until it is marked as authenticated, the
+/// connection has a shorter timeout and is evicted first.
+pub trait RequestHandler: Clone + Send + Sync + 'static {
+    /// Handles one request.
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<ResponseBody>> + Send;
 }
 
-impl Answer for ApiService {
+impl RequestHandler for ApiService {
     async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
-        let Ok(response) = ApiService::answer(self, request).await;
+        let Ok(response) = ApiService::handle(self, request).await;
         response
     }
 }
 
-/// Serves the API, or what else answers, on a listener until `stop` is cancelled, then lets running requests end.
+/// Serves `service` on a listener until `stop` is cancelled, then drains the requests in flight.
 ///
 /// # Errors
-/// None but those of the listener itself; what is wrong with one connection ends that connection.
+/// Only errors of the listener itself. A connection error closes just that connection.
 pub async fn serve(
     listener: TcpListener,
     tls: Option<Arc<ServerConfig>>,
-    service: impl Answer,
+    service: impl RequestHandler,
     limits: Limits,
     stop: CancellationToken,
 ) -> io::Result<()> {
     let tasks = TaskTracker::new();
-    let places = Places::new(&limits);
-    let host = Host { acceptor: tls.map(TlsAcceptor::from), service, limits, stop, tasks };
-    while let Some((stream, from)) = accept(&listener, &host.stop).await {
-        let seat = tokio::select! {
+    let slots = Slots::new(&limits);
+    let server = Server { acceptor: tls.map(TlsAcceptor::from), service, limits, stop, tasks };
+    while let Some((stream, from)) = accept(&listener, &server.stop).await {
+        let slot = tokio::select! {
             biased;
-            () = host.stop.cancelled() => break,
-            seat = places.take(&host.limits) => seat,
+            () = server.stop.cancelled() => break,
+            slot = slots.acquire(&server.limits) => slot,
         };
-        let guest = host.clone();
-        host.tasks.spawn(async move { guest.receive(stream, from, seat).await });
+        let shared = server.clone();
+        server.tasks.spawn(async move { shared.serve_connection(stream, from, slot).await });
     }
-    host.tasks.close();
-    if tokio::time::timeout(DRAIN_TIMEOUT, host.tasks.wait()).await.is_err() {
+    server.tasks.close();
+    if tokio::time::timeout(DRAIN_TIMEOUT, server.tasks.wait()).await.is_err() {
         tracing::warn!("requests were still running when the server stopped");
     }
     Ok(())
 }
 
-/// The next connection; `None` when the server stops.
+/// Accepts the next connection. Returns `None` when the server stops.
 async fn accept(listener: &TcpListener, stop: &CancellationToken) -> Option<(TcpStream, SocketAddr)> {
     loop {
         let accepted = tokio::select! {
@@ -118,14 +123,14 @@ async fn accept(listener: &TcpListener, stop: &CancellationToken) -> Option<(Tcp
         match accepted {
             Ok(accepted) => return Some(accepted),
             Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
-                tokio::time::sleep(ACCEPT_RETRY).await;
+                tracing::warn!(%error, "failed to accept a connection");
+                tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
             }
         }
     }
 }
 
-/// Runs what hyper runs beside a connection in the listener's own task set.
+/// An executor that runs hyper's background tasks in the listener's task set.
 #[derive(Clone)]
 struct Tasks(TaskTracker);
 
@@ -138,9 +143,9 @@ where
     }
 }
 
-/// What all connections share.
+/// The state shared by all connections.
 #[derive(Clone)]
-struct Host<A> {
+struct Server<A> {
     acceptor: Option<TlsAcceptor>,
     service: A,
     limits: Limits,
@@ -148,43 +153,43 @@ struct Host<A> {
     tasks: TaskTracker,
 }
 
-impl<A: Answer> Host<A> {
-    async fn receive(&self, stream: TcpStream, from: SocketAddr, seat: Seat) {
-        // Small replies must not wait for more to come.
+impl<A: RequestHandler> Server<A> {
+    async fn serve_connection(&self, stream: TcpStream, from: SocketAddr, slot: Slot) {
+        // Disable Nagle's algorithm, so small responses are not delayed.
         let _ = stream.set_nodelay(true);
-        let stream = Patience::new(stream, self.limits.stalled);
-        let Some(acceptor) = &self.acceptor else { return self.http(stream, Peer::default(), &seat.visit).await };
+        let stream = WriteTimeout::new(stream, self.limits.stalled);
+        let Some(acceptor) = &self.acceptor else { return self.http(stream, Peer::default(), &slot.state).await };
         let handshake = tokio::time::timeout(self.limits.handshake, acceptor.accept(stream));
-        let shaken = tokio::select! {
+        let result = tokio::select! {
             biased;
             () = self.stop.cancelled() => return,
-            () = seat.visit.evicted.cancelled() => return,
-            shaken = handshake => shaken,
+            () = slot.state.evicted.cancelled() => return,
+            result = handshake => result,
         };
-        match shaken {
+        match result {
             Ok(Ok(stream)) => {
-                let peer = Peer::of(stream.get_ref().1);
-                self.http(stream, peer, &seat.visit).await;
+                let peer = Peer::from_connection(stream.get_ref().1);
+                self.http(stream, peer, &slot.state).await;
             }
-            Ok(Err(error)) => tracing::debug!(%from, %error, "a TLS handshake failed"),
-            Err(_) => tracing::debug!(%from, "a TLS handshake took too long"),
+            Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
+            Err(_) => tracing::debug!(%from, "TLS handshake timed out"),
         }
     }
 
-    async fn http<S>(&self, stream: S, peer: Peer, visit: &Arc<Visit>)
+    async fn http<S>(&self, stream: S, peer: Peer, state: &Arc<ConnectionState>)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let handler = Handler {
+        let handler = ConnectionService {
             service: self.service.clone(),
             tenant: peer.tenant.as_deref().map(|id| ConnectionTenant(Tenant::logical(id))),
             certificates: peer.certificates,
-            visit: Arc::clone(visit),
+            state: Arc::clone(state),
             streams: Arc::new(Semaphore::new(self.limits.streams as usize)),
         };
         let handler = service_fn(move |request| {
             let handler = handler.clone();
-            async move { handler.answer(request).await }
+            async move { handler.handle(request).await }
         });
         let builder = self.builder();
         let connection = builder.serve_connection(TokioIo::new(stream), handler);
@@ -196,13 +201,13 @@ impl<A: Answer> Host<A> {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
-            farewell = overdue(visit) => {
-                tracing::debug!(?farewell, "a connection is given up");
-                if farewell == Farewell::Abrupt {
+            mode = wait_for_timeout(state) => {
+                tracing::debug!(?mode, "closing a timed-out or evicted connection");
+                if mode == CloseMode::Abrupt {
                     return;
                 }
                 connection.as_mut().graceful_shutdown();
-                match tokio::time::timeout(FAREWELL_TIMEOUT, connection).await {
+                match tokio::time::timeout(CLOSE_TIMEOUT, connection).await {
                     Ok(ended) => ended,
                     Err(_) => return,
                 }
@@ -229,59 +234,59 @@ impl<A: Answer> Host<A> {
             .max_local_error_reset_streams(MAX_LOCAL_RESETS)
             .max_header_list_size(MAX_HEADER_BYTES)
             .max_send_buf_size(MAX_SEND_BUFFER)
-            .keep_alive_interval(PING_PERIOD)
+            .keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT);
         builder
     }
 }
 
-/// How a connection ends that has to.
+/// The way to close a timed-out or evicted connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Farewell {
-    /// Its client is told, and may come back at once.
-    Polite,
-    /// Nobody listens, or nobody is known.
+enum CloseMode {
+    /// Notify the client, which may reconnect immediately.
+    Graceful,
+    /// Drop the connection, because the client is not reading or not authenticated.
     Abrupt,
 }
 
-/// Waits until the connection has been of no use for too long, or its place is needed.
-async fn overdue(visit: &Visit) -> Farewell {
+/// Waits until the connection times out or is evicted.
+async fn wait_for_timeout(state: &ConnectionState) -> CloseMode {
     loop {
-        let until = match visit.judge() {
-            Verdict::Until(until) => until,
-            Verdict::Idle => return Farewell::Polite,
-            Verdict::Unread => return Farewell::Abrupt,
+        let until = match state.check_timeouts() {
+            TimeoutCheck::Until(until) => until,
+            TimeoutCheck::Idle => return CloseMode::Graceful,
+            TimeoutCheck::Unread => return CloseMode::Abrupt,
         };
         tokio::select! {
             biased;
-            () = visit.evicted.cancelled() => {
-                let known = matches!(visit.standing(), Some(Standing::Idle(_)));
-                return if known { Farewell::Polite } else { Farewell::Abrupt };
+            () = state.evicted.cancelled() => {
+                let authenticated = matches!(state.eviction_rank(), Some(EvictionRank::Idle(_)));
+                return if authenticated { CloseMode::Graceful } else { CloseMode::Abrupt };
             }
             () = tokio::time::sleep_until(until) => {}
         }
     }
 }
 
-/// Answers the requests of one connection.
+/// The HTTP service of one connection.
 #[derive(Clone)]
-struct Handler<A> {
+struct ConnectionService<A> {
     service: A,
     tenant: Option<ConnectionTenant>,
     certificates: Option<PeerCertificates>,
-    visit: Arc<Visit>,
-    /// Requests at once. A client that resets its streams is still busy with what it asked for.
+    state: Arc<ConnectionState>,
+    /// Limits concurrent requests. A request keeps its permit while it runs, even if the client resets the stream.
     streams: Arc<Semaphore>,
 }
 
-impl<A: Answer> Handler<A> {
-    async fn answer(self, mut request: Request<Incoming>) -> Result<Response<Reply>, Infallible> {
-        let running = self.visit.begin();
+impl<A: RequestHandler> ConnectionService<A> {
+    async fn handle(self, mut request: Request<Incoming>) -> Result<Response<TrackedBody>, Infallible> {
+        let guard = self.state.begin();
         let extensions = request.extensions_mut();
         if let Ok(stream) = self.streams.acquire_owned().await {
-            extensions.insert(Stream { _permit: Arc::new(stream) });
+            extensions.insert(StreamPermit { _permit: Arc::new(stream) });
         }
-        extensions.insert(self.visit);
+        extensions.insert(self.state);
         if let Some(certificates) = self.certificates {
             extensions.insert(certificates);
         }
@@ -289,12 +294,12 @@ impl<A: Answer> Handler<A> {
             extensions.insert(tenant);
         }
         let response = self.service.answer(request).await;
-        Ok(response.map(|body| Reply::new(body, running)))
+        Ok(response.map(|body| TrackedBody::new(body, guard)))
     }
 }
 
-/// A request's place on its connection, given back when nothing of it runs any more.
+/// A request's stream permit, released when all of its work has finished.
 #[derive(Clone)]
-struct Stream {
+struct StreamPermit {
     _permit: Arc<OwnedSemaphorePermit>,
 }

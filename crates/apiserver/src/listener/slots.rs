@@ -1,8 +1,8 @@
-//! Who has a place at a listener: a bounded number of connections, and which of them goes when a new one comes.
+//! The connection limit and its eviction policy.
 //!
-//! Whoever fills all places without being known gives up the oldest of them to each client that comes, so a
-//! client has as long for its handshake and first request as it takes others to fill all places anew. Then
-//! idle connections go, their clients come back. Those that are being answered stay, and a client waits.
+//! When all slots are taken, each new connection evicts the oldest unauthenticated one. During a flood, a client
+//! therefore has until the slots turn over once to complete its handshake and first request. Idle connections are
+//! evicted next. Authenticated connections with a request in flight are never evicted, and the new one waits.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -10,85 +10,85 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::FAREWELL_TIMEOUT;
-use super::connection::{Standing, Visit};
+use super::CLOSE_TIMEOUT;
+use super::connection::{ConnectionState, EvictionRank};
 use super::limits::Limits;
 
-/// How often to look for somebody to go while nobody can.
-const LOOK_PERIOD: Duration = Duration::from_millis(100);
+/// How often to retry while no connection can be evicted.
+const EVICTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The connections of one listener.
+/// The connection slots of one listener.
 #[derive(Clone)]
-pub(super) struct Places {
-    room: Arc<Semaphore>,
-    visits: Arc<Mutex<Visits>>,
+pub(super) struct Slots {
+    permits: Arc<Semaphore>,
+    connections: Arc<Mutex<Connections>>,
 }
 
 #[derive(Default)]
-struct Visits {
-    next: u64,
-    open: BTreeMap<u64, Weak<Visit>>,
+struct Connections {
+    next_id: u64,
+    open: BTreeMap<u64, Weak<ConnectionState>>,
 }
 
-/// A connection that is open; dropped when it ends.
-pub(super) struct Seat {
-    pub(super) visit: Arc<Visit>,
+/// The slot of an open connection.
+pub(super) struct Slot {
+    pub(super) state: Arc<ConnectionState>,
     id: u64,
-    visits: Arc<Mutex<Visits>>,
+    connections: Arc<Mutex<Connections>>,
 }
 
-impl Drop for Seat {
+impl Drop for Slot {
     fn drop(&mut self) {
-        lock(&self.visits).open.remove(&self.id);
+        lock(&self.connections).open.remove(&self.id);
     }
 }
 
-fn lock(visits: &Mutex<Visits>) -> MutexGuard<'_, Visits> {
-    visits.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(connections: &Mutex<Connections>) -> MutexGuard<'_, Connections> {
+    connections.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Places {
+impl Slots {
     pub(super) fn new(limits: &Limits) -> Self {
-        Places { room: Arc::new(Semaphore::new(limits.connections)), visits: Arc::default() }
+        Slots { permits: Arc::new(Semaphore::new(limits.connections)), connections: Arc::default() }
     }
 
-    /// A place, once there is one. Whoever asks is waiting with a connection in hand.
-    pub(super) async fn take(&self, limits: &Limits) -> Seat {
-        let place = self.room_for_one().await;
-        let visit = Arc::new(Visit::new(limits, place));
-        let mut visits = lock(&self.visits);
-        let id = visits.next;
-        visits.next += 1;
-        visits.open.insert(id, Arc::downgrade(&visit));
-        Seat { visit, id, visits: Arc::clone(&self.visits) }
+    /// Acquires a slot for an accepted connection, evicting another if necessary.
+    pub(super) async fn acquire(&self, limits: &Limits) -> Slot {
+        let permit = self.acquire_permit().await;
+        let state = Arc::new(ConnectionState::new(limits, permit));
+        let mut connections = lock(&self.connections);
+        let id = connections.next_id;
+        connections.next_id += 1;
+        connections.open.insert(id, Arc::downgrade(&state));
+        Slot { state, id, connections: Arc::clone(&self.connections) }
     }
 
-    async fn room_for_one(&self) -> OwnedSemaphorePermit {
+    async fn acquire_permit(&self) -> OwnedSemaphorePermit {
         loop {
-            if let Ok(place) = Arc::clone(&self.room).try_acquire_owned() {
-                return place;
+            if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
+                return permit;
             }
-            // Whoever goes may take its time for it. Nobody else has to go meanwhile for the same newcomer.
-            let patience = match self.first_to_go() {
-                Some(visit) => {
-                    visit.evicted.cancel();
-                    FAREWELL_TIMEOUT
+            // Give the evicted connection time to close before evicting a second one.
+            let wait = match self.eviction_candidate() {
+                Some(state) => {
+                    state.evicted.cancel();
+                    CLOSE_TIMEOUT
                 }
-                None => LOOK_PERIOD,
+                None => EVICTION_POLL_INTERVAL,
             };
-            let freed = tokio::time::timeout(patience, Arc::clone(&self.room).acquire_owned());
-            if let Ok(Ok(place)) = freed.await {
-                return place;
+            let freed = tokio::time::timeout(wait, Arc::clone(&self.permits).acquire_owned());
+            if let Ok(Ok(permit)) = freed.await {
+                return permit;
             }
         }
     }
 
-    /// Who goes first; `None` where everybody is known and being answered, or on the way out already.
-    fn first_to_go(&self) -> Option<Arc<Visit>> {
-        let open: Vec<Arc<Visit>> = lock(&self.visits).open.values().filter_map(Weak::upgrade).collect();
-        let staying = open.into_iter().filter(|visit| !visit.evicted.is_cancelled());
-        let ranked = staying.filter_map(|visit| visit.standing().map(|standing| (standing, visit)));
-        ranked.min_by_key(|(standing, _): &(Standing, _)| *standing).map(|(_, visit)| visit)
+    /// Returns the connection to evict, or `None` if all are active and authenticated, or already evicted.
+    fn eviction_candidate(&self) -> Option<Arc<ConnectionState>> {
+        let open: Vec<Arc<ConnectionState>> = lock(&self.connections).open.values().filter_map(Weak::upgrade).collect();
+        let candidates = open.into_iter().filter(|state| !state.evicted.is_cancelled());
+        let ranked = candidates.filter_map(|state| state.eviction_rank().map(|eviction_rank| (eviction_rank, state)));
+        ranked.min_by_key(|(eviction_rank, _): &(EvictionRank, _)| *eviction_rank).map(|(_, state)| state)
     }
 }
 
@@ -97,34 +97,34 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_newcomer_costs_one_other_its_place_however_long_the_farewell_takes() {
+    async fn evicts_one_connection_per_new_connection() {
         let limits = Limits { connections: 3, ..Limits::default() };
-        let places = Places::new(&limits);
-        let mut seats = Vec::new();
+        let slots = Slots::new(&limits);
+        let mut acquired = Vec::new();
         for _ in 0..3 {
-            let seat = places.take(&limits).await;
-            seat.visit.known();
-            drop(seat.visit.begin());
-            seats.push(seat);
+            let slot = slots.acquire(&limits).await;
+            slot.state.mark_authenticated();
+            drop(slot.state.begin());
+            acquired.push(slot);
             tokio::time::advance(Duration::from_millis(1)).await;
         }
-        let evicted = |seats: &[Seat]| seats.iter().filter(|seat| seat.visit.evicted.is_cancelled()).count();
-        let newcomer = places.take(&limits);
-        let mut newcomer = std::pin::pin!(newcomer);
-        let early = tokio::time::timeout(FAREWELL_TIMEOUT - Duration::from_millis(1), newcomer.as_mut()).await;
-        assert!(early.is_err() && seats[0].visit.evicted.is_cancelled(), "the one that was idle for longest goes");
-        assert_eq!(evicted(&seats), 1);
-        drop(seats.remove(0));
-        seats.push(newcomer.await);
-        assert_eq!(evicted(&seats), 0);
+        let evicted = |acquired: &[Slot]| acquired.iter().filter(|slot| slot.state.evicted.is_cancelled()).count();
+        let incoming = slots.acquire(&limits);
+        let mut incoming = std::pin::pin!(incoming);
+        let early = tokio::time::timeout(CLOSE_TIMEOUT - Duration::from_millis(1), incoming.as_mut()).await;
+        assert!(early.is_err() && acquired[0].state.evicted.is_cancelled(), "the longest-idle connection is evicted");
+        assert_eq!(evicted(&acquired), 1);
+        drop(acquired.remove(0));
+        acquired.push(incoming.await);
+        assert_eq!(evicted(&acquired), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn another_one_goes_where_the_first_does_not() {
+    async fn evicts_another_if_the_first_does_not_close() {
         let limits = Limits { connections: 2, ..Limits::default() };
-        let places = Places::new(&limits);
-        let seats = [places.take(&limits).await, places.take(&limits).await];
-        let newcomer = tokio::time::timeout(FAREWELL_TIMEOUT + LOOK_PERIOD, places.take(&limits)).await;
-        assert!(newcomer.is_err() && seats.iter().all(|seat| seat.visit.evicted.is_cancelled()));
+        let slots = Slots::new(&limits);
+        let acquired = [slots.acquire(&limits).await, slots.acquire(&limits).await];
+        let incoming = tokio::time::timeout(CLOSE_TIMEOUT + EVICTION_POLL_INTERVAL, slots.acquire(&limits)).await;
+        assert!(incoming.is_err() && acquired.iter().all(|slot| slot.state.evicted.is_cancelled()));
     }
 }

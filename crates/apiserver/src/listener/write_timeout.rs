@@ -1,6 +1,7 @@
-//! Ends a connection whose peer takes nothing any more: a watch that is not read would otherwise keep its
-//! connection and what lies in its buffers until the client goes. HTTP/2 asks its peers whether they are there,
-//! HTTP/1.1 has nothing of that kind.
+//! A write timeout for connections whose peer has stopped reading.
+//!
+//! Without it, an unread watch would hold its connection and buffers until the client disconnects. Unlike HTTP/2,
+//! HTTP/1.1 has no keep-alive pings to detect this.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -10,42 +11,45 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-/// A stream whose peer may take so long until it takes something.
+/// A stream whose writes fail if they make no progress within the timeout.
 #[derive(Debug)]
-pub(super) struct Patience<S> {
+pub(super) struct WriteTimeout<S> {
     stream: S,
-    limit: Duration,
-    /// Runs out while the peer takes nothing; absent while it does.
-    patience: Option<Pin<Box<Sleep>>>,
+    timeout: Duration,
+    /// Set while a write is blocked.
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> Patience<S> {
-    pub(super) fn new(stream: S, limit: Duration) -> Self {
-        Patience { stream, limit, patience: None }
+impl<S> WriteTimeout<S> {
+    pub(super) fn new(stream: S, timeout: Duration) -> Self {
+        WriteTimeout { stream, timeout, timer: None }
     }
 
-    /// What came of a write, or an error once patience has run out.
-    fn judge<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    /// Returns the result of a write, or an error if it has been blocked for too long.
+    fn check_timeout<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
-            self.patience = None;
+            self.timer = None;
             return written;
         }
-        let limit = self.limit;
-        let patience = self.patience.get_or_insert_with(|| Box::pin(sleep(limit)));
-        patience.as_mut().poll(cx).map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes nothing")))
+        let timeout = self.timeout;
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(timeout)));
+        timer
+            .as_mut()
+            .poll(cx)
+            .map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "write timed out: the peer is not reading")))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Patience<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Patience<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.judge(cx, written)
+        self.check_timeout(cx, written)
     }
 
     fn poll_write_vectored(
@@ -54,7 +58,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patience<S> {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
-        self.judge(cx, written)
+        self.check_timeout(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -63,12 +67,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patience<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.stream).poll_flush(cx);
-        self.judge(cx, flushed)
+        self.check_timeout(cx, flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let shut = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.judge(cx, shut)
+        self.check_timeout(cx, shut)
     }
 }
 
@@ -78,25 +82,25 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_takes_nothing_is_given_up_and_one_that_is_slow_is_not() {
-        let (ours, mut theirs) = tokio::io::duplex(10);
-        let mut ours = Patience::new(ours, LIMIT);
-        let begun = tokio::time::Instant::now();
+    async fn times_out_stalled_peer_but_not_slow_peer() {
+        let (server, mut client) = tokio::io::duplex(10);
+        let mut server = WriteTimeout::new(server, TIMEOUT);
+        let start = tokio::time::Instant::now();
         let reading = async {
             let mut byte = [0];
             for _ in 0..5 {
-                tokio::time::sleep(LIMIT - Duration::from_secs(1)).await;
-                theirs.read_exact(&mut byte).await.expect("is there");
+                tokio::time::sleep(TIMEOUT - Duration::from_secs(1)).await;
+                client.read_exact(&mut byte).await.expect("a byte");
             }
         };
-        let (written, ()) = tokio::join!(ours.write_all(&[0; 15]), reading);
-        written.expect("one byte at a time is taken");
-        let stalled = ours.write_all(&[0; 1]).await.expect_err("nobody reads");
+        let (written, ()) = tokio::join!(server.write_all(&[0; 15]), reading);
+        written.expect("a slow reader does not time out");
+        let stalled = server.write_all(&[0; 1]).await.expect_err("the peer has stopped reading");
         assert_eq!(stalled.kind(), io::ErrorKind::TimedOut);
-        assert!(begun.elapsed() >= 6 * LIMIT - Duration::from_secs(5), "{:?}", begun.elapsed());
-        drop(theirs);
+        assert!(start.elapsed() >= 6 * TIMEOUT - Duration::from_secs(5), "{:?}", start.elapsed());
+        drop(client);
     }
 }

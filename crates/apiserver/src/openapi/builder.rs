@@ -171,7 +171,7 @@ impl<'a> Builder<'a> {
         }
         for other in version.subresources.others.iter().filter(|other| !other.streams()) {
             let (group, version_name) = other.group_version.unwrap_or((&kind.group, &version.name));
-            if let Some(found) = builtin::message_of_kind(&api_version(group, version_name), other.kind) {
+            if let Some(found) = builtin::message_for_kind(&api_version(group, version_name), other.kind) {
                 self.add_message(found.name);
             }
         }

@@ -10,7 +10,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
 use super::document::{Document, Encoding};
-use crate::lru::Recent;
+use crate::lru::LruCache;
 
 /// Cache capacity in bytes: about ten times the documents of a tenant without CRDs. It limits memory use even if
 /// thousands of tenants have distinct documents.
@@ -49,38 +49,38 @@ type RenderLock = tokio::sync::Mutex<()>;
 
 #[derive(Debug)]
 struct State {
-    documents: Recent<Key, CachedDocument>,
+    documents: LruCache<Key, CachedDocument>,
     /// Locks for the documents that are being rendered.
     render_locks: BTreeMap<Key, Weak<RenderLock>>,
 }
 
 impl Default for State {
     fn default() -> Self {
-        State { documents: Recent::new(CAPACITY), render_locks: BTreeMap::new() }
+        State { documents: LruCache::new(CAPACITY), render_locks: BTreeMap::new() }
     }
 }
 
 /// The document cache for all tenants.
 #[derive(Debug, Default)]
-pub(crate) struct Documents {
+pub(crate) struct DocumentCache {
     state: Mutex<State>,
 }
 
-impl Documents {
+impl DocumentCache {
     /// Returns the document with this digest, rendering it on a cache miss.
     pub(super) async fn get(&self, digest: &str, document: &Document<'_>, encoding: Encoding) -> CachedDocument {
         let key = (digest.to_owned(), encoding);
-        if let Some(found) = self.lock().documents.find(&key) {
+        if let Some(found) = self.lock().documents.get(&key) {
             return found;
         }
         // The lock is per document, so requests for other documents are not blocked.
         let render_lock = self.lock().render_lock(&key);
         let _guard = render_lock.lock().await;
-        if let Some(found) = self.lock().documents.find(&key) {
+        if let Some(found) = self.lock().documents.get(&key) {
             return found;
         }
         let cached = CachedDocument::new(&document.render(encoding).await);
-        self.lock().documents.keep(key, cached.clone(), cached.gzip.len());
+        self.lock().documents.insert(key, cached.clone(), cached.gzip.len());
         cached
     }
 

@@ -179,8 +179,8 @@ mod tests {
     use allotment_store::{Entry, Key, Resource, Revision, Tenant};
 
     use super::*;
-    use crate::builtin::{kinds, message_of_kind};
-    use crate::crd::kind_from_definition;
+    use crate::builtin::{kinds, message_for_kind};
+    use crate::crd::kind_from_crd;
 
     const SAMPLE: &str = r#"{"metadata":{"generation":1},"spec":{"group":"example.org","scope":"Namespaced",
         "names":{"plural":"things","singular":"thing","kind":"Thing","listKind":"ThingList"},
@@ -198,7 +198,7 @@ mod tests {
         let key = Key { tenant, resource, namespace: "".into(), name: "things.example.org".into() };
         let body = Encoded { bytes: SAMPLE.into(), splice: "{\"metadata\":{".len() };
         let stored = Arc::new(Entry::of(key, Revision(1), body));
-        let custom = kind_from_definition(&crd, Some(&stored), &Interner::new()).expect("the sample CRD is valid");
+        let custom = kind_from_crd(&crd, Some(&stored), &Interner::new()).expect("the sample CRD is valid");
         let builtin = kinds().into_iter().filter(|kind| matches!(kind.plural.as_str(), "configmaps" | "roles"));
         Registry::new(builtin).with_custom([Arc::new(custom)])
     }
@@ -235,7 +235,7 @@ mod tests {
     fn all_kinds_and_fields_have_descriptions() {
         for kind in kinds() {
             for version in &kind.versions {
-                let message = message_of_kind(&version.api_version(&kind.group), &kind.kind).expect("has a type");
+                let message = message_for_kind(&version.api_version(&kind.group), &kind.kind).expect("has a type");
                 for field in std::iter::once("").chain(message.fields.iter().map(|field| field.name)) {
                     assert!(
                         builtin::describe(message.name, field).is_some(),

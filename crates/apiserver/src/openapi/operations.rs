@@ -334,7 +334,7 @@ fn subresource_schema(resource: &ResourceInfo<'_>, subresource: &crate::registry
 
 fn subresource_message(group: &str, version: &str, kind: &str) -> String {
     let api_version = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
-    crate::builtin::message_of_kind(&api_version, kind)
+    crate::builtin::message_for_kind(&api_version, kind)
         .map_or_else(String::new, |message| names::builtin_schema(message.name))
 }
 

@@ -89,7 +89,7 @@ pub fn decode(content: &[u8], api_version: &str, kind: &str) -> Result<Value, Pr
         let (encoding, content_type) = (envelope.encoding, envelope.content_type);
         return Err(ProtobufError::Encoding { encoding, content_type });
     }
-    let Some(message) = builtin::message_of_kind(&api_version, &kind) else {
+    let Some(message) = builtin::message_for_kind(&api_version, &kind) else {
         return Err(ProtobufError::UnknownKind { api_version, kind });
     };
     let mut object = read_message(message, envelope.raw)?;
@@ -103,7 +103,7 @@ pub fn decode(content: &[u8], api_version: &str, kind: &str) -> Result<Value, Pr
 fn read_message(message: &'static Message, raw: &[u8]) -> Result<Value, ProtobufError> {
     let mut map = message::read(message, raw)?;
     // Drop the zero values that Go writes in protobuf but omits from JSON.
-    builtin::decode_whole(message, &mut map)
+    builtin::decode_with_metadata(message, &mut map)
         .map_err(|error| ProtobufError::Embedded { field: message.name.to_owned(), reason: error.message })?;
     Ok(Value::Object(map))
 }

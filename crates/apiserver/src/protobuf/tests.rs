@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
 
 use super::*;
-use crate::builtin::{Type, message, message_of_kind};
+use crate::builtin::{Type, message, message_for_kind};
 
 /// A small seeded random number generator.
 struct Rng(u64);
@@ -28,7 +28,7 @@ fn random_object(message: &'static Message, rng: &mut Rng, depth: usize) -> Map 
             map.insert(field.name, random_value(&field.ty, rng, depth));
         }
     }
-    builtin::decode_whole(message, &mut map).expect("the generated object matches its type");
+    builtin::decode_with_metadata(message, &mut map).expect("the generated object matches its type");
     map
 }
 
@@ -126,7 +126,7 @@ proptest! {
     #[test]
     fn round_trips(seed: u64, index in 0..KINDS.len()) {
         let (api_version, kind) = KINDS[index];
-        let message = message_of_kind(api_version, kind).expect(kind);
+        let message = message_for_kind(api_version, kind).expect(kind);
         let mut object = random_object(message, &mut Rng(seed), 0);
         let body = encode::body(api_version, kind, message, &object);
         object.insert("apiVersion", api_version);
@@ -146,7 +146,7 @@ proptest! {
     #[test]
     fn corrupted_bodies_do_not_panic(seed: u64, index in 0..KINDS.len(), damage in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8), cut: prop::sample::Index) {
         let (api_version, kind) = KINDS[index];
-        let message = message_of_kind(api_version, kind).expect(kind);
+        let message = message_for_kind(api_version, kind).expect(kind);
         let mut body = encode::body(api_version, kind, message, &random_object(message, &mut Rng(seed), 0));
         for (offset, byte) in damage {
             let offset = offset.index(body.len());

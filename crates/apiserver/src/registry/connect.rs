@@ -1,5 +1,4 @@
-//! Kinds and subresources that answer for themselves: a create without an object that is stored, a way through to
-//! somewhere else.
+//! Custom handlers for virtual resources and streaming subresources.
 
 use std::fmt::Debug;
 
@@ -10,20 +9,20 @@ use crate::query::Query;
 use crate::server::Context;
 use crate::status::ApiError;
 
-/// Answers requests to something that is not an object: access reviews, token requests, the logs of a pod.
+/// A handler for requests that store no object, such as access reviews, token requests and Pod logs.
 #[async_trait]
 pub trait Connect: Debug + Send + Sync + 'static {
-    /// Answers `object`, which has been decoded, defaulted and validated. For a subresource,
-    /// `cx.info.name` and `cx.info.namespace` name the parent, which the implementation looks up.
+    /// Handles a create. `object` has been decoded, defaulted and validated. For a subresource, `cx.info.name` and
+    /// `cx.info.namespace` identify the parent, which the implementation must look up.
     async fn create(&self, cx: &Context, object: Value, dry_run: bool) -> Result<Value, ApiError>;
 
-    /// Whether it is a way through to somewhere else: [`Connect::stream`] answers requests of any verb, and their
-    /// bodies are not read as objects.
+    /// Returns whether this is a streaming subresource. If so, [`Connect::stream`] handles every verb, and request
+    /// bodies are not decoded.
     fn streams(&self) -> bool {
         false
     }
 
-    /// Leads a request through. Where there is nothing at the other end, nothing is answered (204).
+    /// Handles a streaming request. `Ok` results in 204 No Content.
     async fn stream(&self, _cx: &Context, _query: &Query) -> Result<(), ApiError> {
         Err(ApiError::method_not_allowed())
     }

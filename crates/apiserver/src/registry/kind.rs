@@ -1,4 +1,4 @@
-//! A row of the registry.
+//! The description of a registered kind and its versions.
 
 use std::sync::Arc;
 
@@ -9,52 +9,52 @@ use super::{Connect, Schema, Strategy};
 pub struct Kind {
     /// API group; empty for the core group.
     pub group: String,
-    /// `ConfigMap`
+    /// The kind, such as `ConfigMap`.
     pub kind: String,
-    /// `ConfigMapList`
+    /// The list kind, such as `ConfigMapList`.
     pub list_kind: String,
-    /// `configmaps`
+    /// The plural resource name, such as `configmaps`.
     pub plural: String,
-    /// `configmap`
+    /// The singular resource name, such as `configmap`.
     pub singular: String,
-    /// `cm`
+    /// Short names, such as `cm`.
     pub short_names: Vec<String>,
-    /// `all`
+    /// Categories, such as `all`.
     pub categories: Vec<String>,
-    /// Whether objects lie in namespaces.
+    /// Whether objects are namespaced.
     pub namespaced: bool,
-    /// Whether a definition made it. Items of its lists carry `apiVersion` and `kind`, strategic merge
-    /// patch is refused (415), updates need a resource version.
+    /// Whether a CRD defines this kind. If so, list items include `apiVersion` and `kind`, strategic merge patch is
+    /// rejected (415), and updates require a resourceVersion.
     pub custom: bool,
     /// The versions, in the order in which discovery lists them.
     pub versions: Vec<Version>,
-    /// What is particular about this kind.
+    /// The kind-specific behavior.
     pub strategy: Arc<dyn Strategy>,
-    /// Where objects lie, if elsewhere than in `plural` of `group`: `events` of `events.k8s.io` are the
-    /// core group's.
+    /// The storage resource, if it differs from `plural` and `group`. For example, `events.k8s.io` Events are stored as
+    /// core Events.
     pub stored_as: Option<allotment_store::Resource>,
-    /// What answers a create, for kinds that are not stored (reviews).
+    /// The create handler of a virtual kind, such as a review.
     pub connect: Option<Arc<dyn Connect>>,
 }
 
 /// One version of a kind.
 #[derive(Debug)]
 pub struct Version {
-    /// `v1`
+    /// The version name, such as `v1`.
     pub name: String,
     /// Whether it is served.
     pub served: bool,
-    /// Whether objects are written in it.
+    /// Whether this is the storage version.
     pub storage: bool,
-    /// A warning that each use is answered with, if it is deprecated.
+    /// The warning returned on every request, if the version is deprecated.
     pub deprecation_warning: Option<String>,
-    /// What `kubectl get` shows.
+    /// The columns that `kubectl get` prints.
     pub columns: Vec<Column>,
-    /// Which subresources there are.
+    /// The enabled subresources.
     pub subresources: Subresources,
     /// Verbs of the resource, in the order in which discovery lists them.
     pub verbs: &'static [&'static str],
-    /// The shape of its objects.
+    /// The schema of its objects.
     pub schema: Arc<dyn Schema>,
     /// Fields that field selectors may name besides `metadata.name` and `metadata.namespace`, as dotted
     /// paths without a leading dot: `type`, `involvedObject.name`, `spec.color`.
@@ -66,85 +66,85 @@ pub struct Version {
 pub struct Column {
     /// The heading.
     pub name: String,
-    /// `string`, `integer`, `number`, `boolean`, `date`
+    /// The OpenAPI type: `string`, `integer`, `number`, `boolean` or `date`.
     pub kind: String,
-    /// `name`, `date`, …; may be empty.
+    /// An optional format, such as `name`.
     pub format: String,
-    /// What it shows, for people.
+    /// A human-readable description.
     pub description: String,
-    /// 0 is always shown, more only in wide output.
+    /// Columns with a priority above 0 appear only in wide output.
     pub priority: i64,
-    /// JSONPath of the value, without braces: `.spec.version`. Unused where the strategy makes the cells.
+    /// The JSONPath of the value, without braces, such as `.spec.version`. Unused if the strategy provides the cells.
     pub json_path: String,
 }
 
 /// The subresources of a version.
 #[derive(Clone, Debug, Default)]
 pub struct Subresources {
-    /// `/status`
+    /// Whether `/status` is enabled.
     pub status: bool,
-    /// `/scale`
+    /// The field paths for `/scale`, if it is enabled.
     pub scale: Option<Scale>,
-    /// Others: `finalize`, `token`, `approval`.
+    /// Other subresources, such as `finalize`, `token` and `approval`.
     pub others: Vec<Subresource>,
 }
 
-/// Where `/scale` finds its numbers.
+/// The fields that back the scale subresource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scale {
-    /// JSONPath of the desired number.
+    /// The JSONPath of the desired replica count.
     pub spec_replicas: String,
-    /// JSONPath of the number there is.
+    /// The JSONPath of the observed replica count.
     pub status_replicas: String,
-    /// JSONPath of the selector's text.
+    /// The JSONPath of the label selector.
     pub label_selector: Option<String>,
 }
 
 /// A subresource that is neither status nor scale.
 #[derive(Clone, Debug)]
 pub struct Subresource {
-    /// `finalize`
+    /// The name in the URL, such as `finalize`.
     pub name: &'static str,
-    /// Its API group and version, where they are not the kind's own: `authentication.k8s.io`, `v1`.
+    /// Its API group and version, if they differ from the parent's.
     pub group_version: Option<(&'static str, &'static str)>,
-    /// Its kind: `Namespace`, `TokenRequest`.
+    /// Its kind, such as `Namespace` or `TokenRequest`.
     pub kind: &'static str,
     /// Its verbs, in the order in which discovery lists them.
     pub verbs: &'static [&'static str],
-    /// What answers a create; absent where the subresource is the object itself, written through the
-    /// strategy with `Operation::Update { subresource, .. }`.
+    /// A custom handler. If `None`, writes update the parent object through the strategy, with `Operation::Update {
+    /// subresource, .. }`.
     pub connect: Option<Arc<dyn Connect>>,
 }
 
 impl Subresource {
-    /// Whether it is a way through to somewhere else, and no object.
+    /// Returns whether this is a streaming subresource, such as `exec`.
     pub fn streams(&self) -> bool {
         self.connect.as_ref().is_some_and(|connect| connect.streams())
     }
 }
 
 impl Kind {
-    /// The collection that objects of this kind lie in.
+    /// Returns the resource under which objects are stored.
     pub fn resource(&self) -> allotment_store::Resource {
         self.stored_as.clone().unwrap_or_else(|| allotment_store::Resource::new(&self.plural, &self.group))
     }
 
-    /// The group that errors name: that of the collection which objects lie in.
-    pub fn shown_group(&self) -> &str {
+    /// Returns the group of the storage resource, which validation errors report.
+    pub fn storage_group(&self) -> &str {
         match &self.stored_as {
             Some(resource) => resource.as_str().split_once('.').map_or("", |(_, group)| group),
             None => &self.group,
         }
     }
 
-    /// The served version `name`.
+    /// Returns the version `name` if it is served.
     pub fn served(&self, name: &str) -> Option<&Version> {
         self.versions.iter().find(|version| version.served && version.name == name)
     }
 }
 
 impl Version {
-    /// `apiVersion` of objects of a kind in `group`.
+    /// Returns the `apiVersion` for this version in `group`.
     pub fn api_version(&self, group: &str) -> String {
         if group.is_empty() { self.name.clone() } else { format!("{group}/{}", self.name) }
     }

@@ -1,5 +1,5 @@
-//! Which kinds there are. A kind is a row; built-in ones and those that definitions make take the same
-//! path. Never a handler per kind.
+//! The registry of served kinds. Built-in kinds and custom resources are described the same way and share the generic
+//! handlers.
 
 mod connect;
 mod kind;
@@ -13,6 +13,9 @@ pub use connect::Connect;
 pub use kind::{Column, Kind, Scale, Subresource, Subresources, Version};
 pub use schema::{DecodeError, Decoded, PatchError, Published, Schema};
 pub use strategy::{MetadataChecks, Operation, Strategy};
-pub use table::{Registry, Row};
+pub use table::{RegisteredResource, Registry};
 pub(crate) use warnings::MAX_WARNING_BYTES;
 pub use warnings::Warnings;
+
+#[expect(deprecated, reason = "keeps the former public path")]
+pub use crate::deprecated::Row;

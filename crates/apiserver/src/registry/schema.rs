@@ -1,5 +1,5 @@
-//! The shape of a version's objects, as the generic handlers need it. Built-in kinds have one from the
-//! generated type table, custom ones from their definition's structural schema.
+//! The schema interface of the generic handlers. Built-in kinds implement it with the generated type table, and custom
+//! resources with their CRD's structural schema.
 
 use std::fmt::Debug;
 
@@ -7,117 +7,115 @@ use allotment_machinery::apply::TypeRef;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json::{Map, Value};
 
-/// What decoding found besides the object.
+/// The findings of a successful decode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decoded {
-    /// Paths of fields that the schema does not know, as strict decoding names them: `spec.nope`,
-    /// `spec.list[0].nope`. They have been dropped from the object.
+    /// The paths of the pruned unknown fields, as strict decoding reports them: `spec.nope`, `spec.list[0].nope`.
     pub unknown: Vec<String>,
 }
 
-/// Why a value cannot be an object of this kind.
+/// An error from decoding a value into a kind's type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct DecodeError {
-    /// What a person reads, in the words of Kubernetes' decoder:
-    /// `json: cannot unmarshal number into Go struct field ConfigMap.data of type string`.
+    /// The message of Kubernetes' decoder, such as `json: cannot unmarshal number into Go struct field ConfigMap.data
+    /// of type string`.
     pub message: String,
-    /// Whether Kubernetes' decoder ends there. It goes on after a value of the wrong type, and tells of the first of
-    /// them if nothing else is wrong; a value that a type reads by itself it cannot go on after.
+    /// Whether the error aborts Go's decoder, as errors from custom unmarshalers do. After a type mismatch, the decoder
+    /// continues and reports the first mismatch unless it aborts later.
     pub at_once: bool,
 }
 
-/// Why a strategic merge patch does not apply.
+/// An error from applying a strategic merge patch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct PatchError {
-    /// What a person reads.
+    /// A human-readable description.
     pub message: String,
 }
 
-/// The shape of one version of a kind. All pure.
+/// The schema of one version of a kind. Methods do no I/O.
 pub trait Schema: Debug + Send + Sync + 'static {
-    /// Brings what a client sent into shape, in place: drops what is unknown and says so, drops nulls
-    /// where they mean absence, refuses (400) what a decoder of the kind's types refuses. `metadata` is
-    /// decoded by the caller already. `apiVersion` and `kind` may be present and are left alone.
+    /// Normalizes a submitted object: prunes and reports unknown fields, drops nulls that mean unset, and rejects (400)
+    /// what a typed decoder would reject.
+    ///
+    /// The caller has already decoded `metadata`. `apiVersion` and `kind` may be present and are not changed.
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError>;
 
-    /// Makes nulls of empty lists and maps where the store keeps none, in place: after it was noted who
-    /// wrote them.
+    /// Replaces empty lists and maps with null where storage does not preserve them. Runs after managedFields are
+    /// updated.
     fn drop_empty(&self, _object: &mut Map) {}
 
-    /// Gives numbers the type that they are stored with, in place; whether one that is not of metadata or
-    /// status had another. Kubernetes takes that for a change of what is desired.
+    /// Converts numbers to their stored type. Returns whether any changed outside metadata and status, which Kubernetes
+    /// counts as a spec change.
     fn settle_numbers(&self, _object: &mut Map) -> bool {
         false
     }
 
-    /// Fills in the schema's defaults, in place, after decoding.
+    /// Applies the schema's defaults after decoding.
     fn default(&self, _object: &mut Map) {}
 
-    /// Fills in the schema's defaults, in place, drops what is unknown, and leaves all else as it is, nulls too.
+    /// Defaults and prunes the result of a server-side apply. Keeps nulls.
     fn default_applied(&self, object: &mut Map) {
         self.default(object);
     }
 
-    /// Whether stored objects are not simply this version's: reads have to default and prune them since
-    /// the schema may have changed after they were written, or two versions have different fields.
-    /// Where false, stored bytes are answered as they are.
+    /// Returns whether reads must default and prune stored objects, because the schema has changed or differs between
+    /// versions. Otherwise stored bytes are served unchanged.
     fn reads_need_work(&self) -> bool {
         false
     }
 
-    /// Makes of a stored object one of this version, in place, where [`Schema::reads_need_work`]: fills in
-    /// defaults that came after it was written, drops what is unknown by now.
+    /// Converts a stored object to this version by applying newer defaults and pruning unknown fields. Called if
+    /// [`Schema::reads_need_work`] is true.
     fn read_stored(&self, object: &mut Map) {
         self.default(object);
     }
 
-    /// What is wrong with the object as the schema sees it (422). `old` is the object before, for
-    /// ratcheting and transition rules.
+    /// Validates the object against the schema (422). `old` is used for ratcheting and transition rules.
     fn validate(&self, _old: Option<&Map>, _object: &Map) -> Vec<FieldError> {
         Vec::new()
     }
 
-    /// What is wrong with an object whose status alone is written (422).
+    /// Validates an update of the status subresource (422).
     fn validate_status(&self, old: &Map, object: &Map) -> Vec<FieldError> {
         self.validate(Some(old), object)
     }
 
-    /// What is wrong with the resources within an object and with lists whose elements have to differ (422), a
-    /// part of [`Schema::validate`]: all that is said of an object of another kind.
+    /// Validates only embedded resources and list uniqueness (422). This subset of [`Schema::validate`] also runs for
+    /// an object of the wrong kind.
     fn validate_parts(&self, _old: Option<&Map>, _object: &Map) -> Vec<FieldError> {
         Vec::new()
     }
 
-    /// Which parts of objects are owned one by one, for server-side apply; `None` where there is no type.
+    /// Returns the type that server-side apply uses to track field ownership, if there is one.
     fn type_ref(&self) -> Option<TypeRef<'_>> {
         None
     }
 
-    /// Applies a strategic merge patch; `None` where the kind has none (custom kinds answer 415).
+    /// Applies a strategic merge patch. Returns `None` if the kind does not support it, which results in 415.
     fn strategic_merge(&self, _object: &Map, _patch: &Map) -> Option<Result<Map, PatchError>> {
         None
     }
 
-    /// What the documents of OpenAPI say of the kind's objects.
+    /// Returns the schema to publish in OpenAPI documents.
     fn published(&self) -> Published {
         Published::Nothing
     }
 
-    /// Names what [`Schema::published`] gives: another text whenever that is something else.
+    /// Returns a cache key that changes whenever the result of [`Schema::published`] does.
     fn published_name(&self) -> String {
         String::new()
     }
 }
 
-/// What a kind publishes of its shape.
+/// The source of a kind's OpenAPI schema.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Published {
-    /// Nothing: any object.
+    /// No schema: any object is allowed.
     Nothing,
     /// The message of this name in the table of built-in types.
     Message(&'static str),
-    /// `openAPIV3Schema` of a definition, as it was given.
+    /// A CRD's `openAPIV3Schema`, unchanged.
     Structural(Value),
 }

@@ -1,5 +1,5 @@
-//! What is particular about a kind: hooks that the generic handlers call in a fixed order, prepare →
-//! default → validate → warn → canonicalise. All pure.
+//! Per-kind REST strategies. The generic handlers call the hooks in a fixed order: default, prepare, validate,
+//! warnings, canonicalise. Hooks do no I/O.
 
 use std::fmt::Debug;
 
@@ -10,176 +10,175 @@ use jiff::Timestamp;
 
 use super::Warnings;
 
-/// Which write the hooks are called for.
+/// The write that a hook is called for.
 #[derive(Clone, Copy, Debug)]
 pub enum Operation<'a> {
     /// A new object.
     Create,
-    /// A change of `old`; `subresource` is empty for the object itself.
+    /// An update. `subresource` is empty for the main resource.
     Update {
-        /// The object before.
+        /// The existing object.
         old: &'a Map,
-        /// `status`, `finalize`, …
+        /// The subresource, such as `status` or `finalize`.
         subresource: &'a str,
     },
 }
 
-/// How often a kind's own rules judge metadata besides the rules for all kinds. Each time its faults are
-/// told again, which Kubernetes' clients see as so many causes.
+/// The number of times that kube-apiserver's validation of a kind repeats the generic metadata checks. Each repetition
+/// reports the same errors again as additional causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MetadataChecks {
-    /// How often a change is judged as one, old beside new.
+    /// Repetitions of the checks that compare old and new metadata.
     pub change: usize,
-    /// How often new metadata is judged by itself when an object changes.
+    /// Repetitions, on update, of the checks on the new metadata alone.
     pub whole: usize,
     /// Whether finalizers without a domain have to be standard ones.
     pub core: bool,
 }
 
-/// The hooks of a kind. Schema, pruning and defaulting by schema, metadata rules and generation are
-/// generic and not repeated here.
+/// The kind-specific behavior of a resource. Schema validation, pruning, schema defaults, metadata validation and
+/// generation tracking are generic.
 pub trait Strategy: Debug + Send + Sync + 'static {
-    /// How names have to look.
+    /// Returns the rule for object names.
     fn name_rule(&self) -> NameRule {
         NameRule::Subdomain
     }
 
-    /// Whether a new object without a name is called by a UID.
+    /// Returns whether an object created without a name gets a UID as its name.
     fn names_itself(&self) -> bool {
         false
     }
 
-    /// Whether the kind's own validation of a new object includes its metadata. If not, they are looked at
-    /// when nothing else is wrong.
+    /// Returns whether the kind's create validation includes metadata. If not, metadata is validated only after all
+    /// other checks pass.
     fn validates_metadata(&self) -> bool {
         true
     }
 
-    /// Whether `metadata.generation` counts changes of what is not metadata or status.
+    /// Returns whether changes outside metadata and status increment `metadata.generation`.
     fn counts_generation(&self) -> bool {
         false
     }
 
-    /// Whether a PUT of a name that is absent creates.
+    /// Returns whether a PUT can create an object (`AllowCreateOnUpdate`).
     fn creates_on_update(&self) -> bool {
         false
     }
 
-    /// A member of metadata whose change counts as one of what is desired.
+    /// Returns a metadata field whose changes also increment the generation.
     fn counts_metadata(&self) -> Option<&'static str> {
         None
     }
 
-    /// What is said to whoever deletes an object without saying what becomes of its dependents, if they are
-    /// orphaned then; may be empty. `None` where they are deleted.
+    /// Returns `Some` if a delete without a propagation policy orphans dependents. The value is a warning for the
+    /// client and may be empty.
     fn orphans_unasked(&self) -> Option<&'static str> {
         None
     }
 
-    /// Whether the answer to a delete shows the object as one whose deletion had begun.
+    /// Returns whether the delete response shows the object as terminating, as after a graceful deletion.
     fn ends_gracefully(&self) -> bool {
         false
     }
 
-    /// Whether a PUT without resource version is taken.
+    /// Returns whether a PUT may omit the resourceVersion (`AllowUnconditionalUpdate`).
     fn updates_unconditionally(&self) -> bool {
         true
     }
 
-    /// Whether a write of `/status` leaves metadata alone, as it does of custom kinds anyway. Otherwise
-    /// labels, annotations, owners and finalizers can be written there too.
+    /// Returns whether `/status` ignores metadata changes, as it always does for custom resources. Otherwise it can
+    /// also change labels, annotations, owner references and finalizers.
     fn status_keeps_metadata(&self) -> bool {
         false
     }
 
-    /// How often metadata is judged: once as a change, as most kinds have it.
+    /// Returns how often the metadata checks are repeated. Most kinds repeat the update checks once.
     fn metadata_checks(&self) -> MetadataChecks {
         MetadataChecks { change: 1, whole: 0, core: false }
     }
 
-    /// Whether new objects are taken: not of a kind whose definition is being deleted.
+    /// Returns whether objects can be created. This is false while a CRD is terminating.
     fn takes_new(&self) -> bool {
         true
     }
 
-    /// Fills in what decoding does beyond the schema: defaults that depend on other members, members that
-    /// are another way to write others (`stringData`). Runs on whatever a client sent, created, updated,
-    /// patched or applied, before it is said who owns which field; what is filled in here, the client owns.
+    /// Applies defaults that depend on other fields, and converts write-only fields such as `stringData`.
+    ///
+    /// Runs on every create, update, patch and apply before managedFields are updated, so the client owns the fields
+    /// set here.
     fn default(&self, _object: &mut Map) {}
 
-    /// Clears what clients may not set, keeps what they may not change, fills in what the server allocates.
-    /// Nobody owns what is filled in here.
+    /// Clears fields that clients may not set, preserves those they may not change, and sets server-allocated values.
+    /// No manager owns the fields set here.
     fn prepare(&self, _operation: Operation<'_>, _object: &mut Map) {}
 
-    /// Members, as dotted paths, that writes to `subresource` (empty for the object itself) reset whatever is
-    /// sent, so that nobody comes to own them there; `None` for the usual ones: the status on the object
-    /// where it has an endpoint of its own, the spec on the status.
+    /// Returns the dotted paths that writes to `subresource` (empty for the main resource) ignore, so no manager
+    /// acquires them there.
+    ///
+    /// `None` selects the default: if there is a status subresource, the main resource resets `status`, and `/status`
+    /// resets `spec`.
     fn reset_fields(&self, _subresource: &str) -> Option<&'static [&'static str]> {
         None
     }
 
-    /// What is wrong with the object beyond schema and metadata.
+    /// Validates the object beyond its schema and metadata.
     fn validate(&self, _operation: Operation<'_>, _object: &Map) -> Vec<FieldError> {
         Vec::new()
     }
 
-    /// What the client is warned of.
+    /// Returns warnings for the client.
     fn warnings(&self, _operation: Operation<'_>, _object: &Map) -> Warnings {
         Warnings::default()
     }
 
-    /// Brings an accepted object into its one form.
+    /// Converts a validated object to its canonical form.
     fn canonicalise(&self, _object: &mut Map) {}
 
-    /// The cells of the object's row in a table, one for each column; `None` to read them off the
-    /// columns' JSONPaths.
+    /// Returns the object's Table cells, one per column, or `None` to evaluate the columns' JSONPaths.
     fn cells(&self, _object: &Map, _now: Timestamp) -> Option<Vec<Value>> {
         None
     }
 
-    /// The value that field selectors compare for `field`, where it is not simply the text under that
-    /// path; `None` for that.
+    /// Returns the value of `field` for field selectors, or `None` to use the value at that path.
     fn selected_field(&self, _object: &Map, _field: &str) -> Option<String> {
         None
     }
 
-    /// What is said of a field that selectors cannot ask for, where the kind has fields of its own.
+    /// Returns the error message for an unsupported field selector, for kinds with selectable fields of their own.
     fn unselectable(&self, field: &str) -> String {
         format!("field label not supported: {field}")
     }
 
-    /// Puts in what the object of a bookmark shows besides what its type always has: members that are numbers in
-    /// Kubernetes' internal form, where nothing is 0.
+    /// Adds fields to a bookmark's object that are plain numbers in Kubernetes' internal type, and so appear as 0.
     fn fill_bookmark(&self, _object: &mut Map) {}
 
-    /// What a successful delete answers with: the object (`true`) or a Status.
+    /// Returns whether a successful delete responds with the object instead of a Status.
     fn delete_answers_object(&self) -> bool {
         false
     }
 
-    /// Whether objects are stored in another form than this kind's own; then [`Strategy::to_stored`] and
-    /// [`Strategy::to_shown`] turn one into the other. All other hooks see the kind's own form.
+    /// Returns whether objects are stored in another representation, converted by [`Strategy::to_stored`] and
+    /// [`Strategy::to_shown`]. All other hooks see the served representation.
     fn stores_other_form(&self) -> bool {
         false
     }
 
-    /// From this kind's form to the stored one.
+    /// Converts an object to the stored representation.
     fn to_stored(&self, _object: &mut Map) {}
 
-    /// From the stored form to this kind's.
+    /// Converts a stored object to the served representation.
     fn to_shown(&self, _object: &mut Map) {}
 
-    /// Why the object must not be deleted by anyone: 403 with this text.
+    /// Returns the message for a 403 error if the object must never be deleted.
     fn refuses_deletion(&self, _object: &Map) -> Option<String> {
         None
     }
 
-    /// Changes an object whose deletion begins, after its deletion timestamp and grace period were set:
-    /// a namespace becomes Terminating and has no grace period.
+    /// Modifies an object after its deletionTimestamp and grace period are set. For example, a Namespace becomes
+    /// Terminating and has no grace period.
     fn begin_deletion(&self, _object: &mut Map) {}
 
-    /// Whether something besides `metadata.finalizers` holds a deletion up: `spec.finalizers` of a
-    /// namespace.
+    /// Returns whether anything besides `metadata.finalizers` blocks deletion, such as a Namespace's `spec.finalizers`.
     fn holds_deletion(&self, _object: &Map) -> bool {
         false
     }

@@ -1,105 +1,110 @@
-//! The table of rows and its lookups. Built-in rows are shared by all tenants; the rows of definitions
-//! are a tenant's own and replaced whole when a definition changes.
+//! Resource lookup. All tenants share the built-in kinds. Custom kinds are per tenant and are replaced as a set when a
+//! CRD changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Kind, Version};
-use crate::discovery::TableDocuments;
+use crate::discovery::RegistryDocuments;
 
-/// By group and plural name. Several of one name are forms of the same objects, the stored one first.
-type Rows = BTreeMap<String, BTreeMap<String, Vec<Arc<Kind>>>>;
+/// Kinds by group and plural name. Kinds under one name are representations of the same objects, with the stored one
+/// first.
+type KindIndex = BTreeMap<String, BTreeMap<String, Vec<Arc<Kind>>>>;
 
 /// All kinds of one tenant.
 #[derive(Clone, Debug)]
 pub struct Registry {
-    builtin: Arc<Rows>,
-    custom: Arc<Rows>,
-    documents: Arc<TableDocuments>,
+    builtin: Arc<KindIndex>,
+    custom: Arc<KindIndex>,
+    documents: Arc<RegistryDocuments>,
 }
 
 /// A kind in one of its versions.
 #[derive(Clone, Debug)]
-pub struct Row {
+pub struct RegisteredResource {
     /// The kind.
     pub kind: Arc<Kind>,
     index: usize,
 }
 
-impl Row {
-    /// The version asked for.
+impl RegisteredResource {
+    /// Returns the requested version.
     pub fn version(&self) -> &Version {
         &self.kind.versions[self.index]
     }
 
-    /// `apiVersion` of its objects.
+    /// Returns the `apiVersion` of its objects.
     pub fn api_version(&self) -> String {
         self.version().api_version(&self.kind.group)
     }
 }
 
 impl Registry {
-    /// A table of built-in rows only.
+    /// Creates a registry with only built-in kinds.
     pub fn new(builtin: impl IntoIterator<Item = Arc<Kind>>) -> Self {
-        Registry { builtin: Arc::new(rows(builtin)), custom: Arc::default(), documents: Arc::default() }
+        Registry { builtin: Arc::new(index_kinds(builtin)), custom: Arc::default(), documents: Arc::default() }
     }
 
-    /// The same built-in rows with other rows of definitions. Built-in rows win where both name one
-    /// collection.
+    /// Returns a registry with the same built-in kinds and these custom kinds. A built-in kind takes precedence over a
+    /// custom kind of the same name.
     #[must_use]
     pub fn with_custom(&self, custom: impl IntoIterator<Item = Arc<Kind>>) -> Self {
-        Registry { builtin: Arc::clone(&self.builtin), custom: Arc::new(rows(custom)), documents: Arc::default() }
+        Registry {
+            builtin: Arc::clone(&self.builtin),
+            custom: Arc::new(index_kinds(custom)),
+            documents: Arc::default(),
+        }
     }
 
-    /// What discovery has told of exactly these rows.
-    pub(crate) fn documents(&self) -> &TableDocuments {
+    /// Returns the cached discovery documents of this registry.
+    pub(crate) fn documents(&self) -> &RegistryDocuments {
         &self.documents
     }
 
-    /// The kinds whose objects `plural` of `group` are: one, or forms of the same objects.
+    /// Returns the kinds registered as `plural` in `group`. If there are several, they represent the same objects.
     pub fn kinds_of(&self, group: &str, plural: &str) -> &[Arc<Kind>] {
-        let of = [&self.builtin, &self.custom].into_iter().find_map(|rows| rows.get(group)?.get(plural));
-        of.map_or(&[], Vec::as_slice)
+        let kinds = [&self.builtin, &self.custom].into_iter().find_map(|index| index.get(group)?.get(plural));
+        kinds.map_or(&[], Vec::as_slice)
     }
 
-    /// The row of `plural` in `group/version`, if it is served.
-    pub fn find(&self, group: &str, version: &str, plural: &str) -> Option<Row> {
+    /// Finds the resource `plural` in `group/version`, if it is served.
+    pub fn find(&self, group: &str, version: &str, plural: &str) -> Option<RegisteredResource> {
         self.kinds_of(group, plural).iter().find_map(|kind| {
-            let index = kind.versions.iter().position(|have| have.served && have.name == version)?;
-            Some(Row { kind: Arc::clone(kind), index })
+            let index = kind.versions.iter().position(|candidate| candidate.served && candidate.name == version)?;
+            Some(RegisteredResource { kind: Arc::clone(kind), index })
         })
     }
 
-    /// Every kind, ordered by group and plural name; built-in ones first within a group.
+    /// Returns the built-in kinds, then the custom kinds, each ordered by group and plural name.
     pub fn kinds(&self) -> impl Iterator<Item = &Arc<Kind>> {
         self.builtin.values().chain(self.custom.values()).flat_map(BTreeMap::values).flatten()
     }
 
-    /// The kinds of definitions.
+    /// Returns the kinds that CRDs define.
     pub fn custom_kinds(&self) -> impl Iterator<Item = &Arc<Kind>> {
         self.custom.values().flat_map(BTreeMap::values).flatten()
     }
 
-    /// Whether `group` has built-in kinds.
+    /// Returns whether `group` has built-in kinds.
     pub fn has_builtin_group(&self, group: &str) -> bool {
         self.builtin.contains_key(group)
     }
 
-    /// Whether any kind of `group` is served.
+    /// Returns whether any kind of `group` is served.
     pub fn has_group(&self, group: &str) -> bool {
         self.kinds().any(|kind| kind.group == group && kind.versions.iter().any(|version| version.served))
     }
 
-    /// Whether any kind is served in `group/version`.
+    /// Returns whether any kind is served in `group/version`.
     pub fn has_group_version(&self, group: &str, version: &str) -> bool {
         self.kinds().any(|kind| kind.group == group && kind.served(version).is_some())
     }
 }
 
-fn rows(kinds: impl IntoIterator<Item = Arc<Kind>>) -> Rows {
-    let mut rows = Rows::new();
+fn index_kinds(kinds: impl IntoIterator<Item = Arc<Kind>>) -> KindIndex {
+    let mut index = KindIndex::new();
     for kind in kinds {
-        rows.entry(kind.group.clone()).or_default().entry(kind.plural.clone()).or_default().push(kind);
+        index.entry(kind.group.clone()).or_default().entry(kind.plural.clone()).or_default().push(kind);
     }
-    rows
+    index
 }

@@ -1,20 +1,20 @@
-//! What a client is warned of: as much as an answer has room for, however much there is to say.
+//! A bounded collection of warnings for one response.
 
 use std::collections::BTreeSet;
 use std::ops::Deref;
 
-/// The most warnings that are kept for one answer: no more of them fit into its headers.
+/// Maximum warnings per response. More would not fit in the headers.
 const MAX_WARNINGS: usize = 256;
-/// The most that are looked at for one answer: the same text may come from each two elements of a list.
+/// Maximum warnings considered, including duplicates. Every pair of list elements can produce the same warning.
 const MAX_OFFERED: usize = 16 * MAX_WARNINGS;
-/// The most bytes of all warnings of a reply together: header sections are bounded everywhere.
+/// Maximum total size of a response's warnings. Clients and proxies limit header sizes.
 pub(crate) const MAX_WARNING_BYTES: usize = 4 * 1024;
 
-/// Warnings in the order in which they are told, each once. What has no room is dropped: an object of a few MiB
-/// can be worth thousands of warnings for each of its bytes.
+/// Deduplicated warnings in insertion order. Warnings beyond the limits are dropped, because an object of a few MiB can
+/// produce thousands of them per byte.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Warnings {
-    kept: Vec<String>,
+    messages: Vec<String>,
     seen: BTreeSet<String>,
     offered: usize,
     bytes: usize,
@@ -22,7 +22,7 @@ pub struct Warnings {
 }
 
 impl Warnings {
-    /// Adds a warning, if there is room and it has not been told yet.
+    /// Adds a warning unless it is a duplicate or a limit is reached.
     pub fn push(&mut self, text: String) {
         self.offered += 1;
         self.full = self.full || self.offered > MAX_OFFERED;
@@ -30,15 +30,15 @@ impl Warnings {
             return;
         }
         self.bytes += text.len();
-        if self.kept.len() == MAX_WARNINGS || self.bytes > MAX_WARNING_BYTES {
+        if self.messages.len() == MAX_WARNINGS || self.bytes > MAX_WARNING_BYTES {
             self.full = true;
             return;
         }
         self.seen.insert(text.clone());
-        self.kept.push(text);
+        self.messages.push(text);
     }
 
-    /// Whether nothing more is kept, so that nothing more need be looked for.
+    /// Returns whether further warnings are dropped, so the caller can stop generating them.
     pub fn is_full(&self) -> bool {
         self.full
     }
@@ -48,7 +48,7 @@ impl Deref for Warnings {
     type Target = [String];
 
     fn deref(&self) -> &[String] {
-        &self.kept
+        &self.messages
     }
 }
 
@@ -76,7 +76,7 @@ impl IntoIterator for Warnings {
     type IntoIter = std::vec::IntoIter<String>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.kept.into_iter()
+        self.messages.into_iter()
     }
 }
 
@@ -85,22 +85,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warnings_end_where_an_answer_has_no_room() {
-        let mut looked = 0;
-        let endless = (0..u32::MAX).inspect(|_| looked += 1).map(|number| format!("warning {number}"));
+    fn stops_at_count_and_size_limits() {
+        let mut generated = 0;
+        let endless = (0..u32::MAX).inspect(|_| generated += 1).map(|number| format!("warning {number}"));
         let warnings: Warnings = endless.collect();
         assert!(warnings.is_full());
-        assert!(looked <= 1 + MAX_WARNINGS, "{looked} warnings were made");
-        let kept: Vec<String> = warnings.into_iter().collect();
-        assert_eq!(kept.first().map(String::as_str), Some("warning 0"));
+        assert!(generated <= 1 + MAX_WARNINGS, "{generated} warnings were generated");
+        let messages: Vec<String> = warnings.into_iter().collect();
+        assert_eq!(messages.first().map(String::as_str), Some("warning 0"));
 
         let long: Warnings =
             [String::from("a"), "b".repeat(MAX_WARNING_BYTES), String::from("c")].into_iter().collect();
-        assert_eq!(long.into_iter().collect::<Vec<_>>(), ["a"], "what would not be sent is not kept");
+        assert_eq!(long.into_iter().collect::<Vec<_>>(), ["a"], "warnings beyond the size limit are dropped");
     }
 
     #[test]
-    fn the_same_is_told_once_and_not_looked_at_for_ever() {
+    fn deduplicates_and_stops_on_endless_duplicates() {
         let same: Warnings = (0..u32::MAX).map(|_| "a".to_owned()).collect();
         assert!(same.is_full());
         assert_eq!(*same, ["a"]);

@@ -1,4 +1,4 @@
-//! The seam for admission in this process: rules of kinds that this crate does not know.
+//! The interface for in-process admission plugins, which add rules for kinds that this crate does not know.
 
 use std::fmt::Debug;
 
@@ -9,27 +9,27 @@ use async_trait::async_trait;
 use crate::auth::UserInfo;
 use crate::status::ApiError;
 
-/// What an admitted request does.
+/// The operation under admission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AdmissionOperation {
     /// A new object.
     Create,
     /// A changed object.
     Update,
-    /// An object goes away (or begins to).
+    /// A deletion.
     Delete,
-    /// A create that stores nothing: token requests.
+    /// A create that stores nothing, such as a TokenRequest.
     Connect,
 }
 
-/// One write on its way to the store, as `AdmissionReview` shows it.
+/// The attributes of a write, as in an `AdmissionReview`.
 #[derive(Debug)]
 pub struct AdmissionRequest<'a> {
-    /// Whose key space.
+    /// The storage tenant.
     pub tenant: &'a Tenant,
-    /// Who asks.
+    /// The requesting user.
     pub user: &'a UserInfo,
-    /// What happens.
+    /// The operation.
     pub operation: AdmissionOperation,
     /// API group of the kind.
     pub group: &'a str,
@@ -39,45 +39,46 @@ pub struct AdmissionRequest<'a> {
     pub kind: &'a str,
     /// Plural resource name.
     pub resource: &'a str,
-    /// Subresource; empty where there is none.
+    /// The subresource, or empty.
     pub subresource: &'a str,
     /// Namespace; empty for cluster-scoped objects.
     pub namespace: &'a str,
-    /// Object name; empty where it is yet to be generated.
+    /// The object name. Empty if it is still to be generated.
     pub name: &'a str,
     /// Whether nothing will be stored.
     pub dry_run: bool,
     /// The object with `apiVersion` and `kind`, which mutating admission may change; `null` in deletes.
     pub object: &'a mut Value,
-    /// The object before; `null` in creates.
+    /// The existing object; `null` in creates.
     pub old: &'a Value,
 }
 
-/// The turn of a write: what it is judged by stays as it is until this is dropped.
-pub type AdmissionTurn = Box<dyn Send + Sync>;
+/// A lock guard that keeps the inputs of an admission decision from changing until it is dropped.
+pub type AdmissionGuard = Box<dyn Send + Sync>;
 
-/// Admission rules in this process. They run in the order in which they were added: first everyone's
-/// `turn`, then everyone's `mutate`, everyone's `validate`, in the end everyone's `complete`.
+/// An in-process admission plugin. The phases are `turn` (locking), `mutate`, `validate` and `complete`. Each phase
+/// runs for all plugins, in registration order.
 #[async_trait]
 pub trait InProcessAdmission: Debug + Send + Sync + 'static {
-    /// Whether this admission wants to see writes of `resource` in `group` at all, in that namespace
-    /// (empty for objects of the whole cluster); asked first, so that others cost nothing.
+    /// Returns whether the plugin handles writes to this resource. `namespace` is empty for cluster-scoped objects.
+    /// Other writes skip the plugin entirely.
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool;
 
-    /// Waits until no write is under way that this one must not overtake. Held until the write is stored, or is not.
-    async fn turn(&self, _request: &AdmissionRequest<'_>) -> Result<Option<AdmissionTurn>, ApiError> {
+    /// Acquires the locks that serialize this write with conflicting ones. The server holds the guard until the write
+    /// succeeds or fails.
+    async fn turn(&self, _request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
         Ok(None)
     }
 
-    /// Changes the object, or refuses. Answers warnings for the client.
+    /// Mutates or rejects the object. Returns warnings for the client.
     async fn mutate(&self, _request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         Ok(Vec::new())
     }
 
-    /// Judges the final object. Answers warnings for the client.
+    /// Validates the final object. Returns warnings for the client.
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError>;
 
-    /// Puts into an object that was judged right what follows from it, and is judged no more: a status.
+    /// Adds derived fields, such as a status, to a valid object. The result is not validated again.
     async fn complete(&self, _request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
         Ok(())
     }

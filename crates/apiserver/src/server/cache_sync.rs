@@ -1,7 +1,7 @@
-//! Keeps what the server knows of definitions and access rules in step with the store.
+//! Keeps each tenant's CRD registry and RBAC index in sync with the store.
 //!
-//! One task follows the store for all tenants. A write of a definition or of an access rule is answered
-//! only once it has been followed, so that whoever wrote it finds it in force.
+//! One task watches the store for all tenants. A write to a CRD or an RBAC object returns only after that task has
+//! applied it, so the change is in effect for the client's next request.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,90 +14,90 @@ use super::{ApiServer, TenantState};
 use crate::crd;
 use crate::status::ApiError;
 
-const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
-/// What access depends on.
-const ACCESS: [&str; 4] = [
+const RBAC_RESOURCES: [&str; 4] = [
     CLUSTER_ROLES,
     "clusterrolebindings.rbac.authorization.k8s.io",
     "roles.rbac.authorization.k8s.io",
     "rolebindings.rbac.authorization.k8s.io",
 ];
-/// How long a write waits to be followed before it is answered all the same.
-const FOLLOW_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait before trying again when the store does not answer.
-const RETRY: Duration = Duration::from_millis(200);
+/// How long a write waits for the caches before it returns anyway.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
+/// Delay before retrying after a store error.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How far the task has come; nothing before it has begun. Those who wait are woken in the order in which
-/// they came: tokio's `watch` throws dice, and then a simulation is not repeatable.
+/// The last revision that the sync task applied, or `None` before it starts.
+///
+/// `Notify` wakes waiters in FIFO order. tokio's `watch` channel uses a random order, which would make simulations
+/// nondeterministic.
 #[derive(Debug, Default)]
-pub(super) struct Followed {
+pub(super) struct SyncedRevision {
     revision: Mutex<Option<Revision>>,
-    moved: Notify,
+    advanced: Notify,
 }
 
-impl Followed {
+impl SyncedRevision {
     fn revision(&self) -> Option<Revision> {
         *self.revision.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn advance(&self, revision: Revision) {
         *self.revision.lock().unwrap_or_else(PoisonError::into_inner) = Some(revision);
-        self.moved.notify_waiters();
+        self.advanced.notify_waiters();
     }
 
-    /// Waits until the task has come to where `is_far_enough` says so.
-    async fn wait_for(&self, is_far_enough: impl Fn(Option<Revision>) -> bool) {
+    /// Waits until the synced revision satisfies `condition`.
+    async fn wait_for(&self, condition: impl Fn(Option<Revision>) -> bool) {
         loop {
-            let mut moved = std::pin::pin!(self.moved.notified());
-            // From here on no move is missed.
-            moved.as_mut().enable();
-            if is_far_enough(self.revision()) {
+            let mut advanced = std::pin::pin!(self.advanced.notified());
+            // Register before checking, so no notification is missed.
+            advanced.as_mut().enable();
+            if condition(self.revision()) {
                 return;
             }
-            moved.await;
+            advanced.await;
         }
     }
 }
 
-fn is_followed(resource: &Resource) -> bool {
-    resource.as_str() == DEFINITIONS || ACCESS.contains(&resource.as_str())
+fn is_cached(resource: &Resource) -> bool {
+    resource.as_str() == CRDS || RBAC_RESOURCES.contains(&resource.as_str())
 }
 
 impl ApiServer {
-    /// Waits until a write of `resource` at `revision` is in force here. At once for what nothing here
-    /// depends on.
-    pub(crate) async fn await_followed(&self, resource: &Resource, revision: Revision) {
-        if !is_followed(resource) {
+    /// Waits until the caches reflect a write at `revision`. Returns immediately if `resource` is not cached.
+    pub(crate) async fn wait_for_cache_sync(&self, resource: &Resource, revision: Revision) {
+        if !is_cached(resource) {
             return;
         }
-        let followed = self.shared.followed.wait_for(|have| have >= Some(revision));
-        // A server that is too slow answers late rather than never.
-        let _ = tokio::time::timeout(FOLLOW_TIMEOUT, followed).await;
+        let synced = self.shared.synced.wait_for(|current| current >= Some(revision));
+        // The write has succeeded, so respond even if the caches lag.
+        let _ = tokio::time::timeout(SYNC_TIMEOUT, synced).await;
     }
 
-    /// Follows the store until the server stops.
-    pub(super) async fn follow(self) {
+    /// Runs the sync task until the server stops.
+    pub(super) async fn sync_caches(self) {
         let mut from = loop {
             match self.store().revision().await {
                 Ok(revision) => break revision,
                 Err(_) if self.stopping().is_cancelled() => return,
-                Err(_) => tokio::time::sleep(RETRY).await,
+                Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
             }
         };
-        self.shared.followed.advance(from);
+        self.shared.synced.advance(from);
         while !self.stopping().is_cancelled() {
-            if let Err(error) = self.follow_from(&mut from).await {
-                tracing::warn!(%error, "following the store began anew");
+            if let Err(error) = self.watch_from(&mut from).await {
+                tracing::warn!(%error, "the CRD and RBAC watch failed, restarting it");
                 if matches!(error, StoreError::Compacted { .. }) {
                     from = self.reload_all(from).await;
                 }
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
     }
 
-    async fn follow_from(&self, from: &mut Revision) -> Result<(), StoreError> {
+    async fn watch_from(&self, from: &mut Revision) -> Result<(), StoreError> {
         let mut source = self.store().watch(WatchScope::All, *from).await?;
         loop {
             let event = tokio::select! {
@@ -105,40 +105,40 @@ impl ApiServer {
                 () = self.stopping().cancelled() => return Ok(()),
                 event = source.next() => event?,
             };
-            if is_followed(&event.entry.resource)
+            if is_cached(&event.entry.resource)
                 && let Some(tenant) = self.known_tenant(&event.tenant)
             {
                 tenant.apply(&event).await;
                 if event.entry.resource.as_str() == CLUSTER_ROLES {
-                    self.aggregation().mark(&event.tenant);
+                    self.aggregation().enqueue(&event.tenant);
                 }
             }
             *from = event.revision;
-            self.shared.followed.advance(event.revision);
+            self.shared.synced.advance(event.revision);
         }
     }
 
-    /// Loads everything again where the history has a gap.
+    /// Reloads all caches after events were lost to compaction.
     async fn reload_all(&self, from: Revision) -> Revision {
         let Ok(newest) = self.store().revision().await else { return from };
         for tenant in self.tenants() {
             tenant.access.reset();
             if let Err(error) = self.load(&tenant).await {
-                tracing::error!(tenant = tenant.tenant.as_str(), %error, "access rules and definitions could not be loaded");
+                tracing::error!(tenant = tenant.tenant.as_str(), %error, "failed to reload CRDs");
             }
         }
         newest
     }
 
-    /// Loads the definitions that a tenant has. Access rules are loaded when they are first asked for.
+    /// Loads a tenant's CRDs. The RBAC index is loaded on first use.
     pub(super) async fn load(&self, tenant: &TenantState) -> Result<(), ApiError> {
-        // What is written after this list has to reach the task that follows, so that has to have begun.
-        let begun = tokio::select! {
+        // Wait for the sync task to start, so it sees every write after this list.
+        let started = tokio::select! {
             biased;
             () = self.stopping().cancelled() => false,
-            () = self.shared.followed.wait_for(|have| have.is_some()) => true,
+            () = self.shared.synced.wait_for(|current| current.is_some()) => true,
         };
-        if !begun {
+        if !started {
             return Err(ApiError::unavailable("the server is stopping"));
         }
         let mut loaded = tenant.loaded.lock().await;
@@ -147,34 +147,34 @@ impl ApiServer {
         let query = ListQuery { scope, at: None, after: None, limit: 0 };
         let page = self.store().list(query).await.map_err(|error| crate::endpoints::api_error(&error))?;
         for entry in page.entries {
-            tenant.apply_definition(&added(tenant, entry));
+            tenant.apply_crd(&added(tenant, entry));
         }
         *loaded = page.revision;
         Ok(())
     }
 }
 
-/// What exists, told as if it had just come.
+/// Builds a synthetic Added event for an existing object.
 fn added(tenant: &TenantState, entry: Arc<Entry>) -> Event {
     Event { tenant: tenant.tenant.clone(), revision: entry.revision, kind: EventKind::Added, entry, previous: None }
 }
 
 impl TenantState {
     async fn apply(&self, event: &Event) {
-        if event.entry.resource.as_str() != DEFINITIONS {
+        if event.entry.resource.as_str() != CRDS {
             self.access.apply(event);
         } else if event.revision > *self.loaded.lock().await {
-            // Older events were seen by the first load, and could bring back what it left out.
-            self.apply_definition(event);
+            // The initial list includes older events. Replaying them could restore a deleted CRD.
+            self.apply_crd(event);
         }
     }
 
-    /// Puts the rows of a changed definition in place.
-    fn apply_definition(&self, event: &Event) {
-        let gone = event.kind == EventKind::Deleted;
-        let kind = if gone { None } else { self.kind_of(&event.entry) };
+    /// Updates the registry for a changed CRD.
+    fn apply_crd(&self, event: &Event) {
+        let deleted = event.kind == EventKind::Deleted;
+        let kind = if deleted { None } else { self.kind_of(&event.entry) };
         let registry = self.registry();
-        // `PLURAL.GROUP`, which is also the name of the definition.
+        // A CRD is named `PLURAL.GROUP`.
         let others =
             registry.custom_kinds().filter(|kind| format!("{}.{}", kind.plural, kind.group) != *event.entry.name);
         let kinds: Vec<_> = others.cloned().chain(kind).collect();
@@ -182,16 +182,20 @@ impl TenantState {
     }
 
     fn kind_of(&self, entry: &Arc<Entry>) -> Option<Arc<crate::registry::Kind>> {
-        let Ok(Value::Object(definition)) = json::parse(&entry.body()) else { return None };
-        if !crd::is_established(&definition) {
+        let Ok(Value::Object(object)) = json::parse(&entry.body()) else { return None };
+        if !crd::is_established(&object) {
             return None;
         }
-        match crd::kind_from_definition(&definition, Some(entry), &self.interner) {
+        match crd::kind_from_crd(&object, Some(entry), &self.interner) {
             Ok(kind) => Some(Arc::new(kind)),
             Err(errors) => {
-                // It was validated when it was written; only a newer server can have written it.
+                // The CRD passed validation, so a newer server version must have written it.
                 let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
-                tracing::error!(definition = &*entry.name, errors = errors.join("; "), "a definition cannot be served");
+                tracing::error!(
+                    crd = &*entry.name,
+                    errors = errors.join("; "),
+                    "cannot serve a CRD with an invalid schema"
+                );
                 None
             }
         }

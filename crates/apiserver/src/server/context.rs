@@ -1,4 +1,4 @@
-//! What a handler is given besides the request's body.
+//! The per-request context that handlers receive.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,34 +7,34 @@ use crate::auth::UserInfo;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
 
-/// One request's surroundings.
+/// The context of one request.
 #[derive(Debug)]
 pub struct Context {
     /// The server.
     pub server: ApiServer,
-    /// Whose request it is.
+    /// The tenant that the request addresses.
     pub tenant: Arc<TenantState>,
-    /// Who asks, after impersonation.
+    /// The requesting user, after impersonation.
     pub user: Arc<UserInfo>,
-    /// What is asked.
+    /// The request's verb and target.
     pub info: RequestInfo,
-    /// Under which name the request comes to own what it changes; empty for no name.
+    /// The field manager. May be empty.
     pub manager: String,
     warnings: Mutex<Warnings>,
 }
 
 impl Context {
-    /// A request of `user`.
+    /// Creates the context for a request by `user`.
     pub fn new(server: ApiServer, tenant: Arc<TenantState>, user: Arc<UserInfo>, info: RequestInfo) -> Self {
         Context { server, tenant, user, info, manager: String::new(), warnings: Mutex::default() }
     }
 
-    /// Adds a warning to the answer, if it has room for it.
+    /// Adds a warning to the response, unless the warning limit is reached.
     pub fn warn(&self, text: impl Into<String>) {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).push(text.into());
     }
 
-    /// The warnings so far.
+    /// Removes and returns the collected warnings.
     pub(crate) fn take_warnings(&self) -> Warnings {
         std::mem::take(&mut *self.warnings.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -1,19 +1,17 @@
-//! Who is served next: each tenant has its share of the server, and each user its share of the tenant's.
+//! Concurrency limits with fair queuing between tenants, and between the users of each tenant.
 //!
 //! # Flow
-//! A request that has been read and whose sender is known takes a [`Share`] and holds it until it is answered.
-//! Where none is free it waits: tenants take turns, and within each of them its users do, so that a tenant with one
-//! request waits for a turn, not for all that another has sent before. What follows an answer, the body of a list or
-//! the events of a watch, holds no share; watches are counted by themselves.
+//! After authentication and after its body is read, a request acquires a [`Seat`] and holds it until its handler
+//! returns. If none is free, the request is queued. Queues are served round-robin by tenant and then by user, so one
+//! client's backlog does not delay the others. Streaming a list or a watch needs no seat; watches have their own limit.
 //!
 //! # Guarantees
-//! - One tenant never holds all shares: another one finds some free, or waits for the first that is given back.
-//! - What waits is bounded for each user and each tenant, and so is how long it waits; beyond that a request is
-//!   refused with 429 and comes again.
+//! - One tenant never holds all seats. Another tenant finds a free seat or waits only for the next release.
+//! - Queue lengths are limited per user and per tenant, and so is the wait. Beyond that, requests get 429.
 //!
 //! # Caveats
-//! Requests of this process itself take no share: controllers bound their own, and must not wait for those whom they
-//! serve. Reading bodies comes before, since a client may take its time for it.
+//! In-process requests are exempt: controllers limit their own concurrency and must not queue behind their users.
+//! Bodies are read first, so a slow client cannot hold a seat.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -23,164 +21,164 @@ use std::time::Duration;
 use allotment_store::Tenant;
 use tokio::sync::oneshot;
 
-use crate::round_robin::Rounds;
+use crate::round_robin::RoundRobin;
 use crate::status::ApiError;
 
-/// The bounds that [`Shares`] keeps.
+/// The limits that [`FlowControl`] enforces.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bounds {
-    /// Requests that are served at once. As many wait for the store's writer at most, so this is also how many
-    /// writes of others one has to wait for there.
-    pub(super) served: usize,
-    /// How many of them may be one tenant's.
-    pub(super) of_tenant: usize,
-    /// How many of one user's requests to a tenant may wait.
-    pub(super) waiting_of_user: usize,
-    /// How many requests to one tenant may wait.
-    pub(super) waiting_of_tenant: usize,
-    /// How long a request may wait. A quarter of what clients give a request, as in kube-apiserver.
-    pub(super) wait: Duration,
+pub(super) struct Limits {
+    /// Maximum concurrent requests. This also bounds how many writes can be ahead in the store's queue.
+    pub(super) seats: usize,
+    /// Maximum concurrent requests per tenant.
+    pub(super) seats_per_tenant: usize,
+    /// Maximum queued requests per user within a tenant.
+    pub(super) queued_per_user: usize,
+    /// Maximum queued requests per tenant.
+    pub(super) queued_per_tenant: usize,
+    /// Maximum time in the queue. As in kube-apiserver, a quarter of the request timeout.
+    pub(super) queue_timeout: Duration,
 }
 
-impl Default for Bounds {
-    /// Enough at once that groups of writes are large, and few enough to be served within a few milliseconds.
+impl Default for Limits {
+    /// Allows enough concurrency for large group commits, while keeping latency at a few milliseconds.
     fn default() -> Self {
-        Bounds {
-            served: 128,
-            of_tenant: 96,
-            waiting_of_user: 512,
-            waiting_of_tenant: 2048,
-            wait: Duration::from_secs(15),
+        Limits {
+            seats: 128,
+            seats_per_tenant: 96,
+            queued_per_user: 512,
+            queued_per_tenant: 2048,
+            queue_timeout: Duration::from_secs(15),
         }
     }
 }
 
-/// How many watches a tenant may have open, those of this process apart. Each costs a few KiB, and a little time for
-/// each event that it tells of.
-pub(super) const WATCHES: usize = 4096;
+/// Maximum open watches per tenant, excluding in-process ones. Each costs a few KiB and some CPU time per event.
+pub(super) const MAX_WATCHES: usize = 4096;
 
-/// All shares of a server.
+/// A pool of seats with fair queuing.
 #[derive(Clone, Default)]
-pub(crate) struct Shares(Arc<Shared>);
+pub(crate) struct FlowControl(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    bounds: Bounds,
+    limits: Limits,
     state: Mutex<State>,
 }
 
-impl fmt::Debug for Shares {
+impl fmt::Debug for FlowControl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shares").field("bounds", &self.0.bounds).finish_non_exhaustive()
+        f.debug_struct("FlowControl").field("limits", &self.0.limits).finish_non_exhaustive()
     }
 }
 
 #[derive(Default)]
 struct State {
-    /// Shares that are held.
-    served: usize,
-    /// Tenants of which a request is served or waits.
-    tenants: BTreeMap<Tenant, Line>,
-    /// Tenants of which a request waits, the next one first.
+    /// The number of seats in use.
+    executing: usize,
+    /// The tenants with executing or queued requests.
+    tenants: BTreeMap<Tenant, TenantQueue>,
+    /// The tenants with queued requests, in service order.
     ring: VecDeque<Tenant>,
 }
 
 /// The requests of one tenant.
 #[derive(Default)]
-struct Line {
-    served: usize,
-    /// By user.
-    waiting: Rounds<Arc<str>, oneshot::Sender<Share>>,
+struct TenantQueue {
+    executing: usize,
+    /// The queued requests, by user.
+    waiting: RoundRobin<Arc<str>, oneshot::Sender<Seat>>,
 }
 
-impl Line {
-    fn is_full(&self, bounds: &Bounds, user: &Arc<str>) -> bool {
-        self.waiting.len() >= bounds.waiting_of_tenant || self.waiting.len_of(user) >= bounds.waiting_of_user
+impl TenantQueue {
+    fn is_full(&self, limits: &Limits, user: &Arc<str>) -> bool {
+        self.waiting.len() >= limits.queued_per_tenant || self.waiting.len_of(user) >= limits.queued_per_user
     }
 }
 
-/// The right to be served, given back when it is dropped.
-pub(crate) struct Share {
-    shares: Shares,
+/// The permission to execute a request. Dropping it releases the seat.
+pub(crate) struct Seat {
+    flow_control: FlowControl,
     tenant: Tenant,
 }
 
-impl fmt::Debug for Share {
+impl fmt::Debug for Seat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Share").field("tenant", &self.tenant).finish_non_exhaustive()
+        f.debug_struct("Seat").field("tenant", &self.tenant).finish_non_exhaustive()
     }
 }
 
-impl Drop for Share {
+impl Drop for Seat {
     fn drop(&mut self) {
-        let next = self.shares.lock().give_back(&self.shares.0.bounds, &self.tenant);
-        if let Some((tenant, turn)) = next {
-            // Who has gone meanwhile gives it back by that.
-            let _ = turn.send(self.shares.share(&tenant));
+        let next = self.flow_control.lock().release(&self.flow_control.0.limits, &self.tenant);
+        if let Some((tenant, waiter)) = next {
+            // If the waiter was cancelled, the seat is dropped and released again.
+            let _ = waiter.send(self.flow_control.seat(&tenant));
         }
     }
 }
 
-/// What becomes of a request that asks for a share.
-enum Asked {
-    Served(Share),
-    Waits(oneshot::Receiver<Share>),
+/// The result of requesting a seat.
+enum Acquisition {
+    Granted(Seat),
+    Queued(oneshot::Receiver<Seat>),
 }
 
-impl Shares {
-    /// Shares of making long replies, which takes a core each: half of these, so that the other half is there for
-    /// everything else.
-    pub(super) fn of_long_replies() -> Self {
-        let served = std::thread::available_parallelism().map_or(1, |cores| cores.get() / 2).max(1);
-        Shares::new(Bounds { served, of_tenant: served, ..Bounds::default() })
+impl FlowControl {
+    /// Creates the pool for rendering large lists. Each occupies a core, so half of the cores stay free for other
+    /// requests.
+    pub(super) fn for_large_lists() -> Self {
+        let seats = std::thread::available_parallelism().map_or(1, |cores| cores.get() / 2).max(1);
+        FlowControl::new(Limits { seats, seats_per_tenant: seats, ..Limits::default() })
     }
 
-    fn new(bounds: Bounds) -> Self {
-        Shares(Arc::new(Shared { bounds, state: Mutex::default() }))
+    fn new(limits: Limits) -> Self {
+        FlowControl(Arc::new(Shared { limits, state: Mutex::default() }))
     }
 
-    /// Waits until it is the turn of `user`'s request to `tenant`.
+    /// Waits for a seat for `user`'s request to `tenant`.
     ///
     /// # Errors
-    /// 429 where too many wait already, or it takes too long.
-    pub(crate) async fn take(&self, tenant: &Tenant, user: &str) -> Result<Share, ApiError> {
-        match self.ask(tenant, user)? {
-            Asked::Served(share) => Ok(share),
-            // In a box, so that those who are served at once carry no timer.
-            Asked::Waits(turn) => match Box::pin(tokio::time::timeout(self.0.bounds.wait, turn)).await {
-                Ok(Ok(share)) => Ok(share),
-                Ok(Err(_)) | Err(_) => Err(too_many()),
-            },
+    /// 429 if the queue is full or the wait times out.
+    pub(crate) async fn acquire(&self, tenant: &Tenant, user: &str) -> Result<Seat, ApiError> {
+        match self.request(tenant, user)? {
+            Acquisition::Granted(seat) => Ok(seat),
+            // Box the timer, so the future stays small for requests that are not queued.
+            Acquisition::Queued(waiter) => {
+                match Box::pin(tokio::time::timeout(self.0.limits.queue_timeout, waiter)).await {
+                    Ok(Ok(seat)) => Ok(seat),
+                    Ok(Err(_)) | Err(_) => Err(too_many()),
+                }
+            }
         }
     }
 
-    fn ask(&self, tenant: &Tenant, user: &str) -> Result<Asked, ApiError> {
-        let bounds = &self.0.bounds;
+    fn request(&self, tenant: &Tenant, user: &str) -> Result<Acquisition, ApiError> {
+        let limits = &self.0.limits;
         let mut state = self.lock();
-        if state.serves(bounds, tenant) {
-            state.serve(tenant);
-            return Ok(Asked::Served(self.share(tenant)));
+        if state.has_capacity(limits, tenant) {
+            state.occupy(tenant);
+            return Ok(Acquisition::Granted(self.seat(tenant)));
         }
         let user = Arc::from(user);
-        let line = state.tenants.entry(tenant.clone()).or_default();
-        let first = line.waiting.len() == 0;
-        if line.is_full(bounds, &user) {
-            // Those who have gone wait no longer.
-            line.waiting.retain(|turn| !turn.is_closed());
+        let queue = state.tenants.entry(tenant.clone()).or_default();
+        let first = queue.waiting.len() == 0;
+        if queue.is_full(limits, &user) {
+            // Drop cancelled waiters before rejecting the request.
+            queue.waiting.retain(|waiter| !waiter.is_closed());
         }
-        if line.is_full(bounds, &user) {
+        if queue.is_full(limits, &user) {
             return Err(too_many());
         }
-        let (turn, mine) = oneshot::channel();
-        line.waiting.push(&user, turn);
+        let (waiter, receiver) = oneshot::channel();
+        queue.waiting.push(&user, waiter);
         if first {
             state.ring.push_back(tenant.clone());
         }
-        Ok(Asked::Waits(mine))
+        Ok(Acquisition::Queued(receiver))
     }
 
-    fn share(&self, tenant: &Tenant) -> Share {
-        Share { shares: self.clone(), tenant: tenant.clone() }
+    fn seat(&self, tenant: &Tenant) -> Seat {
+        Seat { flow_control: self.clone(), tenant: tenant.clone() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -189,61 +187,63 @@ impl Shares {
 }
 
 impl State {
-    /// Whether a tenant may be served one request more.
-    fn serves(&self, bounds: &Bounds, tenant: &Tenant) -> bool {
-        self.served < bounds.served && self.tenants.get(tenant).is_none_or(|line| line.served < bounds.of_tenant)
+    /// Returns whether the tenant can execute another request.
+    fn has_capacity(&self, limits: &Limits, tenant: &Tenant) -> bool {
+        self.executing < limits.seats
+            && self.tenants.get(tenant).is_none_or(|queue| queue.executing < limits.seats_per_tenant)
     }
 
-    fn serve(&mut self, tenant: &Tenant) {
-        self.served += 1;
+    fn occupy(&mut self, tenant: &Tenant) {
+        self.executing += 1;
         match self.tenants.get_mut(tenant) {
-            Some(line) => line.served += 1,
-            None => drop(self.tenants.insert(tenant.clone(), Line { served: 1, ..Line::default() })),
+            Some(queue) => queue.executing += 1,
+            None => drop(self.tenants.insert(tenant.clone(), TenantQueue { executing: 1, ..TenantQueue::default() })),
         }
     }
 
-    /// Takes a share back, and tells who gets it. Whoever waits besides has all that one tenant may have.
-    fn give_back(&mut self, bounds: &Bounds, tenant: &Tenant) -> Option<(Tenant, oneshot::Sender<Share>)> {
-        self.served -= 1;
-        if let Some(line) = self.tenants.get_mut(tenant) {
-            line.served -= 1;
+    /// Releases a seat and returns the waiter that gets it. If seats remain free, all other waiters are at their
+    /// tenant's limit.
+    fn release(&mut self, limits: &Limits, tenant: &Tenant) -> Option<(Tenant, oneshot::Sender<Seat>)> {
+        self.executing -= 1;
+        if let Some(queue) = self.tenants.get_mut(tenant) {
+            queue.executing -= 1;
         }
-        self.sweep(tenant);
-        self.next(bounds)
+        self.remove_if_idle(tenant);
+        self.next(limits)
     }
 
-    fn sweep(&mut self, tenant: &Tenant) {
-        if self.tenants.get(tenant).is_some_and(|line| line.served == 0 && line.waiting.len() == 0) {
+    fn remove_if_idle(&mut self, tenant: &Tenant) {
+        if self.tenants.get(tenant).is_some_and(|queue| queue.executing == 0 && queue.waiting.len() == 0) {
             self.tenants.remove(tenant);
         }
     }
 
-    /// Whose turn it is, if anybody may be served who waits; it holds a share from now on.
-    fn next(&mut self, bounds: &Bounds) -> Option<(Tenant, oneshot::Sender<Share>)> {
+    /// Assigns a seat to the next eligible waiter, if any.
+    fn next(&mut self, limits: &Limits) -> Option<(Tenant, oneshot::Sender<Seat>)> {
         for _ in 0..self.ring.len() {
             let tenant = self.ring.pop_front()?;
-            if !self.serves(bounds, &tenant) {
+            if !self.has_capacity(limits, &tenant) {
                 self.ring.push_back(tenant);
                 continue;
             }
-            let line = self.tenants.get_mut(&tenant)?;
-            // Those who have gone take no turn.
-            let turn = std::iter::from_fn(|| line.waiting.pop()).find(|turn| !turn.is_closed());
-            if line.waiting.len() > 0 {
+            let queue = self.tenants.get_mut(&tenant)?;
+            // Skip cancelled waiters.
+            let waiter = std::iter::from_fn(|| queue.waiting.pop()).find(|waiter| !waiter.is_closed());
+            if queue.waiting.len() > 0 {
                 self.ring.push_back(tenant.clone());
             }
-            if let Some(turn) = turn {
-                self.serve(&tenant);
-                return Some((tenant, turn));
+            if let Some(waiter) = waiter {
+                self.occupy(&tenant);
+                return Some((tenant, waiter));
             }
-            self.sweep(&tenant);
+            self.remove_if_idle(&tenant);
         }
         None
     }
 }
 
 fn too_many() -> ApiError {
-    ApiError::too_many_requests("too many requests of yours wait here; try again later")
+    ApiError::too_many_requests("too many requests are queued for this user or cluster; retry later")
 }
 
 #[cfg(test)]
@@ -252,142 +252,142 @@ mod tests {
 
     use super::*;
 
-    const BOUNDS: Bounds = Bounds {
-        served: 4,
-        of_tenant: 3,
-        waiting_of_user: 1000,
-        waiting_of_tenant: 1500,
-        wait: Duration::from_secs(15),
+    const LIMITS: Limits = Limits {
+        seats: 4,
+        seats_per_tenant: 3,
+        queued_per_user: 1000,
+        queued_per_tenant: 1500,
+        queue_timeout: Duration::from_secs(15),
     };
 
-    /// What holds shares and what waits for them, each with whose it is: `TENANT/USER`.
-    struct World {
-        shares: Shares,
-        served: Vec<(String, Share)>,
-        waiting: Vec<(String, oneshot::Receiver<Share>)>,
+    /// Executing and queued requests, each labelled `TENANT/USER`.
+    struct Fixture {
+        flow_control: FlowControl,
+        executing: Vec<(String, Seat)>,
+        waiting: Vec<(String, oneshot::Receiver<Seat>)>,
     }
 
-    impl World {
-        fn new(bounds: Bounds) -> Self {
-            World { shares: Shares::new(bounds), served: Vec::new(), waiting: Vec::new() }
+    impl Fixture {
+        fn new(limits: Limits) -> Self {
+            Fixture { flow_control: FlowControl::new(limits), executing: Vec::new(), waiting: Vec::new() }
         }
 
-        fn ask(&mut self, who: &str) -> Result<(), ApiError> {
-            let (id, user) = who.split_once('/').expect("TENANT/USER");
-            match self.shares.ask(&Tenant::logical(id), user)? {
-                Asked::Served(share) => self.served.push((who.to_owned(), share)),
-                Asked::Waits(turn) => self.waiting.push((who.to_owned(), turn)),
+        fn request(&mut self, client: &str) -> Result<(), ApiError> {
+            let (id, user) = client.split_once('/').expect("TENANT/USER");
+            match self.flow_control.request(&Tenant::logical(id), user)? {
+                Acquisition::Granted(seat) => self.executing.push((client.to_owned(), seat)),
+                Acquisition::Queued(waiter) => self.waiting.push((client.to_owned(), waiter)),
             }
             Ok(())
         }
 
-        /// The request at `index` of those that are served is answered; whose turn it is then, if anybody's.
-        fn answer(&mut self, index: usize) -> Option<String> {
-            drop(self.served.remove(index));
-            let turn = |(index, (_, turn)): (usize, &mut (String, oneshot::Receiver<Share>))| {
-                turn.try_recv().ok().map(|share| (index, share))
+        /// Completes the executing request at `index`. Returns the label of the request that gets its seat.
+        fn complete(&mut self, index: usize) -> Option<String> {
+            drop(self.executing.remove(index));
+            let waiter = |(index, (_, waiter)): (usize, &mut (String, oneshot::Receiver<Seat>))| {
+                waiter.try_recv().ok().map(|seat| (index, seat))
             };
-            let (index, share) = self.waiting.iter_mut().enumerate().find_map(turn)?;
-            let (who, _) = self.waiting.remove(index);
-            self.served.push((who.clone(), share));
-            Some(who)
+            let (index, seat) = self.waiting.iter_mut().enumerate().find_map(waiter)?;
+            let (client, _) = self.waiting.remove(index);
+            self.executing.push((client.clone(), seat));
+            Some(client)
         }
 
-        fn served_of(&self, tenant: &str) -> usize {
-            self.served.iter().filter(|(who, _)| who.starts_with(tenant)).count()
+        fn executing_in(&self, tenant: &str) -> usize {
+            self.executing.iter().filter(|(client, _)| client.starts_with(tenant)).count()
         }
 
         fn is_idle(&self) -> bool {
-            let state = self.shares.lock();
-            state.served == 0 && state.tenants.is_empty() && state.ring.is_empty()
+            let state = self.flow_control.lock();
+            state.executing == 0 && state.tenants.is_empty() && state.ring.is_empty()
         }
     }
 
     #[test]
-    fn a_tenant_waits_for_turns_and_not_for_all_that_another_one_has_sent() {
-        let mut world = World::new(BOUNDS);
-        (0..1000).for_each(|_| world.ask("noisy/a").expect("there is room"));
-        assert_eq!(world.served.len(), BOUNDS.of_tenant);
-        world.ask("quiet/a").expect("there is room");
-        assert_eq!(world.served_of("quiet"), 1, "one tenant leaves room for others");
-        world.ask("third/a").expect("there is room");
-        world.ask("quiet/a").expect("there is room");
-        let turns: Vec<_> = (0..4).map_while(|_| world.answer(0)).collect();
-        assert_eq!(turns, ["noisy/a", "third/a", "quiet/a", "noisy/a"]);
+    fn backlog_does_not_starve_other_tenants() {
+        let mut fixture = Fixture::new(LIMITS);
+        (0..1000).for_each(|_| fixture.request("noisy/a").expect("the request is accepted"));
+        assert_eq!(fixture.executing.len(), LIMITS.seats_per_tenant);
+        fixture.request("quiet/a").expect("the request is accepted");
+        assert_eq!(fixture.executing_in("quiet"), 1, "one tenant must leave seats for others");
+        fixture.request("third/a").expect("the request is accepted");
+        fixture.request("quiet/a").expect("the request is accepted");
+        let order: Vec<_> = (0..4).map_while(|_| fixture.complete(0)).collect();
+        assert_eq!(order, ["noisy/a", "third/a", "quiet/a", "noisy/a"]);
     }
 
     #[test]
-    fn users_of_a_tenant_take_turns() {
-        let mut world = World::new(BOUNDS);
-        (0..1000).for_each(|_| world.ask("one/noisy").expect("there is room"));
-        (0..2).for_each(|_| world.ask("one/quiet").expect("there is room"));
-        let turns: Vec<_> = (0..5).map_while(|_| world.answer(0)).collect();
-        assert_eq!(turns, ["one/noisy", "one/quiet", "one/noisy", "one/quiet", "one/noisy"]);
+    fn serves_users_round_robin() {
+        let mut fixture = Fixture::new(LIMITS);
+        (0..1000).for_each(|_| fixture.request("one/noisy").expect("the request is accepted"));
+        (0..2).for_each(|_| fixture.request("one/quiet").expect("the request is accepted"));
+        let order: Vec<_> = (0..5).map_while(|_| fixture.complete(0)).collect();
+        assert_eq!(order, ["one/noisy", "one/quiet", "one/noisy", "one/quiet", "one/noisy"]);
     }
 
     #[test]
-    fn too_many_that_wait_are_refused_and_told_when_to_come_again() {
-        let mut world = World::new(Bounds { waiting_of_user: 2, waiting_of_tenant: 3, ..BOUNDS });
-        (0..5).for_each(|_| world.ask("one/a").expect("there is room"));
-        let refused = world.ask("one/a").expect_err("two of its requests wait");
-        assert_eq!((refused.code, refused.details.map(|details| details.retry_after_seconds)), (429, Some(1)));
-        world.ask("one/b").expect("another user's may wait");
-        assert_eq!(world.ask("one/c").expect_err("three of the tenant's wait").code, 429);
-        world.ask("two/a").expect("another tenant's is served");
-        assert_eq!(world.served_of("two"), 1);
+    fn full_queue_returns_429_with_retry_after() {
+        let mut fixture = Fixture::new(Limits { queued_per_user: 2, queued_per_tenant: 3, ..LIMITS });
+        (0..5).for_each(|_| fixture.request("one/a").expect("the request is accepted"));
+        let error = fixture.request("one/a").expect_err("the user's queue is full");
+        assert_eq!((error.code, error.details.map(|details| details.retry_after_seconds)), (429, Some(1)));
+        fixture.request("one/b").expect("another user can still queue");
+        assert_eq!(fixture.request("one/c").expect_err("the tenant's queue is full").code, 429);
+        fixture.request("two/a").expect("another tenant gets a seat");
+        assert_eq!(fixture.executing_in("two"), 1);
     }
 
     #[test]
-    fn who_has_gone_takes_nobody_s_place() {
-        let mut world = World::new(Bounds { waiting_of_user: 2, waiting_of_tenant: 2, ..BOUNDS });
-        (0..5).for_each(|_| world.ask("one/a").expect("there is room"));
-        assert_eq!(world.ask("one/b").expect_err("two of the tenant's wait").code, 429);
-        world.waiting.clear();
-        (0..2).for_each(|_| world.ask("one/b").expect("those who waited have gone"));
-        assert_eq!(world.ask("one/b").expect_err("two of it wait").code, 429);
-        assert_eq!(world.answer(0).as_deref(), Some("one/b"), "whose turn it is once");
-        world.waiting.clear();
-        world.served.clear();
-        assert!(world.is_idle());
+    fn cancelled_waiters_free_the_queue() {
+        let mut fixture = Fixture::new(Limits { queued_per_user: 2, queued_per_tenant: 2, ..LIMITS });
+        (0..5).for_each(|_| fixture.request("one/a").expect("the request is accepted"));
+        assert_eq!(fixture.request("one/b").expect_err("the tenant's queue is full").code, 429);
+        fixture.waiting.clear();
+        (0..2).for_each(|_| fixture.request("one/b").expect("the earlier waiters were cancelled"));
+        assert_eq!(fixture.request("one/b").expect_err("the user's queue is full").code, 429);
+        assert_eq!(fixture.complete(0).as_deref(), Some("one/b"), "the seat goes to the live waiter");
+        fixture.waiting.clear();
+        fixture.executing.clear();
+        assert!(fixture.is_idle());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_for_too_long_is_refused() {
-        let mut world = World::new(BOUNDS);
-        (0..BOUNDS.of_tenant).for_each(|_| world.ask("one/a").expect("there is room"));
-        let refused = world.shares.take(&Tenant::logical("one"), "a").await.expect_err("nobody is answered");
-        assert_eq!(refused.code, 429);
-        world.served.clear();
-        assert!(world.is_idle());
+    async fn rejects_after_the_queue_timeout() {
+        let mut fixture = Fixture::new(LIMITS);
+        (0..LIMITS.seats_per_tenant).for_each(|_| fixture.request("one/a").expect("the request is accepted"));
+        let error = fixture.flow_control.acquire(&Tenant::logical("one"), "a").await.expect_err("no seat is released");
+        assert_eq!(error.code, 429);
+        fixture.executing.clear();
+        assert!(fixture.is_idle());
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn nobody_waits_where_there_is_room_and_nothing_is_left_behind(
+        fn is_work_conserving_and_leaks_no_state(
             steps in proptest::collection::vec((0..4u8, 0..3u8, 0..2u8, any::<prop::sample::Index>()), 0..200)
         ) {
-            let mut world = World::new(BOUNDS);
+            let mut fixture = Fixture::new(LIMITS);
             for (step, tenant, user, index) in steps {
                 match step {
-                    0 | 1 => world.ask(&format!("{tenant}/{user}")).expect("there is room"),
-                    2 if !world.served.is_empty() => drop(world.answer(index.index(world.served.len()))),
-                    // Who waits goes away.
-                    3 if !world.waiting.is_empty() => drop(world.waiting.remove(index.index(world.waiting.len()))),
+                    0 | 1 => fixture.request(&format!("{tenant}/{user}")).expect("the request is accepted"),
+                    2 if !fixture.executing.is_empty() => drop(fixture.complete(index.index(fixture.executing.len()))),
+                    // Cancel a waiter.
+                    3 if !fixture.waiting.is_empty() => drop(fixture.waiting.remove(index.index(fixture.waiting.len()))),
                     _ => {}
                 }
-                prop_assert!(world.served.len() <= BOUNDS.served);
+                prop_assert!(fixture.executing.len() <= LIMITS.seats);
                 for tenant in ["0", "1", "2"] {
-                    let served = world.served_of(tenant);
-                    prop_assert!(served <= BOUNDS.of_tenant);
-                    let waits = world.waiting.iter().any(|(who, _)| who.starts_with(tenant));
-                    let has_room = served < BOUNDS.of_tenant && world.served.len() < BOUNDS.served;
-                    prop_assert!(!(waits && has_room), "one of {tenant} waits");
+                    let executing = fixture.executing_in(tenant);
+                    prop_assert!(executing <= LIMITS.seats_per_tenant);
+                    let waits = fixture.waiting.iter().any(|(client, _)| client.starts_with(tenant));
+                    let has_capacity = executing < LIMITS.seats_per_tenant && fixture.executing.len() < LIMITS.seats;
+                    prop_assert!(!(waits && has_capacity), "tenant {tenant} waits although a seat is free");
                 }
             }
-            world.waiting.clear();
-            world.served.clear();
-            prop_assert!(world.is_idle());
+            fixture.waiting.clear();
+            fixture.executing.clear();
+            prop_assert!(fixture.is_idle());
         }
     }
 }

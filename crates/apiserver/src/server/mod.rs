@@ -22,11 +22,11 @@ use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use admission::{AdmissionOperation, AdmissionRequest, AdmissionTurn, InProcessAdmission};
+pub use admission::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 pub use context::Context;
-pub(crate) use flow_control::Share;
-use flow_control::Shares;
-pub(crate) use service_allocator::{Claims, Held, Outcome};
+use flow_control::FlowControl;
+pub(crate) use flow_control::Seat;
+pub(crate) use service_allocator::{Reservation, ReserveError, ServiceAllocator};
 pub use template::bootstrap_template;
 pub use tenant::{TenantConfig, TenantState};
 
@@ -35,26 +35,29 @@ use crate::controllers;
 use crate::discovery;
 use crate::health::ReadinessCheck;
 use crate::metrics::Metrics;
-use crate::openapi::Documents;
+use crate::openapi::DocumentCache;
 use crate::registry::Registry;
 use crate::status::ApiError;
 
-/// How long running requests may take to end when the server stops.
+#[expect(deprecated, reason = "keeps the former public path")]
+pub use crate::deprecated::AdmissionTurn;
+
+/// How long requests in flight may take to finish at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a server is made from.
+/// The configuration and dependencies of a server.
 pub struct ServerConfig {
-    /// Where objects lie.
+    /// The object store.
     pub store: Arc<dyn Store>,
-    /// Tells the time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Gives names and UIDs.
+    /// The random source for generated names and UIDs.
     pub entropy: Arc<dyn Entropy>,
     /// The built-in kinds.
     pub builtin: Registry,
-    /// Admission rules in this process.
+    /// The in-process admission plugins.
     pub admission: Vec<Arc<dyn InProcessAdmission>>,
-    /// What has to hold besides the store's answering for `/readyz` to say yes.
+    /// The checks that `/readyz` runs in addition to the store check.
     pub readiness: Vec<Arc<dyn ReadinessCheck>>,
 }
 
@@ -64,7 +67,7 @@ pub struct ApiServer {
     shared: Arc<Shared>,
 }
 
-/// A server that may be gone.
+/// A weak reference to a server.
 #[derive(Clone)]
 pub struct WeakApiServer(Weak<Shared>);
 
@@ -75,7 +78,7 @@ impl fmt::Debug for WeakApiServer {
 }
 
 impl WeakApiServer {
-    /// The server, if it is still there.
+    /// Returns the server unless it has been dropped.
     pub fn upgrade(&self) -> Option<ApiServer> {
         self.0.upgrade().map(|shared| ApiServer { shared })
     }
@@ -84,23 +87,23 @@ impl WeakApiServer {
 struct Shared {
     config: ServerConfig,
     tenants: RwLock<BTreeMap<Tenant, Arc<TenantState>>>,
-    turns: tenant_locks::Turns,
-    shares: Shares,
-    long_replies: Shares,
+    tenant_locks: tenant_locks::TenantLocks,
+    flow_control: FlowControl,
+    large_list_seats: FlowControl,
     tasks: TaskTracker,
     stop: CancellationToken,
-    /// Cancelled once a part broke that everything depends on, and which.
-    broken: CancellationToken,
-    broke: OnceLock<&'static str>,
-    followed: cache_sync::Followed,
-    /// Schemas of all tenants' definitions: equal ones are kept once.
+    /// Cancelled when a critical task panics.
+    fatal_error: CancellationToken,
+    failed_task: OnceLock<&'static str>,
+    synced: cache_sync::SyncedRevision,
+    /// Deduplicates CRD schemas across tenants.
     interner: Arc<Interner>,
     metrics: Metrics,
     aggregation: Aggregation,
-    /// Documents of OpenAPI that have been written, of all tenants.
-    documents: Documents,
-    /// The same of discovery.
-    discovered: discovery::Documents,
+    /// The cached OpenAPI documents of all tenants.
+    documents: DocumentCache,
+    /// The cached discovery documents of all tenants.
+    discovery_cache: discovery::DocumentCache,
 }
 
 impl fmt::Debug for ApiServer {
@@ -110,64 +113,64 @@ impl fmt::Debug for ApiServer {
 }
 
 impl ApiServer {
-    /// A server without tenants, which begins to follow its store and runs the loops of all tenants. Call it within a tokio runtime; the
-    /// server runs until [`ApiServer::stop`].
+    /// Starts a server without tenants, along with its cache sync and built-in controllers. Must be called within a
+    /// tokio runtime. The server runs until [`ApiServer::stop`].
     pub fn start(config: ServerConfig) -> Self {
         let server = ApiServer {
             shared: Arc::new(Shared {
                 config,
                 tenants: RwLock::default(),
-                turns: tenant_locks::Turns::default(),
-                shares: Shares::default(),
-                long_replies: Shares::of_long_replies(),
+                tenant_locks: tenant_locks::TenantLocks::default(),
+                flow_control: FlowControl::default(),
+                large_list_seats: FlowControl::for_large_lists(),
                 tasks: TaskTracker::new(),
                 stop: CancellationToken::new(),
-                broken: CancellationToken::new(),
-                broke: OnceLock::new(),
-                followed: cache_sync::Followed::default(),
+                fatal_error: CancellationToken::new(),
+                failed_task: OnceLock::new(),
+                synced: cache_sync::SyncedRevision::default(),
                 interner: Arc::default(),
                 metrics: Metrics::default(),
                 aggregation: Aggregation::default(),
-                documents: Documents::default(),
-                discovered: discovery::Documents::default(),
+                documents: DocumentCache::default(),
+                discovery_cache: discovery::DocumentCache::default(),
             }),
         };
-        server.spawn_part("what follows the store", server.clone().follow());
-        server.spawn_part("what aggregates roles", run_aggregation(server.clone()));
-        server.spawn_part("the loops of the tenants", controllers::run(server.clone()));
+        server.spawn_critical("the CRD and RBAC cache sync", server.clone().sync_caches());
+        server.spawn_critical("the ClusterRole aggregation controller", run_aggregation(server.clone()));
+        server.spawn_critical("the built-in controllers", controllers::run(server.clone()));
         server
     }
 
-    /// Runs a part without which the server's answers would be wrong, or its work left undone.
-    fn spawn_part(&self, what: &'static str, part: impl Future<Output = ()> + Send + 'static) {
+    /// Spawns a task that the server cannot work correctly without.
+    fn spawn_critical(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let server = self.clone();
         self.tasks().spawn(async move {
-            if AssertUnwindSafe(part).catch_unwind().await.is_err() {
-                server.break_down(what);
+            if AssertUnwindSafe(task).catch_unwind().await.is_err() {
+                server.report_fatal_error(name);
             }
         });
     }
 
-    /// Says that the server cannot go on.
-    pub(crate) fn break_down(&self, what: &'static str) {
-        self.shared.broke.get_or_init(|| what);
-        self.shared.broken.cancel();
+    /// Signals that the critical task `name` has failed.
+    pub(crate) fn report_fatal_error(&self, name: &'static str) {
+        self.shared.failed_task.get_or_init(|| name);
+        self.shared.fatal_error.cancel();
     }
 
-    /// Waits until a part of the server panicked without which it must not go on; says which. Whoever runs the server has to end
-    /// it, and begin anew.
-    pub async fn broken(&self) -> String {
-        self.shared.broken.cancelled().await;
-        format!("{} panicked", self.shared.broke.get().unwrap_or(&"a part of the API server"))
+    /// Waits until a critical task panics, and returns a message that names it. The caller must then stop the server
+    /// and start a new one.
+    pub async fn fatal_error(&self) -> String {
+        self.shared.fatal_error.cancelled().await;
+        format!("{} panicked", self.shared.failed_task.get().unwrap_or(&"an API server task"))
     }
 
-    /// The server for those whom it holds itself, and who must not keep it.
+    /// Returns a weak reference, for components that the server owns.
     pub fn downgrade(&self) -> WeakApiServer {
         WeakApiServer(Arc::downgrade(&self.shared))
     }
 
-    /// Ends watches and everything else that runs, and waits for it, though not for ever: a client must
-    /// not be able to keep the process.
+    /// Cancels watches and background tasks and waits for them. The wait has a timeout, so a client cannot block
+    /// shutdown.
     pub async fn stop(&self) {
         self.shared.stop.cancel();
         self.shared.tasks.close();
@@ -180,90 +183,90 @@ impl ApiServer {
         &self.shared.metrics
     }
 
-    pub(crate) fn shares(&self) -> &Shares {
-        &self.shared.shares
+    pub(crate) fn flow_control(&self) -> &FlowControl {
+        &self.shared.flow_control
     }
 
-    /// The shares of making replies that take long.
-    pub(crate) fn long_replies(&self) -> &Shares {
-        &self.shared.long_replies
+    /// Returns the seats for rendering large lists.
+    pub(crate) fn large_list_seats(&self) -> &FlowControl {
+        &self.shared.large_list_seats
     }
 
-    pub(crate) fn documents(&self) -> &Documents {
+    pub(crate) fn documents(&self) -> &DocumentCache {
         &self.shared.documents
     }
 
-    pub(crate) fn discovered(&self) -> &discovery::Documents {
-        &self.shared.discovered
+    pub(crate) fn discovery_cache(&self) -> &discovery::DocumentCache {
+        &self.shared.discovery_cache
     }
 
     pub(crate) fn aggregation(&self) -> &Aggregation {
         &self.shared.aggregation
     }
 
-    /// Where objects lie.
+    /// Returns the object store.
     pub fn store(&self) -> &Arc<dyn Store> {
         &self.shared.config.store
     }
 
-    /// Tells the time.
+    /// Returns the clock.
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.shared.config.clock
     }
 
-    /// Gives names and UIDs.
+    /// Returns the random source for generated names and UIDs.
     pub fn entropy(&self) -> &Arc<dyn Entropy> {
         &self.shared.config.entropy
     }
 
-    /// The admission chain, in order.
+    /// Returns the admission chain, in order.
     pub fn admission(&self) -> &[Arc<dyn InProcessAdmission>] {
         &self.shared.config.admission
     }
 
-    /// What `/readyz` asks.
     pub(crate) fn readiness_checks(&self) -> &[Arc<dyn ReadinessCheck>] {
         &self.shared.config.readiness
     }
 
-    /// The set that every task of this server runs in.
+    /// Returns the tracker that owns all of the server's tasks.
     pub fn tasks(&self) -> &TaskTracker {
         &self.shared.tasks
     }
 
-    /// Ends everything that runs, once cancelled.
+    /// Returns the token that is cancelled at shutdown.
     pub fn stopping(&self) -> &CancellationToken {
         &self.shared.stop
     }
 
-    /// The tenant, if it is served.
+    /// Returns the tenant if it is ready to serve requests.
     pub fn tenant(&self, tenant: &Tenant) -> Option<Arc<TenantState>> {
         self.known_tenant(tenant).filter(|state| state.is_ready())
     }
 
-    /// The tenant, even if its definitions and access rules are still being loaded.
+    /// Returns the tenant even if it is still loading.
     pub(crate) fn known_tenant(&self, tenant: &Tenant) -> Option<Arc<TenantState>> {
         self.shared.tenants.read().unwrap_or_else(PoisonError::into_inner).get(tenant).cloned()
     }
 
-    /// All tenants that are served, in order.
+    /// Returns all registered tenants, in order.
     pub fn tenants(&self) -> Vec<Arc<TenantState>> {
         self.shared.tenants.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 
-    /// Serves a tenant: begins its key space from the template where there is none, loads its definitions
-    /// and access rules. A tenant that is served already is left as it is; one that was removed is refused,
-    /// since whoever asks for it does not know yet.
+    /// Starts serving a tenant: creates its key space from the template if necessary and loads its CRDs.
+    ///
+    /// A tenant that is already served is not changed. A removed tenant is rejected, because the caller's view is
+    /// stale.
     pub async fn ensure_tenant(&self, config: TenantConfig) -> Result<Arc<TenantState>, ApiError> {
         if let Some(state) = self.tenant(&config.tenant) {
             return Ok(state);
         }
-        let turn = self.shared.turns.of(&config.tenant);
-        let _turn = turn.lock().await;
+        let lock = self.shared.tenant_locks.get(&config.tenant);
+        let _guard = lock.lock().await;
         if let Some(state) = self.tenant(&config.tenant) {
             return Ok(state);
         }
-        if self.shared.turns.is_removed(&config.tenant) {
+        if self.shared.tenant_locks.is_removed(&config.tenant) {
             return Err(ApiError::unavailable(format!("tenant {} was removed", config.tenant.as_str())));
         }
         let write = Write::Instantiate { tenant: config.tenant.clone(), template: Arc::clone(&config.template) };
@@ -275,7 +278,7 @@ impl ApiServer {
             let mut tenants = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(tenants.entry(tenant).or_insert(state))
         };
-        // It is known from here on, so that no event is missed, and served once it is loaded.
+        // The tenant is registered before loading, so no event is missed. It is served only once it is ready.
         self.load(&state).await?;
         let namespaces = template::ensure_namespaces(self, &state).await;
         namespaces.map_err(|error| ApiError::internal(error.to_string()))?;
@@ -283,13 +286,14 @@ impl ApiServer {
         Ok(state)
     }
 
-    /// Serves a tenant no longer and takes away all that it has: first its requests and whatever else works
-    /// within it are ended, then its key space. What comes too late all the same is refused by the store.
-    /// After an error the tenant is not served and may still have its key space; removing it again goes on.
+    /// Stops serving a tenant and deletes its data. Cancels its requests and controller work first, then drops the key
+    /// space. The store rejects any late writes.
+    ///
+    /// After an error, the tenant is no longer served but may still have data. Call this again to finish.
     pub async fn remove_tenant(&self, tenant: &Tenant) -> Result<(), ApiError> {
-        let turn = self.shared.turns.of(tenant);
-        let _turn = turn.lock().await;
-        self.shared.turns.remove(tenant);
+        let lock = self.shared.tenant_locks.get(tenant);
+        let _guard = lock.lock().await;
+        self.shared.tenant_locks.remove(tenant);
         let state = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(tenant);
         if let Some(state) = state {
             state.end().await;

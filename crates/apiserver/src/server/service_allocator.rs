@@ -1,22 +1,21 @@
-//! The cluster addresses and node ports of one tenant's Services: each is had once.
+//! Allocates unique cluster IPs and node ports to one tenant's Services.
 //!
 //! ## Flow
-//! A write of a Service that needs something lists all Services in the store, chooses what none of them has
-//! and no running write holds, and holds it until the write has been answered. Listing, choosing and holding
-//! happen under one lock; the write itself does not, so that writes still share a sync of the disk.
+//! A Service write lists all Services, picks values that are neither stored nor reserved, and reserves them until the
+//! write completes. Listing, picking and reserving happen under one lock. The write itself does not, so writes can
+//! still share an fsync.
 //!
 //! ## Guarantees
-//! Nothing is recorded but the Services themselves, so nothing can disagree with them: a crash at any point
-//! leaves each address with the Service that was written, and a Service that is deleted gives its addresses
-//! back in the same write. Two writes in one process never hold the same claim, and a write that was answered is
-//! in every later list.
+//! The Services are the only record of allocations. A crash therefore cannot leak an address, and deleting a Service
+//! releases its addresses atomically. Two writes in one process never reserve the same value, and a completed write
+//! appears in every later list.
 //!
 //! ## Assumptions
-//! One process writes the Services of a tenant, as one process has the store open. Several would each choose
-//! from the same list; see the decision on addresses of Services.
+//! Only one process writes a tenant's Services, because only one has the store open. Several processes could pick the
+//! same value; see ADR 9.
 //!
 //! ## Caveats
-//! A write whose reply was lost may still come to be. What it holds is kept, at most [`MAX_DOUBTFUL`] claims.
+//! A write whose response was lost may still be committed. Its values stay reserved, up to [`MAX_UNCONFIRMED`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,73 +24,73 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_store::{ListQuery, Resource, Revision, Scope};
 
 use super::{Context, TenantState};
-use crate::builtin::{self, Claim, Refusal, Stock};
+use crate::builtin::{self, Allocation, AllocationError, AllocationPool};
 use crate::status::ApiError;
 
-/// How many claims of writes with an unknown outcome are kept. A range has ten times as many.
-const MAX_DOUBTFUL: usize = 256;
+/// Maximum reservations kept for writes with an unknown outcome. A range has ten times as many values.
+const MAX_UNCONFIRMED: usize = 256;
 
-/// What is had, and what running writes hold.
+/// A tenant's allocated and reserved cluster IPs and node ports.
 #[derive(Debug, Default)]
-pub(crate) struct Claims {
+pub(crate) struct ServiceAllocator {
     index: tokio::sync::Mutex<Index>,
-    held: Mutex<Holding>,
+    reserved: Mutex<Reservations>,
 }
 
 type Name = (Arc<str>, Arc<str>);
 
-/// What the Services of the last list have; it only spares reading those again that have not changed.
+/// The allocations in the most recent list. This is only a cache that avoids parsing unchanged Services.
 #[derive(Debug, Default)]
 struct Index {
-    services: BTreeMap<Name, (Revision, BTreeSet<Claim>)>,
-    owners: BTreeMap<Claim, BTreeSet<Name>>,
+    services: BTreeMap<Name, (Revision, BTreeSet<Allocation>)>,
+    owners: BTreeMap<Allocation, BTreeSet<Name>>,
 }
 
 #[derive(Debug, Default)]
-struct Holding {
-    held: BTreeSet<Claim>,
-    doubtful: VecDeque<Claim>,
+struct Reservations {
+    reserved: BTreeSet<Allocation>,
+    unconfirmed: VecDeque<Allocation>,
 }
 
-/// What a running write holds; given back when dropped.
+/// The values reserved by a write in flight. Dropping it releases them.
 #[derive(Debug)]
-#[must_use = "what is held is given back at once otherwise"]
-pub(crate) struct Held {
+#[must_use = "dropping the reservation releases it immediately"]
+pub(crate) struct Reservation {
     tenant: Arc<TenantState>,
-    claims: Vec<Claim>,
+    allocations: Vec<Allocation>,
 }
 
-impl Held {
-    /// Keeps what is held, since nobody knows whether the write came to be.
+impl Reservation {
+    /// Keeps the values reserved, because the outcome of the write is unknown.
     pub(crate) fn keep(mut self) {
-        let mut holding = self.tenant.claims.holding();
-        for claim in self.claims.drain(..) {
-            holding.doubtful.push_back(claim);
-            if holding.doubtful.len() > MAX_DOUBTFUL
-                && let Some(oldest) = holding.doubtful.pop_front()
+        let mut reservations = self.tenant.service_allocator.reservations();
+        for allocation in self.allocations.drain(..) {
+            reservations.unconfirmed.push_back(allocation);
+            if reservations.unconfirmed.len() > MAX_UNCONFIRMED
+                && let Some(oldest) = reservations.unconfirmed.pop_front()
             {
-                holding.held.remove(&oldest);
+                reservations.reserved.remove(&oldest);
             }
         }
     }
 }
 
-impl Drop for Held {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut holding = self.tenant.claims.holding();
-        for claim in &self.claims {
-            holding.held.remove(claim);
+        let mut reservations = self.tenant.service_allocator.reservations();
+        for allocation in &self.allocations {
+            reservations.reserved.remove(allocation);
         }
     }
 }
 
 impl Index {
-    fn forget(&mut self, name: &Name) {
-        for claim in self.services.remove(name).map(|(_, claims)| claims).unwrap_or_default() {
-            if let Some(owners) = self.owners.get_mut(&claim) {
+    fn remove(&mut self, name: &Name) {
+        for allocation in self.services.remove(name).map(|(_, allocations)| allocations).unwrap_or_default() {
+            if let Some(owners) = self.owners.get_mut(&allocation) {
                 owners.remove(name);
                 if owners.is_empty() {
-                    self.owners.remove(&claim);
+                    self.owners.remove(&allocation);
                 }
             }
         }
@@ -102,67 +101,68 @@ impl Index {
         let scope = Scope { tenant: cx.tenant.tenant.clone(), resource, namespace: None };
         let query = ListQuery { scope, at: None, after: None, limit: 0 };
         let page = cx.server.store().list(query).await.map_err(|error| crate::endpoints::api_error(&error))?;
-        let mut gone: BTreeSet<Name> = self.services.keys().cloned().collect();
+        let mut deleted: BTreeSet<Name> = self.services.keys().cloned().collect();
         for entry in page.entries {
             let name = (Arc::clone(&entry.namespace), Arc::clone(&entry.name));
-            gone.remove(&name);
+            deleted.remove(&name);
             if self.services.get(&name).is_some_and(|(revision, _)| *revision == entry.revision) {
                 continue;
             }
-            self.forget(&name);
+            self.remove(&name);
             let Ok(Value::Object(service)) = json::parse(&entry.body()) else { continue };
-            let claims = builtin::claims(&service);
-            for claim in &claims {
-                self.owners.entry(*claim).or_default().insert(name.clone());
+            let allocations = builtin::allocations(&service);
+            for allocation in &allocations {
+                self.owners.entry(*allocation).or_default().insert(name.clone());
             }
-            self.services.insert(name, (entry.revision, claims));
+            self.services.insert(name, (entry.revision, allocations));
         }
-        gone.iter().for_each(|name| self.forget(name));
+        deleted.iter().for_each(|name| self.remove(name));
         Ok(())
     }
 }
 
-impl Claims {
-    fn holding(&self) -> std::sync::MutexGuard<'_, Holding> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+impl ServiceAllocator {
+    fn reservations(&self) -> std::sync::MutexGuard<'_, Reservations> {
+        self.reserved.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives a Service what it needs and holds it; `name` is that of the Service, `old` its state before.
+    /// Allocates and reserves the values that `service` needs. `old` is the existing Service on update.
     pub(crate) async fn allocate(
         cx: &Context,
         (namespace, name): (&str, &str),
         old: Option<&Map>,
         service: &mut Map,
-    ) -> Result<Held, Outcome> {
+    ) -> Result<Reservation, ReserveError> {
         let tenant = Arc::clone(&cx.tenant);
-        let mut index = tenant.claims.index.lock().await;
-        index.refresh(cx).await.map_err(Outcome::Failed)?;
+        let mut index = tenant.service_allocator.index.lock().await;
+        index.refresh(cx).await.map_err(ReserveError::Failed)?;
         let own: Name = (Arc::from(namespace), Arc::from(name));
-        let mut holding = tenant.claims.holding();
-        let is_taken = |claim: Claim| {
-            let others = index.owners.get(&claim).is_some_and(|owners| owners.iter().any(|owner| *owner != own));
-            others || holding.held.contains(&claim)
+        let mut reservations = tenant.service_allocator.reservations();
+        let is_taken = |allocation: Allocation| {
+            let others = index.owners.get(&allocation).is_some_and(|owners| owners.iter().any(|owner| *owner != own));
+            others || reservations.reserved.contains(&allocation)
         };
-        let below = |most: u32| {
+        let random_below = |bound: u32| {
             let mut bytes = [0; 4];
             cx.server.entropy().fill(&mut bytes);
-            u32::from_be_bytes(bytes) % most.max(1)
+            u32::from_be_bytes(bytes) % bound.max(1)
         };
-        let before = old.map(builtin::claims).unwrap_or_default();
-        builtin::allocate(old, service, &Stock { is_taken: &is_taken, below: &below }).map_err(Outcome::Refused)?;
-        let claims: Vec<Claim> = builtin::claims(service).difference(&before).copied().collect();
-        holding.held.extend(claims.iter().copied());
-        drop(holding);
+        let before = old.map(builtin::allocations).unwrap_or_default();
+        builtin::allocate(old, service, &AllocationPool { is_taken: &is_taken, random_below: &random_below })
+            .map_err(ReserveError::Rejected)?;
+        let allocations: Vec<Allocation> = builtin::allocations(service).difference(&before).copied().collect();
+        reservations.reserved.extend(allocations.iter().copied());
+        drop(reservations);
         drop(index);
-        Ok(Held { tenant, claims })
+        Ok(Reservation { tenant, allocations })
     }
 }
 
-/// Why nothing was given.
+/// The reason an allocation failed.
 #[derive(Debug)]
-pub(crate) enum Outcome {
-    /// The Service asks for what it cannot have.
-    Refused(Refusal),
-    /// The store did not answer.
+pub(crate) enum ReserveError {
+    /// The requested values are invalid or unavailable.
+    Rejected(AllocationError),
+    /// Listing the Services failed.
     Failed(ApiError),
 }

@@ -1,4 +1,4 @@
-//! What every key space begins with: bootstrap roles, which all tenants share, and namespaces of its own.
+//! A new tenant's initial objects: the shared bootstrap RBAC policy and its own system namespaces.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -14,17 +14,17 @@ use crate::endpoints::metadata::format_time;
 /// The namespaces that every cluster has.
 const NAMESPACES: [&str; 4] = ["default", "kube-node-lease", "kube-public", "kube-system"];
 
-/// How often to try to make a namespace whose fate is not known.
-const TRIES: usize = 5;
+/// Maximum attempts to create a namespace after conflicts or lost responses.
+const MAX_ATTEMPTS: usize = 5;
 
-/// The first objects of a key space. The same `created` gives the same template, UIDs included, so that
-/// all tenants share it.
+/// Returns the template for new tenants. The result, including UIDs, depends only on `created`, so all tenants can
+/// share it.
 pub fn bootstrap_template(created: Timestamp) -> Template {
     Template { id: format!("roles-{}", created.as_second()), entries: bootstrap_policy(created) }
 }
 
-/// Makes the namespaces that every cluster has, as far as they are missing. They are no part of the template,
-/// since the UID of `kube-system` is what tools take for the identity of a cluster.
+/// Creates any missing system namespaces. They are not in the template, because tools identify a cluster by the UID of
+/// `kube-system`.
 pub(super) async fn ensure_namespaces(server: &ApiServer, tenant: &TenantState) -> Result<(), StoreError> {
     try_join_all(NAMESPACES.map(|name| ensure_namespace(server, tenant, name))).await.map(drop)
 }
@@ -32,19 +32,19 @@ pub(super) async fn ensure_namespaces(server: &ApiServer, tenant: &TenantState) 
 async fn ensure_namespace(server: &ApiServer, tenant: &TenantState, name: &str) -> Result<(), StoreError> {
     let resource = Resource::new("namespaces", "");
     let key = Key { tenant: tenant.tenant.clone(), resource, namespace: "".into(), name: name.into() };
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         if server.store().get(&key).await?.is_some() {
             return Ok(());
         }
         let Some(body) = namespace(name, server.entropy().uid(), server.clock().now()) else { return Ok(()) };
         match server.store().commit(Write::Put { key: key.clone(), expect: Expect::Absent, body }).await {
             Ok(_) => return Ok(()),
-            // Somebody made it meanwhile, or this did and its reply was lost: look again.
+            // A concurrent write created it, or the response was lost. Read it again.
             Err(StoreError::Conflict { .. } | StoreError::Unknown { .. }) => {}
             Err(error) => return Err(error),
         }
     }
-    Err(StoreError::Unavailable { reason: format!("namespace {name} could not be made").into() })
+    Err(StoreError::Unavailable { reason: format!("failed to create namespace {name}").into() })
 }
 
 fn namespace(name: &str, uid: String, created: Timestamp) -> Option<Encoded> {

@@ -1,4 +1,4 @@
-//! What the server knows of one tenant.
+//! Per-tenant configuration and runtime state.
 
 use std::fmt;
 use std::future::Future;
@@ -11,29 +11,29 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::flow_control::WATCHES;
-use super::service_allocator::Claims;
+use super::flow_control::MAX_WATCHES;
+use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
 use crate::registry::Registry;
 
-/// What a tenant is made from.
+/// The configuration of a tenant.
 pub struct TenantConfig {
-    /// Its key space.
+    /// The storage tenant.
     pub tenant: Tenant,
-    /// What `/version` answers, without a leading `v`: `1.36.0`.
+    /// The Kubernetes version that `/version` reports, without a leading `v`, such as `1.36.0`.
     pub version: String,
-    /// Where clients reach it, without a trailing slash: `https://127.0.0.1:6443/clusters/ID`.
+    /// The external URL, without a trailing slash, such as `https://127.0.0.1:6443/clusters/ID`.
     pub server_url: String,
     /// The certificate authority that clients trust, as PEM; published as `kube-root-ca.crt`.
     pub root_ca_pem: Arc<str>,
-    /// Who may ask: certificate authorities, keys, tokens.
+    /// The authentication settings.
     pub access: AccessConfig,
-    /// What an empty key space begins with.
+    /// The initial objects of a new key space.
     pub template: Arc<Template>,
 }
 
 impl fmt::Debug for TenantConfig {
-    /// Keys and tokens are not shown.
+    /// Omits keys and tokens.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TenantConfig")
             .field("tenant", &self.tenant)
@@ -45,31 +45,30 @@ impl fmt::Debug for TenantConfig {
 /// One tenant, shared by all its requests.
 #[derive(Debug)]
 pub struct TenantState {
-    /// Its key space.
+    /// The storage tenant.
     pub tenant: Tenant,
-    /// What `/version` answers, without a leading `v`.
+    /// The Kubernetes version that `/version` reports, without a leading `v`.
     pub version: String,
-    /// Where clients reach it.
+    /// The external URL.
     pub server_url: String,
     /// The certificate authority that clients trust, as PEM.
     pub root_ca_pem: Arc<str>,
     /// Authenticators and the RBAC index.
     pub access: Access,
-    /// Addresses and ports of its Services.
-    pub(crate) claims: Claims,
-    /// Held while a definition is written: two that ask for the same free name do not both get it.
+    pub(crate) service_allocator: ServiceAllocator,
+    /// Held during CRD writes, so two CRDs cannot both acquire a free name.
     pub(crate) naming: Arc<tokio::sync::Mutex<()>>,
-    /// Places for watches that come over the wire.
+    /// Limits the watches of network clients.
     pub(crate) watches: Arc<Semaphore>,
     registry: RwLock<Arc<Registry>>,
-    /// Schemas, shared by content with all other tenants.
+    /// Deduplicates CRD schemas across tenants.
     pub(super) interner: Arc<Interner>,
-    /// What the first load of definitions and access rules has seen; taken while they are loaded.
+    /// The revision at which the CRDs were listed. Locked during the list.
     pub(super) loaded: tokio::sync::Mutex<Revision>,
     ready: AtomicBool,
-    /// Cancelled when the tenant is removed: whatever works within it ends.
-    ended: CancellationToken,
-    /// What works within it.
+    /// Cancelled when the tenant is removed.
+    removed: CancellationToken,
+    /// The requests and reconciles in flight.
     work: TaskTracker,
 }
 
@@ -81,37 +80,37 @@ impl TenantState {
             server_url: config.server_url,
             root_ca_pem: config.root_ca_pem,
             access: Access::new(config.access),
-            claims: Claims::default(),
-            watches: Arc::new(Semaphore::new(WATCHES)),
+            service_allocator: ServiceAllocator::default(),
+            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             naming: Arc::default(),
             registry: RwLock::new(registry),
             interner,
             loaded: tokio::sync::Mutex::default(),
             ready: AtomicBool::new(false),
-            ended: CancellationToken::new(),
+            removed: CancellationToken::new(),
             work: TaskTracker::new(),
         }
     }
 
-    /// Does work on the tenant's objects; `None` where the tenant is removed before it is done. The removal
-    /// drops it where it waits, and begins only once it is dropped.
-    pub(crate) async fn within<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    /// Runs `work`, or cancels it and returns `None` if the tenant is removed first. The removal deletes data only
+    /// after `work` has been dropped.
+    pub(crate) async fn run_until_removed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let _working = self.work.token();
         tokio::select! {
             biased;
-            () = self.ended.cancelled() => None,
+            () = self.removed.cancelled() => None,
             done = work => Some(done),
         }
     }
 
-    /// Ends all work within the tenant and waits for it; from then on there is none.
+    /// Cancels all of the tenant's work and waits for it. No new work starts afterwards.
     pub(super) async fn end(&self) {
-        self.ended.cancel();
+        self.removed.cancel();
         self.work.close();
         self.work.wait().await;
     }
 
-    /// Whether everything has been loaded that requests depend on.
+    /// Returns whether the tenant has finished loading.
     pub(super) fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Acquire)
     }
@@ -120,12 +119,12 @@ impl TenantState {
         self.ready.store(true, Ordering::Release);
     }
 
-    /// The kinds there are now. A request looks once and keeps what it got.
+    /// Returns a snapshot of the registry. A request uses one snapshot throughout.
     pub fn registry(&self) -> Arc<Registry> {
         Arc::clone(&self.registry.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Puts another table of kinds in place, whole.
+    /// Replaces the registry.
     pub fn set_registry(&self, registry: Arc<Registry>) {
         *self.registry.write().unwrap_or_else(PoisonError::into_inner) = registry;
     }

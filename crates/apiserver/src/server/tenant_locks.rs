@@ -1,19 +1,18 @@
-//! Whose turn it is: serving a tenant and removing it never happen at the same time, and what was removed
-//! is not served again.
+//! Per-tenant locks that serialize creation and removal, and tombstones that keep a removed tenant from being
+//! recreated.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use allotment_store::Tenant;
 
-/// Removed tenants that are remembered. Whoever still wants to serve one decided so before it was removed,
-/// which is moments ago, so the newest are enough; ids are UIDs and do not come back.
-const REMEMBERED: usize = 4_096;
+/// Maximum number of tombstones. A stale create can only arrive shortly after the removal, so the newest are enough.
+/// Tenant IDs are UIDs and are never reused.
+const MAX_TOMBSTONES: usize = 4_096;
 
-/// A lock for each tenant that is being begun or removed, none for those that are not; and which tenants
-/// were removed lately.
+/// The locks of tenants that are being created or removed, and the recently removed tenants.
 #[derive(Debug, Default)]
-pub(super) struct Turns(Mutex<State>);
+pub(super) struct TenantLocks(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -21,32 +20,31 @@ struct State {
     removed: VecDeque<Tenant>,
 }
 
-impl Turns {
-    /// The lock of a tenant, to be held while it is begun or removed.
-    pub(super) fn of(&self, tenant: &Tenant) -> Arc<tokio::sync::Mutex<()>> {
+impl TenantLocks {
+    /// Returns the lock to hold while creating or removing `tenant`.
+    pub(super) fn get(&self, tenant: &Tenant) -> Arc<tokio::sync::Mutex<()>> {
         let locks = &mut self.lock().locks;
-        locks.retain(|_, turn| turn.strong_count() > 0);
-        if let Some(turn) = locks.get(tenant).and_then(Weak::upgrade) {
-            return turn;
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        if let Some(lock) = locks.get(tenant).and_then(Weak::upgrade) {
+            return lock;
         }
-        let turn = Arc::default();
-        locks.insert(tenant.clone(), Arc::downgrade(&turn));
-        turn
+        let lock = Arc::default();
+        locks.insert(tenant.clone(), Arc::downgrade(&lock));
+        lock
     }
 
-    /// Notes that a tenant is being removed. Its turn is the caller's.
+    /// Records that a tenant is being removed. The caller must hold its lock.
     pub(super) fn remove(&self, tenant: &Tenant) {
         let removed = &mut self.lock().removed;
         if removed.contains(tenant) {
             return;
         }
-        if removed.len() == REMEMBERED {
+        if removed.len() == MAX_TOMBSTONES {
             removed.pop_front();
         }
         removed.push_back(tenant.clone());
     }
 
-    /// Whether a tenant was removed.
     pub(super) fn is_removed(&self, tenant: &Tenant) -> bool {
         self.lock().removed.contains(tenant)
     }
@@ -61,14 +59,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_removed_tenants_are_remembered_and_no_more() {
-        let turns = Turns::default();
+    fn keeps_only_the_newest_tombstones() {
+        let locks = TenantLocks::default();
         let tenant = |number: usize| Tenant::logical(&number.to_string());
-        for number in 0..=REMEMBERED {
-            turns.remove(&tenant(number));
-            turns.remove(&tenant(number));
+        for number in 0..=MAX_TOMBSTONES {
+            locks.remove(&tenant(number));
+            locks.remove(&tenant(number));
         }
-        assert!(!turns.is_removed(&tenant(0)));
-        assert!(turns.is_removed(&tenant(1)) && turns.is_removed(&tenant(REMEMBERED)));
+        assert!(!locks.is_removed(&tenant(0)));
+        assert!(locks.is_removed(&tenant(1)) && locks.is_removed(&tenant(MAX_TOMBSTONES)));
     }
 }

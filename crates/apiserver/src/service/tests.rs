@@ -1,4 +1,4 @@
-//! What becomes of requests whose callers go, on a store that takes its time; and of panics.
+//! Tests of request cancellation and panic isolation.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -18,56 +18,55 @@ use crate::builtin;
 use crate::registry::Registry;
 use crate::server::{AdmissionRequest, InProcessAdmission, ServerConfig, TenantConfig, bootstrap_template};
 
-/// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
-struct Seams(AtomicU64);
+struct TestEnv(AtomicU64);
 
-impl Clock for Seams {
+impl Clock for TestEnv {
     fn now(&self) -> jiff::Timestamp {
         jiff::Timestamp::UNIX_EPOCH
     }
 }
 
-impl Entropy for Seams {
+impl Entropy for TestEnv {
     fn fill(&self, out: &mut [u8]) {
         let next = self.0.fetch_add(1, Ordering::Relaxed).to_be_bytes();
         out.iter_mut().rev().zip(next.iter().rev()).for_each(|(out, next)| *out = *next);
     }
 }
 
-/// An object of this name makes whatever meets it panic.
-const PLANTED: &str = "planted";
+/// The object name that triggers the injected panics.
+const PANIC_TRIGGER: &str = "trigger-panic";
 
-/// Admission that panics at [`PLANTED`].
+/// An admission plugin that panics on [`PANIC_TRIGGER`].
 #[derive(Debug)]
-struct PlantedAdmission;
+struct PanickingAdmission;
 
 #[async_trait]
-impl InProcessAdmission for PlantedAdmission {
+impl InProcessAdmission for PanickingAdmission {
     fn covers(&self, _group: &str, _resource: &str, _namespace: &str) -> bool {
         true
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        assert_ne!(request.name, PLANTED, "planted");
+        assert_ne!(request.name, PANIC_TRIGGER, "injected panic");
         Ok(Vec::new())
     }
 }
 
-/// A store whose watches panic at [`PLANTED`], and so many lists of ClusterRoles.
+/// A store whose watches panic on [`PANIC_TRIGGER`]. The counter is the number of ClusterRole lists that will panic.
 #[derive(Debug)]
-struct PlantedStore(Memory, AtomicUsize);
+struct PanickingStore(Memory, AtomicUsize);
 
 #[derive(Debug)]
-struct PlantedWatch(Box<dyn Watch>);
+struct PanickingWatch(Box<dyn Watch>);
 
 #[async_trait]
-impl Watch for PlantedWatch {
+impl Watch for PanickingWatch {
     async fn next(&mut self) -> Result<Arc<Event>, StoreError> {
         let event = self.0.next().await;
-        assert!(event.as_ref().is_ok_and(|event| &*event.entry.name != PLANTED), "planted");
+        assert!(event.as_ref().is_ok_and(|event| &*event.entry.name != PANIC_TRIGGER), "injected panic");
         event
     }
 
@@ -77,7 +76,7 @@ impl Watch for PlantedWatch {
 }
 
 #[async_trait]
-impl Store for PlantedStore {
+impl Store for PanickingStore {
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
         self.0.commit(write).await
     }
@@ -88,14 +87,14 @@ impl Store for PlantedStore {
 
     async fn list(&self, query: ListQuery) -> Result<Page, StoreError> {
         let roles = query.scope.resource == Resource::new("clusterroles", "rbac.authorization.k8s.io");
-        let planted =
+        let injected =
             self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(usize::from(roles)));
-        assert!(!roles || planted.is_err(), "planted");
+        assert!(!roles || injected.is_err(), "injected panic");
         self.0.list(query).await
     }
 
     async fn watch(&self, scope: WatchScope, from: Revision) -> Result<Box<dyn Watch>, StoreError> {
-        Ok(Box::new(PlantedWatch(self.0.watch(scope, from).await?)))
+        Ok(Box::new(PanickingWatch(self.0.watch(scope, from).await?)))
     }
 
     async fn revision(&self) -> Result<Revision, StoreError> {
@@ -116,11 +115,11 @@ async fn start(store: &Memory) -> ApiServer {
 }
 
 async fn start_with(store: Arc<dyn Store>, admission: Vec<Arc<dyn InProcessAdmission>>) -> ApiServer {
-    let seams = Arc::<Seams>::default();
+    let env = Arc::<TestEnv>::default();
     let server = ApiServer::start(ServerConfig {
         store,
-        clock: seams.clone(),
-        entropy: seams,
+        clock: env.clone(),
+        entropy: env,
         builtin: Registry::new(builtin::kinds()),
         admission,
         readiness: Vec::new(),
@@ -146,70 +145,70 @@ fn create(name: &str) -> Request<Full<Bytes>> {
 }
 
 #[tokio::test]
-async fn what_is_left_of_a_dropped_request_goes_on_and_the_server_waits_for_it() {
+async fn dropped_write_completes_in_the_background() {
     let store = Memory::new(0, HistoryLimits::default());
     let server = start(&store).await;
     let service = ApiService::new(server.clone());
     let (namespace, name) = (Arc::from("default"), Arc::from("left"));
     let key = Key { tenant: Tenant::platform(), resource: Resource::new("configmaps", ""), namespace, name };
-    let from = store.revision().await.expect("answers");
-    let mut watch = store.watch(WatchScope::All, from).await.expect("watches");
+    let from = store.revision().await.expect("the read succeeds");
+    let mut watch = store.watch(WatchScope::All, from).await.expect("a watch");
 
     store.set_faults(Faults { delay: Duration::from_millis(100), ..Faults::default() });
-    let mut answering = service.answer(create("left"));
-    assert!(futures::poll!(&mut answering).is_pending(), "the store takes its time");
+    let mut request = service.handle(create("left"));
+    assert!(futures::poll!(&mut request).is_pending(), "the store delays the request");
     store.set_faults(Faults::default());
-    assert!(store.get(&key).await.expect("answers").is_none(), "it is dropped before its write");
-    drop(answering);
+    assert!(store.get(&key).await.expect("the read succeeds").is_none(), "the request is dropped before its write");
+    drop(request);
     let written = async { while watch.next().await.expect("an event").entry.name != key.name {} };
-    tokio::time::timeout(PATIENCE, written).await.expect("the write is done all the same");
+    tokio::time::timeout(TIMEOUT, written).await.expect("the write completes");
 
-    let whole = service.answer(create("whole")).await.expect("infallible");
-    assert_eq!(whole.status(), 201);
-    tokio::time::timeout(PATIENCE, server.stop()).await.expect("nothing is left to wait for");
+    let completed = service.handle(create("whole")).await.expect("infallible");
+    assert_eq!(completed.status(), 201);
+    tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");
 }
 
 #[tokio::test]
-async fn a_request_that_panics_is_answered_and_holds_up_no_other() {
+async fn handler_panic_returns_500_and_is_isolated() {
     let store = Arc::new(Memory::new(0, HistoryLimits::default()));
-    let server = start_with(store, vec![Arc::new(PlantedAdmission)]).await;
+    let server = start_with(store, vec![Arc::new(PanickingAdmission)]).await;
     let service = ApiService::new(server.clone());
-    // As a connection does, and as a client within the process does, whose write has a task of its own.
-    let here = service.answer(create(PLANTED)).await.expect("infallible");
-    let apart = tower::Service::call(&mut service.clone(), create(PLANTED)).await.expect("infallible");
-    for answer in [here, apart] {
-        assert_eq!(answer.status(), 500);
-        let body = answer.into_body().collect().await.expect("a body").to_bytes();
+    // Cover both paths: inline, as on a connection, and spawned, as for an in-process client.
+    let inline = service.handle(create(PANIC_TRIGGER)).await.expect("infallible");
+    let spawned = tower::Service::call(&mut service.clone(), create(PANIC_TRIGGER)).await.expect("infallible");
+    for response in [inline, spawned] {
+        assert_eq!(response.status(), 500);
+        let body = response.into_body().collect().await.expect("a body").to_bytes();
         let status = String::from_utf8_lossy(&body);
         assert!(status.contains(r#""kind":"Status""#) && status.contains(r#""code":500"#), "{status}");
-        assert!(!status.contains(PLANTED), "what it says is for the log: {status}");
+        assert!(!status.contains(PANIC_TRIGGER), "the panic message must not reach the client: {status}");
     }
     for name in ["one", "two"] {
-        assert_eq!(service.answer(create(name)).await.expect("infallible").status(), 201, "{name}");
+        assert_eq!(service.handle(create(name)).await.expect("infallible").status(), 201, "{name}");
     }
     assert!(server.metrics().text(1, 1).contains("apiserver_request_panics_total 2"));
-    let broken = tokio::time::timeout(Duration::from_millis(10), server.broken()).await;
-    assert!(broken.is_err(), "the server goes on: {broken:?}");
-    tokio::time::timeout(PATIENCE, server.stop()).await.expect("nothing of it holds up the end");
+    let fatal_error = tokio::time::timeout(Duration::from_millis(10), server.fatal_error()).await;
+    assert!(fatal_error.is_err(), "the server must keep running: {fatal_error:?}");
+    tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");
 }
 
 #[tokio::test]
-async fn a_part_of_the_server_that_panics_is_told_to_whoever_runs_it() {
-    let store = Arc::new(PlantedStore(Memory::new(0, HistoryLimits::default()), AtomicUsize::new(0)));
+async fn critical_task_panic_is_reported() {
+    let store = Arc::new(PanickingStore(Memory::new(0, HistoryLimits::default()), AtomicUsize::new(0)));
     let server = start_with(store, Vec::new()).await;
     let service = ApiService::new(server.clone());
-    assert_eq!(service.answer(create(PLANTED)).await.expect("infallible").status(), 201);
-    let why = tokio::time::timeout(PATIENCE, server.broken()).await.expect("told");
-    assert!(why.ends_with(" panicked"), "{why}");
-    tokio::time::timeout(PATIENCE, server.stop()).await.expect("it ends all the same");
+    assert_eq!(service.handle(create(PANIC_TRIGGER)).await.expect("infallible").status(), 201);
+    let message = tokio::time::timeout(TIMEOUT, server.fatal_error()).await.expect("the panic is reported");
+    assert!(message.ends_with(" panicked"), "{message}");
+    tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");
 }
 
 #[tokio::test(start_paused = true)]
-async fn roles_whose_aggregation_panics_are_brought_up_to_date_later() {
-    let store = Arc::new(PlantedStore(Memory::new(0, HistoryLimits::default()), AtomicUsize::new(0)));
+async fn retries_aggregation_after_a_panic() {
+    let store = Arc::new(PanickingStore(Memory::new(0, HistoryLimits::default()), AtomicUsize::new(0)));
     let server = start_with(store.clone(), Vec::new()).await;
-    // What a new tenant begins with is done before.
-    tokio::time::sleep(PATIENCE).await;
+    // Let the new tenant's initial reconciles finish.
+    tokio::time::sleep(TIMEOUT).await;
     store.1.store(2, Ordering::Relaxed);
     let name = Arc::from("part");
     let role = r#"{"metadata": {"name": "part", "uid": "part", "labels": {"rbac.authorization.k8s.io/aggregate-to-view": "true"}},
@@ -224,12 +223,13 @@ async fn roles_whose_aggregation_panics_are_brought_up_to_date_later() {
     let body = Encoded::of(&role).expect("has a uid");
     store.commit(Write::Put { key: key(name), expect: Expect::Absent, body }).await.expect("is written");
     let grants = async || {
-        let view = store.get(&key(Arc::from("view"))).await.expect("answers").expect("there from the beginning");
+        let view =
+            store.get(&key(Arc::from("view"))).await.expect("the read succeeds").expect("the bootstrap role exists");
         String::from_utf8_lossy(&view.body()).contains("example.com")
     };
     tokio::time::sleep(Duration::from_secs(50)).await;
     assert!(!grants().await, "it panicked twice");
     tokio::time::sleep(Duration::from_secs(20)).await;
-    assert!(grants().await, "nobody changed a role since");
+    assert!(grants().await, "the retry must succeed without another role change");
     server.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Handshakes in memory: what is served to whom, and what a client proves.
+//! In-memory handshake tests for certificate selection and client certificates.
 
 use std::sync::Arc;
 
@@ -11,8 +11,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::{Peer, ServingCertificates, server_config, tenant_of_server_name};
 
-/// Certificates of the tests hold for ten years around the time they are run at, which rustls' client asks
-/// the system for.
+/// Returns the real time, because the rustls client checks certificates against the system clock.
 #[expect(clippy::disallowed_methods, reason = "the client under test has no other clock")]
 fn now() -> i64 {
     jiff::Timestamp::now().as_second()
@@ -20,7 +19,7 @@ fn now() -> i64 {
 
 const YEARS: i64 = 10 * 365 * 86_400;
 
-fn authority(name: &str) -> CertificateAuthority {
+fn new_ca(name: &str) -> CertificateAuthority {
     CertificateAuthority::new(name, RandomKeys.generate().expect("a key"), now(), YEARS).expect("a CA")
 }
 
@@ -50,7 +49,7 @@ enum Versions {
     Tls13,
 }
 
-/// A client that trusts `trusted` and shows `certificate` if it is asked.
+/// Builds a client that trusts `trusted` and presents `certificate` on request.
 fn client(trusted: &CertificateAuthority, certificate: Option<&CertificatePair>, versions: Versions) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from(trusted.certificate().der())).expect("a root");
@@ -69,60 +68,66 @@ fn client(trusted: &CertificateAuthority, certificate: Option<&CertificatePair>,
     }
 }
 
-/// Shakes hands and sends a byte each way; what the server learned, and the subject of its certificate.
-async fn shake(server: Arc<ServerConfig>, client: ClientConfig, name: &'static str) -> std::io::Result<(Peer, String)> {
-    let (near, far) = tokio::io::duplex(64 << 10);
+/// Completes a handshake and echoes one byte. Returns the server's view of the peer and the serving certificate's
+/// common name.
+async fn handshake(
+    server: Arc<ServerConfig>,
+    client: ClientConfig,
+    name: &'static str,
+) -> std::io::Result<(Peer, String)> {
+    let (client_io, server_io) = tokio::io::duplex(64 << 10);
     let serving = async move {
-        let mut stream = TlsAcceptor::from(server).accept(far).await?;
-        let peer = Peer::of(stream.get_ref().1);
+        let mut stream = TlsAcceptor::from(server).accept(server_io).await?;
+        let peer = Peer::from_connection(stream.get_ref().1);
         let byte = stream.read_u8().await?;
         stream.write_u8(byte).await?;
         stream.flush().await?;
         Ok::<_, std::io::Error>(peer)
     };
-    let asking = async move {
+    let connecting = async move {
         let connector = TlsConnector::from(Arc::new(client));
-        let mut stream = connector.connect(ServerName::try_from(name).expect("a name"), near).await?;
+        let mut stream = connector.connect(ServerName::try_from(name).expect("a name"), client_io).await?;
         stream.write_u8(7).await?;
         stream.flush().await?;
         assert_eq!(stream.read_u8().await?, 7);
         let chain = stream.get_ref().1.peer_certificates().expect("the server's chain");
         Ok::<_, std::io::Error>(allotment_pki::Certificate::from_der(&chain[0]).expect("read").common_name().to_owned())
     };
-    let (peer, served) = tokio::join!(serving, asking);
+    let (peer, served) = tokio::join!(serving, connecting);
     Ok((peer?, served?))
 }
 
 fn serving(ca: &CertificateAuthority) -> Arc<ServingCertificates> {
     let platform = issue(ca, "platform", LeafUsage::Server, &["localhost", "one.clusters.allotment.internal"]);
-    Arc::new(ServingCertificates::new(&platform).expect("serves"))
+    Arc::new(ServingCertificates::new(&platform).expect("a valid certificate"))
 }
 
 #[tokio::test]
-async fn a_client_needs_no_certificate_and_any_certificate_whose_key_it_has_is_passed_on() {
-    let (ca, stranger) = (authority("platform"), authority("stranger"));
+async fn client_certificate_is_optional_and_passed_through() {
+    let (ca, other_ca) = (new_ca("platform"), new_ca("stranger"));
     let config = server_config(serving(&ca)).expect("a configuration");
     for versions in [Versions::Tls12, Versions::Tls13] {
-        let (peer, _) =
-            shake(Arc::clone(&config), client(&ca, None, versions), "localhost").await.expect("shakes hands");
+        let (peer, _) = handshake(Arc::clone(&config), client(&ca, None, versions), "localhost")
+            .await
+            .expect("the handshake succeeds");
         assert!(peer.certificates.is_none());
         assert_eq!(peer.tenant, None);
-        let alice = issue(&stranger, "alice", LeafUsage::Client, &[]);
-        let shown = client(&ca, Some(&alice), versions);
-        let (peer, _) = shake(Arc::clone(&config), shown, "localhost").await.expect("shakes hands");
-        let shown = peer.certificates.expect("a certificate");
-        let chain = shown.chain();
-        assert_eq!(&*chain[0], alice.certificate().der(), "whoever issued it: that is checked per tenant");
-        assert!(stranger.bundle().verify_client(chain, now()).is_ok());
+        let alice = issue(&other_ca, "alice", LeafUsage::Client, &[]);
+        let presented = client(&ca, Some(&alice), versions);
+        let (peer, _) = handshake(Arc::clone(&config), presented, "localhost").await.expect("the handshake succeeds");
+        let presented = peer.certificates.expect("a certificate");
+        let chain = presented.chain();
+        assert_eq!(&*chain[0], alice.certificate().der(), "the handshake does not check the issuer");
+        assert!(other_ca.bundle().verify_client(chain, now()).is_ok());
         assert!(ca.bundle().verify_client(chain, now()).is_err());
     }
 }
 
-/// Shows a certificate and signs with a key that is not its own.
+/// A resolver that presents a certificate but signs with another key.
 #[derive(Debug)]
-struct Thief(Arc<rustls::sign::CertifiedKey>);
+struct MismatchedKey(Arc<rustls::sign::CertifiedKey>);
 
-impl ResolvesClientCert for Thief {
+impl ResolvesClientCert for MismatchedKey {
     fn resolve(&self, _: &[&[u8]], _: &[rustls::SignatureScheme]) -> Option<Arc<rustls::sign::CertifiedKey>> {
         Some(Arc::clone(&self.0))
     }
@@ -133,56 +138,58 @@ impl ResolvesClientCert for Thief {
 }
 
 #[tokio::test]
-async fn a_certificate_without_its_key_ends_the_handshake() {
-    let ca = authority("platform");
+async fn rejects_certificate_without_its_private_key() {
+    let ca = new_ca("platform");
     let config = server_config(serving(&ca)).expect("a configuration");
     for versions in [Versions::Tls12, Versions::Tls13] {
         let (chain, _) = der(&issue(&ca, "victim", LeafUsage::Client, &[]));
         let (_, key) = der(&issue(&ca, "thief", LeafUsage::Client, &[]));
         let signing = provider().key_provider.load_private_key(key).expect("a key");
         let mut thief = client(&ca, None, versions);
-        thief.client_auth_cert_resolver = Arc::new(Thief(Arc::new(rustls::sign::CertifiedKey::new(chain, signing))));
-        let refused = shake(Arc::clone(&config), thief, "localhost").await.expect_err("no possession");
-        assert!(refused.to_string().contains("ignature") || refused.to_string().contains("DecryptError"), "{refused}");
+        thief.client_auth_cert_resolver =
+            Arc::new(MismatchedKey(Arc::new(rustls::sign::CertifiedKey::new(chain, signing))));
+        let error = handshake(Arc::clone(&config), thief, "localhost").await.expect_err("no possession");
+        assert!(error.to_string().contains("ignature") || error.to_string().contains("DecryptError"), "{error}");
     }
 }
 
 #[tokio::test]
-async fn the_server_name_selects_a_tenants_own_certificate_and_fixes_the_tenant() {
-    let (ca, tenant_ca) = (authority("platform"), authority("tenant"));
+async fn sni_selects_the_tenant_and_its_certificate() {
+    let (ca, tenant_ca) = (new_ca("platform"), new_ca("tenant"));
     let certificates = serving(&ca);
     let name = "one.clusters.allotment.internal";
     let own = issue(&tenant_ca, "kube-apiserver", LeafUsage::Server, &[name]);
-    certificates.set_tenant("one", &own).expect("serves");
+    certificates.set_tenant("one", &own).expect("a valid certificate");
     let config = server_config(Arc::clone(&certificates)).expect("a configuration");
-    let ask =
-        |trusted: &CertificateAuthority, name| shake(Arc::clone(&config), client(trusted, None, Versions::Tls13), name);
-    let (peer, served) = ask(&tenant_ca, name).await.expect("shakes hands");
+    let connect = |trusted: &CertificateAuthority, name| {
+        handshake(Arc::clone(&config), client(trusted, None, Versions::Tls13), name)
+    };
+    let (peer, served) = connect(&tenant_ca, name).await.expect("the handshake succeeds");
     assert_eq!((peer.tenant.as_deref(), served.as_str()), (Some("one"), "kube-apiserver"));
-    let (peer, served) = ask(&ca, "localhost").await.expect("shakes hands");
+    let (peer, served) = connect(&ca, "localhost").await.expect("the handshake succeeds");
     assert_eq!((peer.tenant, served.as_str()), (None, "platform"));
     certificates.remove_tenant("one");
-    let (peer, served) = ask(&ca, name).await.expect("shakes hands");
-    assert_eq!((peer.tenant.as_deref(), served.as_str()), (Some("one"), "platform"), "the name still fixes the tenant");
+    let (peer, served) = connect(&ca, name).await.expect("the handshake succeeds");
+    assert_eq!((peer.tenant.as_deref(), served.as_str()), (Some("one"), "platform"), "SNI still binds the tenant");
 }
 
 #[tokio::test]
-async fn replaced_certificates_are_served_from_the_next_handshake_on() {
-    let (old, new) = (authority("old"), authority("new"));
+async fn replaced_certificate_applies_to_the_next_handshake() {
+    let (old, new) = (new_ca("old"), new_ca("new"));
     let certificates = serving(&old);
     let config = server_config(Arc::clone(&certificates)).expect("a configuration");
-    let ask = |trusted: &CertificateAuthority| {
-        shake(Arc::clone(&config), client(trusted, None, Versions::Tls13), "localhost")
+    let connect = |trusted: &CertificateAuthority| {
+        handshake(Arc::clone(&config), client(trusted, None, Versions::Tls13), "localhost")
     };
-    assert_eq!(ask(&old).await.expect("shakes hands").1, "platform");
+    assert_eq!(connect(&old).await.expect("the handshake succeeds").1, "platform");
     let renewed = issue(&new, "renewed", LeafUsage::Server, &["localhost"]);
-    certificates.set_platform(&renewed).expect("serves");
-    assert_eq!(ask(&new).await.expect("shakes hands").1, "renewed");
-    assert!(ask(&old).await.is_err());
+    certificates.set_platform(&renewed).expect("a valid certificate");
+    assert_eq!(connect(&new).await.expect("the handshake succeeds").1, "renewed");
+    assert!(connect(&old).await.is_err());
 }
 
 #[test]
-fn only_names_of_one_label_below_the_domain_name_a_tenant() {
+fn parses_tenant_from_server_name() {
     for (name, expect) in [
         ("3f0c.clusters.allotment.internal", Some("3f0c")),
         ("3F0C.Clusters.Allotment.Internal", Some("3f0c")),

@@ -1,4 +1,4 @@
-//! Clients that send much.
+//! Clients that flood the server with streams, headers or bodies.
 
 use std::io::Write as _;
 use std::sync::atomic::Ordering;
@@ -9,50 +9,50 @@ use flate2::write::GzEncoder;
 use tokio::io::AsyncWriteExt as _;
 
 use super::http2::{
-    CONTINUATION, Connection, DATA, END_HEADERS, END_STREAM, HEADERS, REFUSED_STREAM, RST_STREAM, block, frame, get,
-    reset,
+    CONTINUATION, Connection, DATA, END_HEADERS, END_STREAM, HEADERS, REFUSED_STREAM, RST_STREAM, frame, get,
+    header_block, reset,
 };
-use super::memory::{MUCH, Memory};
-use super::{House, TOKEN, pour, request, rest};
+use super::memory::{MEMORY_BUDGET, Memory};
+use super::{TOKEN, TestServer, flood, read_to_close, request};
 
 #[tokio::test]
-async fn streams_that_are_opened_and_reset_at_once_end_the_connection_and_leave_nothing_running() {
-    let house = House::new(Limits::default()).await;
+async fn rapid_reset_closes_the_connection_and_leaks_no_tasks() {
+    let server = TestServer::new(Limits::default()).await;
     let memory = Memory::now();
-    let mut connection = Connection::open(house.connect().await).await;
-    let mut most = 0;
+    let mut connection = Connection::open(server.connect().await).await;
+    let mut peak = 0;
     let flood: Vec<u8> =
         (0..500u32).flat_map(|n| [get(2 * n + 1, "/api/v1/pods"), reset(2 * n + 1)].concat()).collect();
     let sent = connection.0.write_all(&flood).await;
     for _ in 0..50 {
-        most = most.max(house.alive());
+        peak = peak.max(server.task_count());
         tokio::task::yield_now().await;
     }
-    house.serves().await;
+    server.assert_serving().await;
     if sent.is_ok() {
-        // Its client is told why, unless what it sent beyond that makes the kernel forget it.
+        // The GOAWAY can be lost if unread data makes the kernel reset the connection.
         connection.ends_with_goaway().await;
     }
-    assert!(most <= house.tasks + 2 * Limits::default().streams as usize + 8, "{most} tasks at once");
-    assert!(memory.taken() < MUCH, "{} bytes", memory.taken());
-    house.at_rest().await;
+    assert!(peak <= server.tasks + 2 * Limits::default().streams as usize + 8, "{peak} tasks at once");
+    assert!(memory.peak_growth() < MEMORY_BUDGET, "{} bytes", memory.peak_growth());
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn requests_that_run_on_after_a_reset_count_until_they_are_done() {
+async fn reset_requests_count_against_the_limit_until_done() {
     const STREAMS: u32 = 4;
-    let house = House::new(Limits { streams: STREAMS, ..Limits::default() }).await;
-    let mut connection = Connection::open(house.connect().await).await;
-    let waiting = || house.gate.waiting.load(Ordering::SeqCst);
+    let server = TestServer::new(Limits { streams: STREAMS, ..Limits::default() }).await;
+    let mut connection = Connection::open(server.connect().await).await;
+    let waiting = || server.gate.waiting.load(Ordering::SeqCst);
     let body = |n: u32| format!(r#"{{"metadata":{{"name":"n{n}"}}}}"#);
     let post = |n: u32| {
-        let head = frame(HEADERS, END_HEADERS, n, &block("POST", "/api/v1/namespaces/kube-public/configmaps"));
+        let head = frame(HEADERS, END_HEADERS, n, &header_block("POST", "/api/v1/namespaces/kube-public/configmaps"));
         [head, frame(DATA, END_STREAM, n, body(n).as_bytes())].concat()
     };
     for n in 0..STREAMS {
         connection.send(&post(2 * n + 1)).await;
     }
-    house.until(async || waiting() == STREAMS as usize, "all requests to run").await;
+    server.wait_for(async || waiting() == STREAMS as usize, "all requests to run").await;
     for n in 0..STREAMS {
         connection.send(&reset(2 * n + 1)).await;
     }
@@ -62,136 +62,139 @@ async fn requests_that_run_on_after_a_reset_count_until_they_are_done() {
     connection.round_trip().await;
     for _ in 0..1_000 {
         tokio::task::yield_now().await;
-        assert_eq!(waiting(), STREAMS as usize, "no request more than the bound runs");
+        assert_eq!(waiting(), STREAMS as usize, "the stream limit must hold");
     }
-    house.serves().await;
-    house
-        .until(
+    server.assert_serving().await;
+    server
+        .wait_for(
             async || {
-                house.gate.open.notify_waiters();
+                server.gate.open.notify_waiters();
                 waiting() == 0
-                    && house.get("/api/v1/namespaces/kube-public/configmaps/n15").await.starts_with("HTTP/1.1 200")
+                    && server.get("/api/v1/namespaces/kube-public/configmaps/n15").await.starts_with("HTTP/1.1 200")
             },
             "the requests that were held back",
         )
         .await;
     drop(connection);
-    house.at_rest().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn streams_beyond_the_bound_are_refused_and_those_within_it_are_served() {
+async fn refuses_streams_beyond_the_limit() {
     const STREAMS: u32 = 10;
-    let house = House::new(Limits { streams: STREAMS, ..Limits::default() }).await;
-    let mut connection = Connection::open(house.connect().await).await;
+    let server = TestServer::new(Limits { streams: STREAMS, ..Limits::default() }).await;
+    let mut connection = Connection::open(server.connect().await).await;
     for n in 0..STREAMS {
         connection.send(&get(2 * n + 1, "/api/v1/configmaps?watch=1")).await;
     }
     for _ in 0..STREAMS {
-        let answer = connection.next().await.expect("goes on");
-        assert_eq!((answer.kind, answer.flags & END_STREAM), (HEADERS, 0), "a watch begins: {answer:?}");
+        let response = connection.next().await.expect("the stream stays open");
+        assert_eq!((response.kind, response.flags & END_STREAM), (HEADERS, 0), "a watch begins: {response:?}");
     }
     connection.send(&get(2 * STREAMS + 1, "/version")).await;
     loop {
-        let answer = connection.next().await.expect("goes on");
-        if answer.kind == RST_STREAM {
-            assert_eq!((answer.stream, answer.code()), (2 * STREAMS + 1, REFUSED_STREAM));
+        let response = connection.next().await.expect("the stream stays open");
+        if response.kind == RST_STREAM {
+            assert_eq!((response.stream, response.code()), (2 * STREAMS + 1, REFUSED_STREAM));
             break;
         }
-        assert_eq!(answer.kind, DATA, "{answer:?}");
+        assert_eq!(response.kind, DATA, "{response:?}");
     }
-    house.serves().await;
+    server.assert_serving().await;
     drop(connection);
-    house.at_rest().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn a_head_that_goes_on_for_ever_ends_the_connection() {
-    let house = House::new(Limits::default()).await;
+async fn continuation_flood_closes_the_connection() {
+    let server = TestServer::new(Limits::default()).await;
     let memory = Memory::now();
-    let mut connection = Connection::open(house.connect().await).await;
-    connection.send(&frame(HEADERS, END_STREAM, 1, &block("GET", "/version"))).await;
-    // A header after the other: x: yyyy…
+    let mut connection = Connection::open(server.connect().await).await;
+    connection.send(&frame(HEADERS, END_STREAM, 1, &header_block("GET", "/version"))).await;
+    // Repeat the header `x: yyyy…`.
     let header = [&[0x00, 1, b'x', 100][..], &[b'y'; 100]].concat();
     let part = frame(CONTINUATION, 0, 1, &header.repeat(150));
-    let taken = pour(&mut connection.0, &part, 1 << 30).await;
-    assert!(taken < 64 * 1024 * 1024, "{taken} bytes of one head were taken");
-    house.serves().await;
-    assert!(memory.taken() < MUCH, "{} bytes", memory.taken());
-    // Empty parts of a head cost nothing to send.
-    let mut connection = Connection::open(house.connect().await).await;
-    connection.send(&frame(HEADERS, END_STREAM, 1, &block("GET", "/version"))).await;
-    let taken = pour(&mut connection.0, &frame(CONTINUATION, 0, 1, &[]).repeat(1_000), 1 << 30).await;
-    assert!(taken < 64 * 1024 * 1024, "{taken} bytes of empty frames were taken");
-    house.serves().await;
-    house.at_rest().await;
+    let written = flood(&mut connection.0, &part, 1 << 30).await;
+    assert!(written < 64 * 1024 * 1024, "the server read {written} bytes of one header block");
+    server.assert_serving().await;
+    assert!(memory.peak_growth() < MEMORY_BUDGET, "{} bytes", memory.peak_growth());
+    // Empty CONTINUATION frames are free for the client to send.
+    let mut connection = Connection::open(server.connect().await).await;
+    connection.send(&frame(HEADERS, END_STREAM, 1, &header_block("GET", "/version"))).await;
+    let written = flood(&mut connection.0, &frame(CONTINUATION, 0, 1, &[]).repeat(1_000), 1 << 30).await;
+    assert!(written < 64 * 1024 * 1024, "the server read {written} bytes of empty frames");
+    server.assert_serving().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn a_head_of_http_1_is_bounded_in_bytes_and_headers() {
-    let house = House::new(Limits::default()).await;
+async fn limits_http1_header_size_and_count() {
+    let server = TestServer::new(Limits::default()).await;
     for head in ["x: y\r\n".repeat(200), format!("x: {}\r\n", "y".repeat(80 * 1024))] {
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         let _ = stream.write_all(request("GET", "/version", &head).as_bytes()).await;
-        let answer = rest(&mut stream).await;
-        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 431"), "{answer}");
+        let response = read_to_close(&mut stream).await;
+        assert!(response.is_empty() || response.starts_with("HTTP/1.1 431"), "{response}");
     }
-    house.serves().await;
-    house.at_rest().await;
+    server.assert_serving().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn a_body_that_unpacks_to_a_gigabyte_is_not_unpacked() {
-    let house = House::new(Limits::default()).await;
-    let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
+async fn does_not_decompress_a_gzip_bomb() {
+    let server = TestServer::new(Limits::default()).await;
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     for _ in 0..1_024 {
-        packer.write_all(&vec![b' '; 1024 * 1024]).expect("packs");
+        encoder.write_all(&vec![b' '; 1024 * 1024]).expect("compresses");
     }
-    let bomb = packer.finish().expect("packs");
-    assert!(bomb.len() > 1024 * 1024, "packed {}", bomb.len());
+    let bomb = encoder.finish().expect("compresses");
+    assert!(bomb.len() > 1024 * 1024, "compressed to {}", bomb.len());
     let memory = Memory::now();
     for media in ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"] {
-        // Beyond the bound of bodies there would be nothing to see.
+        // Stay within the body limit, or the size check alone would reject it.
         let part = &bomb[..bomb.len().min(3 * 1024 * 1024)];
         let head = format!(
             "content-type: {media}\r\ncontent-encoding: gzip\r\ncontent-length: {}\r\nconnection: close\r\n",
             part.len()
         );
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         stream
             .write_all(request("POST", "/api/v1/namespaces/default/configmaps", &head).as_bytes())
             .await
             .expect("writes");
         stream.write_all(part).await.expect("writes");
-        let answer = rest(&mut stream).await;
-        assert!(answer.starts_with("HTTP/1.1 4"), "{media}: {answer}");
+        let response = read_to_close(&mut stream).await;
+        assert!(response.starts_with("HTTP/1.1 4"), "{media}: {response}");
     }
-    assert!(memory.taken() < MUCH, "{} bytes", memory.taken());
-    house.serves().await;
+    assert!(memory.peak_growth() < MEMORY_BUDGET, "{} bytes", memory.peak_growth());
+    server.assert_serving().await;
 }
 
 #[tokio::test]
-async fn a_body_beyond_the_bound_is_refused_and_not_kept() {
-    let house = House::new(Limits::default()).await;
+async fn rejects_oversized_body_without_buffering_it() {
+    let server = TestServer::new(Limits::default()).await;
     let memory = Memory::now();
-    let mut stream = house.connect().await;
+    let mut stream = server.connect().await;
     let head = "content-type: application/json\r\ntransfer-encoding: chunked\r\n";
     stream.write_all(request("POST", "/api/v1/namespaces/default/configmaps", head).as_bytes()).await.expect("writes");
     let chunk = [&b"100000\r\n"[..], &vec![b' '; 0x10_0000], b"\r\n"].concat();
-    let taken = pour(&mut stream, &chunk, 1 << 30).await;
-    assert!(taken < 256 * 1024 * 1024, "{taken} bytes of one body were taken");
-    assert!(rest(&mut stream).await.starts_with("HTTP/1.1 413"));
-    assert!(memory.taken() < MUCH, "{} bytes", memory.taken());
-    house.serves().await;
-    house.at_rest().await;
+    let written = flood(&mut stream, &chunk, 1 << 30).await;
+    assert!(written < 256 * 1024 * 1024, "the server read {written} bytes of one body");
+    assert!(read_to_close(&mut stream).await.starts_with("HTTP/1.1 413"));
+    assert!(memory.peak_growth() < MEMORY_BUDGET, "{} bytes", memory.peak_growth());
+    server.assert_serving().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn who_has_no_credentials_gets_no_body_read() {
-    let house = House::new(Limits::default()).await;
-    let mut stream = house.connect().await;
+async fn does_not_read_unauthenticated_bodies() {
+    let server = TestServer::new(Limits::default()).await;
+    let mut stream = server.connect().await;
     let head = request("POST", "/api/v1/namespaces/default/configmaps", "content-length: 3000000\r\n");
     stream.write_all(head.replace(TOKEN, "wrong").as_bytes()).await.expect("writes");
-    assert!(super::read_until(&mut stream, "\r\n").await.starts_with("HTTP/1.1 401"), "before any of the body came");
-    house.serves().await;
+    assert!(
+        super::read_until(&mut stream, "\r\n").await.starts_with("HTTP/1.1 401"),
+        "the response must precede the body"
+    );
+    server.assert_serving().await;
 }

@@ -1,9 +1,9 @@
-//! Frames of HTTP/2 (RFC 9113) by hand, since no library sends what hostile clients send.
+//! A raw HTTP/2 client (RFC 9113). Libraries do not send the invalid traffic that these tests need.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::{PATIENCE, TOKEN};
+use super::{TIMEOUT, TOKEN};
 
 pub(super) const DATA: u8 = 0;
 pub(super) const HEADERS: u8 = 1;
@@ -17,7 +17,7 @@ pub(super) const END_STREAM: u8 = 1;
 pub(super) const END_HEADERS: u8 = 4;
 const ACK: u8 = 1;
 
-/// RST_STREAM's code for streams beyond the bound.
+/// The RST_STREAM error code for streams beyond the limit.
 pub(super) const REFUSED_STREAM: u32 = 7;
 
 pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -35,8 +35,8 @@ fn literal(out: &mut Vec<u8>, name: &[u8], value: &str) {
     out.extend(value.as_bytes());
 }
 
-/// A block of headers (RFC 7541) that leaves nothing in the table.
-pub(super) fn block(method: &str, path: &str) -> Vec<u8> {
+/// Encodes a header block (RFC 7541) without using the dynamic table.
+pub(super) fn header_block(method: &str, path: &str) -> Vec<u8> {
     let mut out = vec![0x86];
     literal(&mut out, &[0x02], method);
     literal(&mut out, &[0x04], path);
@@ -45,9 +45,9 @@ pub(super) fn block(method: &str, path: &str) -> Vec<u8> {
     out
 }
 
-/// A request without a body, as one frame.
+/// Encodes a GET request as one frame.
 pub(super) fn get(stream: u32, path: &str) -> Vec<u8> {
-    frame(HEADERS, END_HEADERS | END_STREAM, stream, &block("GET", path))
+    frame(HEADERS, END_HEADERS | END_STREAM, stream, &header_block("GET", path))
 }
 
 pub(super) fn reset(stream: u32) -> Vec<u8> {
@@ -57,7 +57,7 @@ pub(super) fn reset(stream: u32) -> Vec<u8> {
 /// A client's side of a connection.
 pub(super) struct Connection(pub(super) TcpStream);
 
-/// What came.
+/// A received frame.
 #[derive(Debug)]
 pub(super) struct Frame {
     pub(super) kind: u8,
@@ -67,7 +67,7 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    /// The code of a RST_STREAM.
+    /// Returns the error code of a RST_STREAM frame.
     pub(super) fn code(&self) -> u32 {
         u32::from_be_bytes(self.payload[..4].try_into().expect("four bytes"))
     }
@@ -85,10 +85,10 @@ impl Connection {
         self.0.write_all(bytes).await.expect("writes");
     }
 
-    /// The next frame that is no housekeeping; `None` when the connection has ended.
+    /// Returns the next relevant frame, acknowledging SETTINGS and PING. Returns `None` once the connection has closed.
     pub(super) async fn next(&mut self) -> Option<Frame> {
         loop {
-            let frame = self.any().await?;
+            let frame = self.read_frame().await?;
             match frame.kind {
                 SETTINGS if frame.flags & ACK == 0 => {
                     self.0.write_all(&super::http2::frame(SETTINGS, ACK, 0, &[])).await.ok()?
@@ -102,7 +102,7 @@ impl Connection {
         }
     }
 
-    async fn any(&mut self) -> Option<Frame> {
+    async fn read_frame(&mut self) -> Option<Frame> {
         let reading = async {
             let mut head = [0; 9];
             self.0.read_exact(&mut head).await.ok()?;
@@ -111,21 +111,21 @@ impl Connection {
             let stream = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
             Some(Frame { kind: head[3], flags: head[4], stream, payload })
         };
-        tokio::time::timeout(PATIENCE, reading).await.expect("a frame or the end, in time")
+        tokio::time::timeout(TIMEOUT, reading).await.expect("a frame or the end, in time")
     }
 
-    /// Waits until the server has seen all that was sent.
+    /// Waits until the server has processed everything sent so far.
     pub(super) async fn round_trip(&mut self) {
         self.send(&frame(PING, 0, 0, b"are you?")).await;
-        while self.next().await.expect("the connection goes on").kind != PING {}
+        while self.next().await.expect("the connection stays open").kind != PING {}
     }
 
-    /// Reads to the end; whether the client was told why.
+    /// Reads until the connection closes. Returns whether the server sent GOAWAY.
     pub(super) async fn ends_with_goaway(&mut self) -> bool {
-        let mut told = false;
+        let mut saw_goaway = false;
         while let Some(frame) = self.next().await {
-            told |= frame.kind == GOAWAY;
+            saw_goaway |= frame.kind == GOAWAY;
         }
-        told
+        saw_goaway
     }
 }

@@ -1,6 +1,6 @@
-//! The API on a socket whose clients mean it ill: each finds a bound, and somebody else is served meanwhile.
+//! Tests that the listener's limits contain abusive clients while other clients are still served.
 //!
-//! A program of its own, whose tests run one after another: some judge by the memory of the process.
+//! This is a separate test binary whose tests run serially, because some measure the memory of the process.
 
 #[path = "../fixture/env.rs"]
 mod env;
@@ -30,37 +30,37 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
-use env::{Counter, Still};
+use env::{Counter, FixedClock};
 
-/// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// A limit that a test waits for.
-const SOON: Duration = Duration::from_millis(200);
+/// The upper bound for every wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// A server timeout that a test waits out.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(200);
 /// The administrator's token.
 const TOKEN: &str = "open-sesame";
-/// The token of somebody who is known and may do nothing.
-const POOR_TOKEN: &str = "open-barley";
+/// The token of an authenticated user without permissions.
+const UNPRIVILEGED_TOKEN: &str = "open-barley";
 
-/// Whoever has it is the only test that runs.
-static TURN: Mutex<()> = Mutex::const_new(());
+/// Serializes the tests.
+static SERIAL: Mutex<()> = Mutex::const_new(());
 
-/// A server on a loopback port, the only one while it is there.
-struct House {
+/// A server on a loopback port. Only one exists at a time.
+struct TestServer {
     address: SocketAddr,
     gate: Arc<Gate>,
     stop: CancellationToken,
-    /// Tasks that there were before any client came.
+    /// The number of tasks before any client connected.
     tasks: usize,
-    _turn: MutexGuard<'static, ()>,
+    _guard: MutexGuard<'static, ()>,
 }
 
-impl Drop for House {
+impl Drop for TestServer {
     fn drop(&mut self) {
         self.stop.cancel();
     }
 }
 
-/// Holds creates of ConfigMaps in namespace `kube-public` until it is opened.
+/// An admission plugin that blocks ConfigMap writes in `kube-public` until it is opened.
 #[derive(Debug, Default)]
 struct Gate {
     waiting: AtomicUsize,
@@ -84,65 +84,65 @@ impl InProcessAdmission for Gate {
     }
 }
 
-impl House {
-    async fn new(limits: Limits) -> House {
-        let mut house = House::open(limits, None).await;
-        // What a new key space gets is there, so that nothing but clients makes tasks from here on.
+impl TestServer {
+    async fn new(limits: Limits) -> TestServer {
+        let mut server = TestServer::open(limits, None).await;
+        // Wait for the default objects, so only clients start tasks from here on.
         for namespace in ["default", "kube-public", "kube-system", "kube-node-lease"] {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt");
-            house.until(async || house.get(&path).await.starts_with("HTTP/1.1 200"), "the root CA").await;
+            server.wait_for(async || server.get(&path).await.starts_with("HTTP/1.1 200"), "the root CA").await;
         }
-        house.settle().await;
-        house
+        server.settle().await;
+        server
     }
 
-    async fn tls(limits: Limits, config: Arc<rustls::ServerConfig>) -> House {
-        let mut house = House::open(limits, Some(config)).await;
-        house.settle().await;
-        house
+    async fn tls(limits: Limits, config: Arc<rustls::ServerConfig>) -> TestServer {
+        let mut server = TestServer::open(limits, Some(config)).await;
+        server.settle().await;
+        server
     }
 
-    /// Notes how many tasks there are while nobody asks for anything.
+    /// Records the number of tasks of the idle server.
     async fn settle(&mut self) {
         for _ in 0..100 {
             tokio::task::yield_now().await;
         }
-        self.tasks = self.alive();
+        self.tasks = self.task_count();
     }
 
-    async fn open(limits: Limits, tls: Option<Arc<rustls::ServerConfig>>) -> House {
-        let turn = TURN.lock().await;
+    async fn open(limits: Limits, tls: Option<Arc<rustls::ServerConfig>>) -> TestServer {
+        let guard = SERIAL.lock().await;
         let gate = Arc::<Gate>::default();
-        let server = ApiServer::start(ServerConfig {
+        let api = ApiServer::start(ServerConfig {
             store: Arc::new(Memory::new(0, HistoryLimits::default())),
-            clock: Arc::new(Still),
+            clock: Arc::new(FixedClock),
             entropy: Arc::<Counter>::default(),
             builtin: Registry::new(builtin::kinds()),
             admission: vec![Arc::clone(&gate) as Arc<dyn InProcessAdmission>],
             readiness: Vec::new(),
         });
         let admin = UserInfo { name: "admin".into(), groups: vec![GROUP_MASTERS.into()], ..UserInfo::default() };
-        let poor = UserInfo { name: "poor".into(), ..UserInfo::default() };
-        let static_tokens = vec![(TOKEN.to_owned(), admin), (POOR_TOKEN.to_owned(), poor)];
+        let unprivileged = UserInfo { name: "unprivileged".into(), ..UserInfo::default() };
+        let static_tokens = vec![(TOKEN.to_owned(), admin), (UNPRIVILEGED_TOKEN.to_owned(), unprivileged)];
         let config = TenantConfig {
             tenant: Tenant::platform(),
             version: "1.36.0".to_owned(),
             server_url: "https://127.0.0.1:1".to_owned(),
             root_ca_pem: "".into(),
             access: AccessConfig { static_tokens, ..AccessConfig::default() },
-            template: Arc::new(bootstrap_template(Still.now())),
+            template: Arc::new(bootstrap_template(FixedClock.now())),
         };
-        server.ensure_tenant(config).await.expect("a tenant");
+        api.ensure_tenant(config).await.expect("a tenant");
         let socket = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = socket.local_addr().expect("an address");
         let stop = CancellationToken::new();
-        let serving = listener::serve(socket, tls, ApiService::new(server.clone()), limits, stop.clone());
-        server.tasks().spawn(async move { serving.await.expect("serves") });
-        House { address, gate, stop, tasks: 0, _turn: turn }
+        let serving = listener::serve(socket, tls, ApiService::new(api.clone()), limits, stop.clone());
+        api.tasks().spawn(async move { serving.await.expect("serves") });
+        TestServer { address, gate, stop, tasks: 0, _guard: guard }
     }
 
-    /// Tasks that there are now.
-    fn alive(&self) -> usize {
+    /// Returns the current number of tasks.
+    fn task_count(&self) -> usize {
         tokio::runtime::Handle::current().metrics().num_alive_tasks()
     }
 
@@ -150,42 +150,47 @@ impl House {
         TcpStream::connect(self.address).await.expect("connects")
     }
 
-    /// What a client that means well is answered, on a connection of its own.
+    /// Sends a valid GET on a new connection and returns the raw response.
     async fn get(&self, path: &str) -> String {
         let mut stream = self.connect().await;
         stream.write_all(request("GET", path, "connection: close\r\n").as_bytes()).await.expect("writes");
-        rest(&mut stream).await
+        read_to_close(&mut stream).await
     }
 
-    /// Fails unless a client that means well is served.
-    async fn serves(&self) {
-        let answer = self.get("/api/v1/namespaces/default").await;
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    /// Asserts that a well-behaved client is served.
+    async fn assert_serving(&self) {
+        let response = self.get("/api/v1/namespaces/default").await;
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
 
-    /// Waits until everything that clients made is gone.
-    async fn at_rest(&self) {
-        self.until(async || self.alive() <= self.tasks, "all tasks of clients to end").await;
+    /// Waits until all tasks started for clients have ended.
+    async fn wait_until_idle(&self) {
+        self.wait_for(async || self.task_count() <= self.tasks, "all client tasks to end").await;
     }
 
-    async fn until(&self, holds: impl AsyncFn() -> bool, what: &str) {
+    async fn wait_for(&self, condition: impl AsyncFn() -> bool, description: &str) {
         let waiting = async {
-            while !holds().await {
+            while !condition().await {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let in_time = tokio::time::timeout(PATIENCE, waiting).await;
-        assert!(in_time.is_ok(), "waited in vain for {what}: {} tasks, {} before", self.alive(), self.tasks);
+        let in_time = tokio::time::timeout(TIMEOUT, waiting).await;
+        assert!(
+            in_time.is_ok(),
+            "timed out waiting for {description}: {} tasks, {} before",
+            self.task_count(),
+            self.tasks
+        );
     }
 }
 
-/// A request's head, of the administrator.
-fn request(method: &str, path: &str, more: &str) -> String {
-    format!("{method} {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {TOKEN}\r\n{more}\r\n")
+/// Builds the head of an HTTP/1.1 request with the administrator's token.
+fn request(method: &str, path: &str, extra_headers: &str) -> String {
+    format!("{method} {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {TOKEN}\r\n{extra_headers}\r\n")
 }
 
-/// All that comes until the connection ends, however it ends.
-async fn rest<S: AsyncRead + Unpin>(stream: &mut S) -> String {
+/// Reads until the connection is closed or reset.
+async fn read_to_close<S: AsyncRead + Unpin>(stream: &mut S) -> String {
     let mut bytes = Vec::new();
     let mut part = [0; 16 * 1024];
     let reading = async {
@@ -193,33 +198,33 @@ async fn rest<S: AsyncRead + Unpin>(stream: &mut S) -> String {
             bytes.extend_from_slice(&part[..count]);
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, reading).await.is_ok(), "the connection stays open");
+    assert!(tokio::time::timeout(TIMEOUT, reading).await.is_ok(), "the server did not close the connection");
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Reads until `text` has come.
+/// Reads until `text` has arrived.
 async fn read_until<S: AsyncRead + Unpin>(stream: &mut S, text: &str) -> String {
     let mut bytes = Vec::new();
     let reading = async {
         while !String::from_utf8_lossy(&bytes).contains(text) {
-            bytes.push(stream.read_u8().await.expect("more comes"));
+            bytes.push(stream.read_u8().await.expect("more data"));
         }
     };
-    if tokio::time::timeout(PATIENCE, reading).await.is_err() {
-        panic!("no {text:?} came, but {}", String::from_utf8_lossy(&bytes));
+    if tokio::time::timeout(TIMEOUT, reading).await.is_err() {
+        panic!("timed out waiting for {text:?}; received {}", String::from_utf8_lossy(&bytes));
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Writes until the other side takes no more; how many bytes it took.
-async fn pour<S: AsyncWrite + Unpin>(stream: &mut S, part: &[u8], most: usize) -> usize {
-    let mut poured = 0;
-    let pouring = async {
-        while poured < most && stream.write_all(part).await.is_ok() {
-            poured += part.len();
+/// Writes `part` repeatedly until the peer stops reading. Returns the number of bytes written.
+async fn flood<S: AsyncWrite + Unpin>(stream: &mut S, part: &[u8], max_bytes: usize) -> usize {
+    let mut written = 0;
+    let writing = async {
+        while written < max_bytes && stream.write_all(part).await.is_ok() {
+            written += part.len();
         }
     };
-    // Whoever does not read on has taken what fits into the buffers between.
-    let _ = tokio::time::timeout(SOON * 5, pouring).await;
-    poured
+    // A peer that stops reading blocks the write once the socket buffers are full.
+    let _ = tokio::time::timeout(SHORT_TIMEOUT * 5, writing).await;
+    written
 }

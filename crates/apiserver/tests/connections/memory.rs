@@ -1,44 +1,43 @@
-//! What clients cost in memory, as the kernel counts it for the whole process: nothing else may run meanwhile, which
-//! [`House`](super::House) sees to.
+//! Measures the peak memory of the whole process. [`super::TestServer`] ensures that tests run serially.
 
-/// More memory than the clients of any test may cost, in bytes: some three times what they do. Without the bound
-/// that a test is about they would cost at least twice this, most of them a gigabyte.
-pub(super) const MUCH: usize = 96 * 1024 * 1024;
+/// The memory budget of a test in bytes, about three times the actual use. Without the limit under test, use would be
+/// at least twice the budget, and usually a gigabyte.
+pub(super) const MEMORY_BUDGET: usize = 96 * 1024 * 1024;
 
-/// Notes how much memory the process has at the most from now on.
+/// A measurement of the growth in peak resident memory.
 pub(super) struct Memory {
     before: usize,
 }
 
 impl Memory {
     pub(super) fn now() -> Memory {
-        // Lets the peak begin anew (proc(5)).
-        std::fs::write("/proc/self/clear_refs", "5").expect("the kernel lets a process do it to itself");
-        Memory { before: of_process("VmRSS:") }
+        // Reset the peak (proc(5)).
+        std::fs::write("/proc/self/clear_refs", "5").expect("a process can reset its own peak");
+        Memory { before: process_status("VmRSS:") }
     }
 
-    /// How many bytes more than before the process had at once, though it may have given them back.
-    pub(super) fn taken(&self) -> usize {
-        of_process("VmHWM:").saturating_sub(self.before)
+    /// Returns the peak growth in bytes, including memory that has since been freed.
+    pub(super) fn peak_growth(&self) -> usize {
+        process_status("VmHWM:").saturating_sub(self.before)
     }
 }
 
-/// A line of `/proc/self/status`, in bytes.
-fn of_process(name: &str) -> usize {
-    let status = std::fs::read_to_string("/proc/self/status").expect("is there");
+/// Reads a field of `/proc/self/status`, in bytes.
+fn process_status(name: &str) -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").expect("procfs is mounted");
     let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("a line of that name");
     let kibibytes: usize = line.trim().strip_suffix(" kB").and_then(|text| text.parse().ok()).expect("a number");
     kibibytes * 1024
 }
 
 #[tokio::test]
-async fn memory_that_was_given_back_counts_all_the_same() {
+async fn peak_includes_freed_memory() {
     const BYTES: usize = 200 * 1024 * 1024;
-    let _turn = super::TURN.lock().await;
+    let _guard = super::SERIAL.lock().await;
     let memory = Memory::now();
     drop(std::hint::black_box(vec![1_u8; BYTES]));
-    // The kernel counts pages by the handful.
-    assert!((BYTES / 8 * 7..BYTES * 2).contains(&memory.taken()), "{} bytes", memory.taken());
+    // The kernel updates its page counters in batches.
+    assert!((BYTES / 8 * 7..BYTES * 2).contains(&memory.peak_growth()), "{} bytes", memory.peak_growth());
     let memory = Memory::now();
-    assert!(memory.taken() < BYTES / 2, "the peak begins anew: {} bytes", memory.taken());
+    assert!(memory.peak_growth() < BYTES / 2, "the peak must reset: {} bytes", memory.peak_growth());
 }

@@ -1,4 +1,4 @@
-//! Clients that hold on to what they have: connections, heads and bodies that never end, replies nobody reads.
+//! Clients that hold resources: idle connections, incomplete requests and unread responses.
 
 use std::sync::Arc;
 
@@ -11,208 +11,211 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::http2::{Connection, HEADERS, block, frame, get};
-use super::memory::{MUCH, Memory};
-use super::{House, POOR_TOKEN, SOON, TOKEN, read_until, request, rest};
+use super::http2::{Connection, HEADERS, frame, get, header_block};
+use super::memory::{MEMORY_BUDGET, Memory};
+use super::{SHORT_TIMEOUT, TOKEN, TestServer, UNPRIVILEGED_TOKEN, read_to_close, read_until, request};
 
 const WATCH: &str = "/api/v1/namespaces/default/configmaps?watch=1";
 
 #[tokio::test]
-async fn a_head_that_does_not_come_to_its_end_ends_the_connection() {
-    let house = House::new(Limits { first_request: SOON, ..Limits::default() }).await;
+async fn incomplete_headers_time_out() {
+    let server = TestServer::new(Limits { first_request: SHORT_TIMEOUT, ..Limits::default() }).await;
     let beginnings: [&[u8]; 5] = [
         b"",
         b"P",
         b"GET /version HTTP/1.1\r\nhost: x\r\n",
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
-        &[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", &frame(4, 0, 0, &[])[..], &frame(HEADERS, 1, 1, &block("GET", "/"))]
-            .concat(),
+        &[
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+            &frame(4, 0, 0, &[])[..],
+            &frame(HEADERS, 1, 1, &header_block("GET", "/")),
+        ]
+        .concat(),
     ];
     for beginning in beginnings {
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         stream.write_all(beginning).await.expect("writes");
-        rest(&mut stream).await;
+        read_to_close(&mut stream).await;
     }
-    house.serves().await;
-    house.at_rest().await;
+    server.assert_serving().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn a_head_that_trickles_has_no_more_time_than_one_that_stops() {
-    let house = House::new(Limits { first_request: SOON, ..Limits::default() }).await;
-    let mut stream = house.connect().await;
+async fn trickled_headers_do_not_extend_the_timeout() {
+    let server = TestServer::new(Limits { first_request: SHORT_TIMEOUT, ..Limits::default() }).await;
+    let mut stream = server.connect().await;
     let trickling = async {
         stream.write_all(b"GET /version HTTP/1.1\r\n").await?;
         loop {
             stream.write_all(b"a: b\r\n").await?;
-            tokio::time::sleep(SOON / 10).await;
+            tokio::time::sleep(SHORT_TIMEOUT / 10).await;
         }
     };
-    let ended: Result<std::io::Result<()>, _> = tokio::time::timeout(super::PATIENCE, trickling).await;
+    let ended: Result<std::io::Result<()>, _> = tokio::time::timeout(super::TIMEOUT, trickling).await;
     assert!(matches!(ended, Ok(Err(_))), "the connection ends");
-    house.serves().await;
+    server.assert_serving().await;
 }
 
 #[tokio::test]
-async fn a_body_that_does_not_come_to_its_end_is_refused_in_time() {
-    let house = House::new(Limits { body: SOON, ..Limits::default() }).await;
-    let mut stream = house.connect().await;
+async fn incomplete_body_times_out() {
+    let server = TestServer::new(Limits { body: SHORT_TIMEOUT, ..Limits::default() }).await;
+    let mut stream = server.connect().await;
     let head = request("POST", "/api/v1/namespaces/default/configmaps", "content-length: 1000\r\n");
     stream.write_all(head.as_bytes()).await.expect("writes");
     stream.write_all(b"{\"metadata\"").await.expect("writes");
     assert!(read_until(&mut stream, "\r\n").await.starts_with("HTTP/1.1 408"));
-    house.serves().await;
+    server.assert_serving().await;
     drop(stream);
-    house.at_rest().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn connections_without_a_request_end_in_time_and_those_of_a_watch_do_not() {
-    let house = House::new(Limits { idle: SOON, ..Limits::default() }).await;
-    let mut watch = house.connect().await;
+async fn idle_timeout_spares_watches() {
+    let server = TestServer::new(Limits { idle: SHORT_TIMEOUT, ..Limits::default() }).await;
+    let mut watch = server.connect().await;
     watch.write_all(request("GET", WATCH, "").as_bytes()).await.expect("writes");
     read_until(&mut watch, "ADDED").await;
-    let mut idle = house.connect().await;
+    let mut idle = server.connect().await;
     idle.write_all(request("GET", "/version", "").as_bytes()).await.expect("writes");
-    assert!(rest(&mut idle).await.starts_with("HTTP/1.1 200"), "it is answered, and ends");
-    let mut idle = Connection::open(house.connect().await).await;
+    assert!(read_to_close(&mut idle).await.starts_with("HTTP/1.1 200"), "the server responds, then closes");
+    let mut idle = Connection::open(server.connect().await).await;
     idle.send(&get(1, "/version")).await;
-    assert!(idle.ends_with_goaway().await, "its client is told, so that it loses nothing");
-    // The watch has been there for longer than all of these.
-    create(&house, "a", 1).await;
+    assert!(idle.ends_with_goaway().await, "GOAWAY lets the client reconnect without losing requests");
+    // The watch has outlived both idle connections.
+    create(&server, "a", 1).await;
     read_until(&mut watch, "\"name\":\"a\"").await;
 }
 
-/// Makes a ConfigMap of so many bytes.
-async fn create(house: &House, name: &str, bytes: usize) {
+/// Creates a ConfigMap with `bytes` bytes of data.
+async fn create(server: &TestServer, name: &str, bytes: usize) {
     let body = format!(r#"{{"metadata":{{"name":"{name}"}},"data":{{"a":"{}"}}}}"#, "x".repeat(bytes));
     let head = format!("content-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n", body.len());
-    let mut stream = house.connect().await;
+    let mut stream = server.connect().await;
     stream.write_all(request("POST", "/api/v1/namespaces/default/configmaps", &head).as_bytes()).await.expect("writes");
     stream.write_all(body.as_bytes()).await.expect("writes");
-    let answer = rest(&mut stream).await;
-    assert!(answer.starts_with("HTTP/1.1 201"), "{answer}");
+    let response = read_to_close(&mut stream).await;
+    assert!(response.starts_with("HTTP/1.1 201"), "{response}");
 }
 
 #[tokio::test]
-async fn thousands_of_connections_of_nobody_keep_nobody_out() {
-    const ROOM: usize = 200;
-    let house = House::new(Limits { connections: ROOM, ..Limits::default() }).await;
+async fn unauthenticated_flood_does_not_block_clients() {
+    const SLOTS: usize = 200;
+    let server = TestServer::new(Limits { connections: SLOTS, ..Limits::default() }).await;
     let mut held: Vec<TcpStream> = Vec::new();
     for round in 0..10 {
-        for _ in 0..ROOM {
-            let mut stream = house.connect().await;
-            // Every other one says something, but not who it is.
+        for _ in 0..SLOTS {
+            let mut stream = server.connect().await;
+            // Every second connection sends a request without credentials.
             if held.len().is_multiple_of(2) {
                 stream.write_all(b"GET /version HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("writes");
             }
             held.push(stream);
         }
-        house.serves().await;
-        assert!(house.alive() <= house.tasks + 2 * ROOM + 8, "{} tasks in round {round}", house.alive());
+        server.assert_serving().await;
+        assert!(server.task_count() <= server.tasks + 2 * SLOTS + 8, "{} tasks in round {round}", server.task_count());
     }
     drop(held);
-    house.at_rest().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn clients_that_are_known_and_idle_make_room_and_those_that_watch_stay() {
-    const ROOM: usize = 20;
-    let house = House::new(Limits { connections: ROOM, ..Limits::default() }).await;
+async fn evicts_idle_connections_but_not_watches() {
+    const SLOTS: usize = 20;
+    let server = TestServer::new(Limits { connections: SLOTS, ..Limits::default() }).await;
     let mut watches = Vec::new();
-    for _ in 0..ROOM - 1 {
-        let mut stream = house.connect().await;
+    for _ in 0..SLOTS - 1 {
+        let mut stream = server.connect().await;
         stream.write_all(request("GET", WATCH, "").as_bytes()).await.expect("writes");
         read_until(&mut stream, "ADDED").await;
         watches.push(stream);
     }
-    let mut idle = house.connect().await;
+    let mut idle = server.connect().await;
     idle.write_all(request("GET", "/version", "").as_bytes()).await.expect("writes");
     read_until(&mut idle, "gitVersion").await;
-    house.serves().await;
-    rest(&mut idle).await;
-    // Now all are busy, and whoever comes waits until one of them is not.
-    let mut last = house.connect().await;
+    server.assert_serving().await;
+    read_to_close(&mut idle).await;
+    // Now every connection is busy, so a new one waits until one closes.
+    let mut last = server.connect().await;
     last.write_all(request("GET", WATCH, "").as_bytes()).await.expect("writes");
     read_until(&mut last, "ADDED").await;
-    let newcomer = house.get("/api/v1/namespaces/default");
+    let newcomer = server.get("/api/v1/namespaces/default");
     let mut newcomer = std::pin::pin!(newcomer);
-    assert!(tokio::time::timeout(SOON, newcomer.as_mut()).await.is_err(), "there is no room");
+    assert!(tokio::time::timeout(SHORT_TIMEOUT, newcomer.as_mut()).await.is_err(), "no slot is free");
     drop(watches.pop());
     assert!(newcomer.await.starts_with("HTTP/1.1 200"));
-    create(&house, "a", 1).await;
+    create(&server, "a", 1).await;
     for watch in &mut watches {
         read_until(watch, "\"name\":\"a\"").await;
     }
 }
 
 #[tokio::test]
-async fn a_client_that_is_known_and_may_nothing_goes_after_strangers() {
+async fn evicts_unauthenticated_before_unauthorized() {
     const END: &str = "\"Failure\"}";
-    let house = House::new(Limits { connections: 2, ..Limits::default() }).await;
-    let forbidden = request("GET", "/api/v1/pods", "").replace(TOKEN, POOR_TOKEN);
-    let mut poor = house.connect().await;
-    poor.write_all(forbidden.as_bytes()).await.expect("writes");
-    assert!(read_until(&mut poor, END).await.starts_with("HTTP/1.1 403"));
-    let mut stranger = house.connect().await;
-    stranger.write_all(forbidden.replace(POOR_TOKEN, "wrong").as_bytes()).await.expect("writes");
-    assert!(read_until(&mut stranger, END).await.starts_with("HTTP/1.1 401"));
-    house.serves().await;
-    rest(&mut stranger).await;
-    poor.write_all(forbidden.as_bytes()).await.expect("the connection is there");
-    assert!(read_until(&mut poor, END).await.contains("HTTP/1.1 403"));
+    let server = TestServer::new(Limits { connections: 2, ..Limits::default() }).await;
+    let forbidden = request("GET", "/api/v1/pods", "").replace(TOKEN, UNPRIVILEGED_TOKEN);
+    let mut unprivileged = server.connect().await;
+    unprivileged.write_all(forbidden.as_bytes()).await.expect("writes");
+    assert!(read_until(&mut unprivileged, END).await.starts_with("HTTP/1.1 403"));
+    let mut unauthenticated = server.connect().await;
+    unauthenticated.write_all(forbidden.replace(UNPRIVILEGED_TOKEN, "wrong").as_bytes()).await.expect("writes");
+    assert!(read_until(&mut unauthenticated, END).await.starts_with("HTTP/1.1 401"));
+    server.assert_serving().await;
+    read_to_close(&mut unauthenticated).await;
+    unprivileged.write_all(forbidden.as_bytes()).await.expect("the connection is still open");
+    assert!(read_until(&mut unprivileged, END).await.contains("HTTP/1.1 403"));
 }
 
 #[tokio::test]
-async fn a_client_that_half_closes_its_connection_is_answered_and_holds_nothing() {
-    let house = House::new(Limits::default()).await;
+async fn half_closed_connection_releases_its_resources() {
+    let server = TestServer::new(Limits::default()).await;
     for path in [WATCH, "/version"] {
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         stream.write_all(request("GET", path, "").as_bytes()).await.expect("writes");
         read_until(&mut stream, "HTTP/1.1 200").await;
         stream.shutdown().await.expect("half closes");
-        rest(&mut stream).await;
+        read_to_close(&mut stream).await;
     }
-    house.at_rest().await;
+    server.wait_until_idle().await;
 }
 
 #[tokio::test]
-async fn a_reply_that_nobody_reads_ends_its_connection_and_keeps_nothing() {
+async fn unread_response_closes_the_connection() {
     const OBJECTS: usize = 12;
-    let house = House::new(Limits { unread: SOON, stalled: SOON, ..Limits::default() }).await;
+    let server = TestServer::new(Limits { unread: SHORT_TIMEOUT, stalled: SHORT_TIMEOUT, ..Limits::default() }).await;
     let memory = Memory::now();
     let mut watches = Vec::new();
     for _ in 0..8 {
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         stream.write_all(request("GET", WATCH, "").as_bytes()).await.expect("writes");
         read_until(&mut stream, "ADDED").await;
         watches.push(stream);
-        let mut connection = Connection::open(house.connect().await).await;
+        let mut connection = Connection::open(server.connect().await).await;
         connection.send(&get(1, WATCH)).await;
         connection.round_trip().await;
         watches.push(connection.0);
     }
     for n in 0..OBJECTS {
-        create(&house, &format!("n{n}"), 900_000).await;
+        create(&server, &format!("n{n}"), 900_000).await;
     }
     for _ in 0..4 {
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         stream.write_all(request("GET", "/api/v1/configmaps", "").as_bytes()).await.expect("writes");
         watches.push(stream);
     }
-    house.serves().await;
-    // What all of them together would have read are 200 MB.
-    assert!(memory.taken() < MUCH, "{} bytes", memory.taken());
-    // They are still held here, so whatever ends them is not that they have gone.
-    house.at_rest().await;
+    server.assert_serving().await;
+    // Buffering everything for these clients would take 200 MB.
+    assert!(memory.peak_growth() < MEMORY_BUDGET, "{} bytes", memory.peak_growth());
+    // The clients are still connected, so only the timeouts can end their tasks.
+    server.wait_until_idle().await;
     drop(watches);
 }
 
 #[tokio::test]
-async fn handshakes_that_do_not_end_keep_nobody_from_theirs() {
+async fn stalled_handshakes_do_not_block_clients() {
     let keys = RandomKeys;
-    let authority =
-        CertificateAuthority::new("tests", keys.generate().expect("a key"), 1_782_864_000, 1 << 30).expect("a CA");
+    let ca = CertificateAuthority::new("tests", keys.generate().expect("a key"), 1_782_864_000, 1 << 30).expect("a CA");
     let leaf = Leaf {
         common_name: "apiserver".to_owned(),
         organization: None,
@@ -220,34 +223,38 @@ async fn handshakes_that_do_not_end_keep_nobody_from_theirs() {
         usage: LeafUsage::Server,
         lifetime_secs: 1 << 29,
     };
-    let pair = authority.issue(&leaf, keys.generate().expect("a key"), 1_782_864_000).expect("a certificate");
-    let config = server_config(Arc::new(ServingCertificates::new(&pair).expect("fits"))).expect("fits");
+    let pair = ca.issue(&leaf, keys.generate().expect("a key"), 1_782_864_000).expect("a certificate");
+    let config = server_config(Arc::new(ServingCertificates::new(&pair).expect("a valid TLS configuration")))
+        .expect("a valid TLS configuration");
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from(authority.certificate().der().to_vec())).expect("a root");
+    roots.add(CertificateDer::from(ca.certificate().der().to_vec())).expect("a root");
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().expect("fits");
+    let client = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("a valid TLS configuration");
     let connector = TlsConnector::from(Arc::new(client.with_root_certificates(roots).with_no_client_auth()));
-    let limits = Limits { handshake: SOON, first_request: SOON, connections: 50, ..Limits::default() };
-    let house = House::tls(limits, config).await;
+    let limits =
+        Limits { handshake: SHORT_TIMEOUT, first_request: SHORT_TIMEOUT, connections: 50, ..Limits::default() };
+    let server = TestServer::tls(limits, config).await;
 
     let name = ServerName::try_from("localhost").expect("a name");
     let mut held = Vec::new();
     // The beginning of a ClientHello that promises 512 bytes.
     for n in 0..100 {
-        let mut stream = house.connect().await;
+        let mut stream = server.connect().await;
         if n % 2 == 1 {
             stream.write_all(&[22, 3, 1, 2, 0, 1, 0, 1]).await.expect("writes");
         }
         held.push(stream);
     }
-    let mut good = connector.connect(name.clone(), house.connect().await).await.expect("a handshake");
+    let mut good = connector.connect(name.clone(), server.connect().await).await.expect("a handshake");
     good.write_all(request("GET", "/version", "connection: close\r\n").as_bytes()).await.expect("writes");
-    assert!(rest(&mut good).await.starts_with("HTTP/1.1 200"));
+    assert!(read_to_close(&mut good).await.starts_with("HTTP/1.1 200"));
     for mut stream in held {
-        rest(&mut stream).await;
+        read_to_close(&mut stream).await;
     }
-    // Nor may a client stop once its handshake is done.
-    let mut silent = connector.connect(name, house.connect().await).await.expect("a handshake");
-    rest(&mut silent).await;
-    house.at_rest().await;
+    // A client that goes silent after the handshake also times out.
+    let mut silent = connector.connect(name, server.connect().await).await.expect("a handshake");
+    read_to_close(&mut silent).await;
+    server.wait_until_idle().await;
 }

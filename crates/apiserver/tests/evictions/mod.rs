@@ -1,4 +1,4 @@
-//! Evictions that meet other writers of a pod.
+//! Evictions that race with other writes to the Pod.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,24 +10,24 @@ use allotment_store::{
     WatchScope, Write,
 };
 
-use crate::fixture::World;
+use crate::fixture::Fixture;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const BUDGET: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/b";
 
-/// A store that refuses one write of a pod, as if another one had come before.
+/// A store that fails one Pod write with a conflict.
 #[derive(Clone, Debug)]
-struct Contended {
+struct ConflictingStore {
     store: Memory,
-    refuses: Arc<AtomicBool>,
+    conflict_once: Arc<AtomicBool>,
 }
 
 #[async_trait::async_trait]
-impl Store for Contended {
+impl Store for ConflictingStore {
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
         if let Write::Put { key, .. } = &write
             && key.resource == Resource::new("pods", "")
-            && self.refuses.swap(false, Ordering::Relaxed)
+            && self.conflict_once.swap(false, Ordering::Relaxed)
         {
             return Err(StoreError::Conflict { current: self.store.get(key).await? });
         }
@@ -60,30 +60,30 @@ impl Store for Contended {
 }
 
 #[tokio::test]
-async fn a_budget_is_charged_once_however_often_the_pod_changes_before_it_goes() {
+async fn retry_decrements_the_budget_only_once() {
     let store = Memory::new(0, HistoryLimits::default());
-    let world = World::over(Contended { store, refuses: Arc::default() }).await;
+    let fixture = Fixture::with_store(ConflictingStore { store, conflict_once: Arc::default() }).await;
     let pod = json!({
         "metadata": {"name": "p", "labels": {"a": "b"}},
         "spec": {"containers": [{"name": "c", "image": "i"}], "automountServiceAccountToken": false}
     });
-    world.create(PODS, pod).await;
+    fixture.create(PODS, pod).await;
     let ready = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
-    assert_eq!(world.patch(&format!("{PODS}/p/status"), &ready).await.code, 200);
+    assert_eq!(fixture.patch(&format!("{PODS}/p/status"), &ready).await.code, 200);
     let budget =
         json!({"metadata": {"name": "b"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"a": "b"}}}});
-    world.create(BUDGET.trim_end_matches("/b"), budget).await;
+    fixture.create(BUDGET.trim_end_matches("/b"), budget).await;
     let counted = json!({"status": {
         "disruptionsAllowed": 1, "currentHealthy": 2, "desiredHealthy": 1, "expectedPods": 2, "observedGeneration": 1
     }});
-    assert_eq!(world.patch(&format!("{BUDGET}/status"), &counted).await.code, 200);
+    assert_eq!(fixture.patch(&format!("{BUDGET}/status"), &counted).await.code, 200);
 
-    world.store.refuses.store(true, Ordering::Relaxed);
+    fixture.store.conflict_once.store(true, Ordering::Relaxed);
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}});
-    let reply = world.send("POST", &format!("{PODS}/p/eviction"), &eviction).await;
-    assert_eq!(reply.code, 201, "{}", reply.body);
-    assert!(!world.store.refuses.load(Ordering::Relaxed), "a write of the pod was refused");
-    assert_eq!(world.get(&format!("{PODS}/p")).await.code, 404);
-    let left = world.get(BUDGET).await.body;
-    assert_eq!(left.at(&["status", "disruptionsAllowed"]), Some(&Value::from(0)), "{left}");
+    let response = fixture.send("POST", &format!("{PODS}/p/eviction"), &eviction).await;
+    assert_eq!(response.code, 201, "{}", response.body);
+    assert!(!fixture.store.conflict_once.load(Ordering::Relaxed), "the conflict must have been injected");
+    assert_eq!(fixture.get(&format!("{PODS}/p")).await.code, 404);
+    let budget = fixture.get(BUDGET).await.body;
+    assert_eq!(budget.at(&["status", "disruptionsAllowed"]), Some(&Value::from(0)), "{budget}");
 }

@@ -1,5 +1,5 @@
-//! One tenant does not slow another: in which order writes come to the store while one tenant has a thousand
-//! requests on their way. What counts is the order, not the time.
+//! Fairness between tenants and users under load. The tests check the order in which writes reach the store, not their
+//! timing.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,68 +14,69 @@ use http::Request;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::fixture::World;
+use crate::fixture::Fixture;
 use crate::{CONFIG_MAPS, config_map};
 
-/// How many requests are served at once, and how many of them may be one tenant's.
-const SERVED: usize = 128;
-const OF_TENANT: usize = 96;
-/// How many of one user's requests may wait.
-const WAITING: usize = 512;
-/// How many watches a tenant may have open.
-const WATCHES: usize = 4096;
-/// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The server's concurrency limits, in total and per tenant.
+const SEATS: usize = 128;
+const SEATS_PER_TENANT: usize = 96;
+/// The queue limit per user.
+const QUEUED_PER_USER: usize = 512;
+/// The watch limit per tenant.
+const MAX_WATCHES: usize = 4096;
+/// The upper bound for every wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A store that holds writes of ConfigMaps named `held…` until each is let go, and notes in which order they came.
+/// A store that blocks writes of objects named `held…` until they are released, and records their arrival order.
 #[derive(Clone, Debug)]
-struct Held {
+struct BlockingStore {
     store: Memory,
     gate: Arc<Semaphore>,
     /// `TENANT/NAME`
-    came: Arc<Mutex<Vec<String>>>,
+    arrived: Arc<Mutex<Vec<String>>>,
 }
 
-impl Held {
-    fn came(&self) -> Vec<String> {
-        self.came.lock().unwrap_or_else(PoisonError::into_inner).clone()
+impl BlockingStore {
+    fn arrived(&self) -> Vec<String> {
+        self.arrived.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits until as many writes have come.
-    async fn until(&self, count: usize) {
+    /// Waits until `count` writes have arrived.
+    async fn wait_for(&self, count: usize) {
         let waiting = async {
-            while self.came().len() < count {
+            while self.arrived().len() < count {
                 tokio::task::yield_now().await;
             }
         };
-        let came = || self.came().len();
-        assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "{} writes came, not {count}", came());
+        let arrived = || self.arrived().len();
+        assert!(tokio::time::timeout(TIMEOUT, waiting).await.is_ok(), "{} writes arrived, expected {count}", arrived());
     }
 
-    /// Lets writes go, one at a time, until this one has come; how many. Whatever was sent before waits by then.
-    async fn let_go_until(&self, write: &str) -> usize {
+    /// Lets pending requests queue up, then releases writes one at a time until `write` arrives. Returns the number
+    /// released.
+    async fn release_until(&self, write: &str) -> usize {
         for _ in 0..100 {
             tokio::task::yield_now().await;
         }
-        let mut gone = 0;
-        while !self.came().iter().any(|have| have == write) {
-            let came = self.came().len();
+        let mut released = 0;
+        while !self.arrived().iter().any(|name| name == write) {
+            let arrived = self.arrived().len();
             self.gate.add_permits(1);
-            self.until(came + 1).await;
-            gone += 1;
+            self.wait_for(arrived + 1).await;
+            released += 1;
         }
-        gone
+        released
     }
 }
 
 #[async_trait::async_trait]
-impl Store for Held {
+impl Store for BlockingStore {
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
         if let Write::Put { key, .. } = &write
             && key.name.starts_with("held")
         {
-            let came = format!("{}/{}", key.tenant.as_str(), key.name);
-            self.came.lock().unwrap_or_else(PoisonError::into_inner).push(came);
+            let arrived = format!("{}/{}", key.tenant.as_str(), key.name);
+            self.arrived.lock().unwrap_or_else(PoisonError::into_inner).push(arrived);
             self.gate.acquire().await.expect("it is never closed").forget();
         }
         self.store.commit(write).await
@@ -106,125 +107,131 @@ impl Store for Held {
     }
 }
 
-async fn served(tenants: &[&str]) -> World<Held> {
+async fn start(tenants: &[&str]) -> Fixture<BlockingStore> {
     let store = Memory::new(0, HistoryLimits::default());
-    let held = Held { store, gate: Arc::new(Semaphore::new(0)), came: Arc::default() };
-    let world = World::over(held).await;
+    let blocking = BlockingStore { store, gate: Arc::new(Semaphore::new(0)), arrived: Arc::default() };
+    let fixture = Fixture::with_store(blocking).await;
     for tenant in tenants {
-        world.tenant(tenant).await;
+        fixture.tenant(tenant).await;
     }
-    world
+    fixture
 }
 
-/// A request as one of an administrator who comes over the wire.
-fn of_client<B>(mut request: Request<B>, user: &str) -> Request<B> {
+/// Makes a request come from a remote administrator, who is subject to flow control.
+fn as_remote<B>(mut request: Request<B>, user: &str) -> Request<B> {
     let user = UserInfo { name: user.to_owned(), groups: vec![GROUP_MASTERS.to_owned()], ..UserInfo::default() };
     request.extensions_mut().insert(user);
     request
 }
 
-/// Sends a create of `name` as a client over the wire would, and tells the code of the answer.
-fn send(world: &World<Held>, tenant: &str, user: &str, name: &str) -> impl Future<Output = u16> + Send + use<> {
+/// Creates `name` as a remote client and returns the status code.
+fn send(
+    fixture: &Fixture<BlockingStore>,
+    tenant: &str,
+    user: &str,
+    name: &str,
+) -> impl Future<Output = u16> + Send + use<> {
     let path = format!("/clusters/{tenant}{CONFIG_MAPS}");
-    let request = of_client(world.request("POST", &path, &config_map(name, "")), user);
-    let service = allotment_apiserver::service::ApiService::new(world.server.clone());
+    let request = as_remote(fixture.request("POST", &path, &config_map(name, "")), user);
+    let service = allotment_apiserver::service::ApiService::new(fixture.server.clone());
     async move { tower::ServiceExt::oneshot(service, request).await.expect("infallible").status().as_u16() }
 }
 
 #[tokio::test]
-async fn a_tenant_waits_for_a_constant_number_of_the_requests_that_another_one_has_pending() {
-    let world = served(&["noisy", "loud", "quiet"]).await;
+async fn tenant_delay_is_independent_of_other_backlogs() {
+    let fixture = start(&["noisy", "loud", "quiet"]).await;
     let mut clients = JoinSet::new();
     for number in 0..500 {
         for user in ["a", "b"] {
-            clients.spawn(send(&world, "noisy", user, &format!("held-{user}{number}")));
+            clients.spawn(send(&fixture, "noisy", user, &format!("held-{user}{number}")));
         }
     }
-    world.store.until(OF_TENANT).await;
-    clients.spawn(send(&world, "quiet", "c", "held-first"));
-    world.store.until(OF_TENANT + 1).await;
-    assert_eq!(world.store.let_go_until("quiet/held-first").await, 0, "one tenant leaves room for others");
+    fixture.store.wait_for(SEATS_PER_TENANT).await;
+    clients.spawn(send(&fixture, "quiet", "c", "held-first"));
+    fixture.store.wait_for(SEATS_PER_TENANT + 1).await;
+    assert_eq!(fixture.store.release_until("quiet/held-first").await, 0, "one tenant must leave seats for others");
 
-    // Another tenant takes what is left, and the server is full.
+    // Another tenant takes the remaining seats.
     for number in 0..500 {
-        clients.spawn(send(&world, "loud", "d", &format!("held-{number}")));
+        clients.spawn(send(&fixture, "loud", "d", &format!("held-{number}")));
     }
-    world.store.until(SERVED).await;
-    clients.spawn(send(&world, "quiet", "c", "held-second"));
-    clients.spawn(send(&world, "quiet", "c", "held-third"));
-    let reply = world.get(&format!("/clusters/quiet{CONFIG_MAPS}")).await;
-    assert_eq!(reply.code, 200, "what the server asks itself does not wait");
-    // One of each tenant's goes at a time.
-    let gone =
-        [world.store.let_go_until("quiet/held-second").await, world.store.let_go_until("quiet/held-third").await];
-    assert!(gone.iter().all(|gone| *gone <= 3), "{gone:?} came before them");
-    world.store.gate.add_permits(2000);
+    fixture.store.wait_for(SEATS).await;
+    clients.spawn(send(&fixture, "quiet", "c", "held-second"));
+    clients.spawn(send(&fixture, "quiet", "c", "held-third"));
+    let response = fixture.get(&format!("/clusters/quiet{CONFIG_MAPS}")).await;
+    assert_eq!(response.code, 200, "in-process requests are exempt");
+    // Each round serves one request per tenant.
+    let released =
+        [fixture.store.release_until("quiet/held-second").await, fixture.store.release_until("quiet/held-third").await];
+    assert!(released.iter().all(|released| *released <= 3), "{released:?} writes were served first");
+    fixture.store.gate.add_permits(2000);
     while let Some(code) = clients.join_next().await {
         assert_eq!(code.expect("no panic"), 201);
     }
 }
 
 #[tokio::test]
-async fn users_of_one_tenant_take_turns_and_those_who_send_too_much_are_refused() {
-    let world = served(&["one"]).await;
+async fn users_are_queued_fairly_and_overflow_gets_429() {
+    let fixture = start(&["one"]).await;
     let mut clients = JoinSet::new();
-    for number in 0..OF_TENANT + WAITING + 10 {
-        clients.spawn(send(&world, "one", "noisy", &format!("held-{number}")));
+    for number in 0..SEATS_PER_TENANT + QUEUED_PER_USER + 10 {
+        clients.spawn(send(&fixture, "one", "noisy", &format!("held-{number}")));
     }
-    // The others cannot be answered yet.
+    // Only the rejected requests can finish at this point.
     for _ in 0..10 {
-        let refused = tokio::time::timeout(PATIENCE, clients.join_next()).await.expect("it is refused at once");
-        assert_eq!(refused.expect("there are some").expect("no panic"), 429);
+        let rejected =
+            tokio::time::timeout(TIMEOUT, clients.join_next()).await.expect("the request is rejected immediately");
+        assert_eq!(rejected.expect("a client is pending").expect("no panic"), 429);
     }
-    clients.spawn(send(&world, "one", "quiet", "held-quiet"));
-    let gone = world.store.let_go_until("one/held-quiet").await;
-    assert!(gone <= 2, "{gone} came before it");
-    world.store.gate.add_permits(2000);
+    clients.spawn(send(&fixture, "one", "quiet", "held-quiet"));
+    let released = fixture.store.release_until("one/held-quiet").await;
+    assert!(released <= 2, "{released} writes were served first");
+    fixture.store.gate.add_permits(2000);
     while let Some(code) = clients.join_next().await {
         assert_eq!(code.expect("no panic"), 201);
     }
 }
 
 #[tokio::test]
-async fn watches_hold_no_share_and_health_needs_none() {
-    let world = served(&["one"]).await;
+async fn watches_and_health_checks_need_no_seat() {
+    let fixture = start(&["one"]).await;
     let mut watches = Vec::new();
-    for _ in 0..SERVED * 2 {
-        let request = world.request("GET", &format!("/clusters/one{CONFIG_MAPS}?watch=1"), &Value::Null);
-        let response = world.raw(of_client(request, "w")).await;
+    for _ in 0..SEATS * 2 {
+        let request = fixture.request("GET", &format!("/clusters/one{CONFIG_MAPS}?watch=1"), &Value::Null);
+        let response = fixture.raw(as_remote(request, "w")).await;
         assert_eq!(response.status(), 200);
         watches.push(response);
     }
     let mut clients = JoinSet::new();
-    for number in 0..OF_TENANT + 10 {
-        clients.spawn(send(&world, "one", "w", &format!("held-{number}")));
+    for number in 0..SEATS_PER_TENANT + 10 {
+        clients.spawn(send(&fixture, "one", "w", &format!("held-{number}")));
     }
-    world.store.until(OF_TENANT).await;
-    let request = of_client(world.request("GET", "/clusters/one/readyz", &Value::Null), "w");
-    let response = tokio::time::timeout(PATIENCE, world.raw(request)).await.expect("out of turn");
+    fixture.store.wait_for(SEATS_PER_TENANT).await;
+    let request = as_remote(fixture.request("GET", "/clusters/one/readyz", &Value::Null), "w");
+    let response = tokio::time::timeout(TIMEOUT, fixture.raw(request)).await.expect("health checks bypass the queue");
     assert_eq!(response.status(), 200);
-    world.store.gate.add_permits(2000);
+    fixture.store.gate.add_permits(2000);
     while let Some(code) = clients.join_next().await {
         assert_eq!(code.expect("no panic"), 201);
     }
 }
 
 #[tokio::test]
-async fn a_tenant_has_so_many_watches_and_others_have_theirs() {
-    let world = served(&["one", "two"]).await;
+async fn watch_limit_is_per_tenant() {
+    let fixture = start(&["one", "two"]).await;
     let watch = async |tenant: &str| {
-        let request = world.request("GET", &format!("/clusters/{tenant}{CONFIG_MAPS}?watch=1"), &Value::Null);
-        world.raw(of_client(request, "w")).await
+        let request = fixture.request("GET", &format!("/clusters/{tenant}{CONFIG_MAPS}?watch=1"), &Value::Null);
+        fixture.raw(as_remote(request, "w")).await
     };
     let mut open = Vec::new();
-    for _ in 0..WATCHES {
+    for _ in 0..MAX_WATCHES {
         open.push(watch("one").await);
     }
     assert!(open.iter().all(|response| response.status() == 200));
-    let refused = watch("one").await;
-    assert_eq!(refused.status(), 429);
-    assert_eq!(refused.headers().get("retry-after").map(|value| value.as_bytes()), Some(&b"1"[..]));
+    let rejected = watch("one").await;
+    assert_eq!(rejected.status(), 429);
+    assert_eq!(rejected.headers().get("retry-after").map(|value| value.as_bytes()), Some(&b"1"[..]));
     assert_eq!(watch("two").await.status(), 200);
     open.pop();
-    assert_eq!(watch("one").await.status(), 200, "one has ended");
+    assert_eq!(watch("one").await.status(), 200, "a closed watch frees its permit");
 }

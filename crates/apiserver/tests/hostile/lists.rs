@@ -1,5 +1,4 @@
-//! Lists as long as a body holds: rules and warnings about them take a time that grows with the list, not with
-//! its square, and no more memory than the list.
+//! Validation and warnings for maximum-length lists must take linear time and no more memory than the list.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -7,15 +6,15 @@ use std::time::{Duration, Instant};
 use allotment_machinery::json::Value;
 use http_body_util::BodyExt as _;
 
-use crate::fixture::World;
+use crate::fixture::Fixture;
 
-/// How long a list is, in bytes: what a body holds. Less of it in builds that are not optimised, which still is some
-/// ten thousand elements, of which each two would be looked at for far longer than an answer may take.
+/// The size of a list in bytes: the body limit. Debug builds use about ten thousand elements, which is still enough for
+/// a quadratic check to time out.
 const BYTES: usize = if cfg!(debug_assertions) { 192 << 10 } else { 3 << 20 };
-/// How long one answer may take; far beyond what it takes, for slow machines.
-const LONGEST: Duration = Duration::from_secs(10);
+/// The time limit per request, with a wide margin for slow machines.
+const MAX_DURATION: Duration = Duration::from_secs(10);
 
-/// As many elements as there is room for; `#` is the place of each.
+/// Repeats `pattern` up to `bytes` bytes, replacing `#` with the index.
 fn elements(pattern: &str, bytes: usize) -> String {
     let mut text = String::new();
     for index in 0.. {
@@ -28,7 +27,7 @@ fn elements(pattern: &str, bytes: usize) -> String {
     text
 }
 
-/// Lists of a pod's spec, with what else they need.
+/// Pod spec templates, and the element that fills the list at `@`.
 const LISTS: &[(&str, &str)] = &[
     (r#""containers":[C],"topologySpreadConstraints":[@]"#, r#"{"topologyKey":"a1"}"#),
     (r#""containers":[C],"topologySpreadConstraints":[@]"#, r#"{"topologyKey":"a#"}"#),
@@ -97,40 +96,40 @@ const OTHERS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-async fn judge(world: &World, path: &str, body: String, about: &str) {
-    let mut request = world.request("POST", &format!("{path}?dryRun=All"), &Value::Null);
+async fn check_response(fixture: &Fixture, path: &str, body: String, description: &str) {
+    let mut request = fixture.request("POST", &format!("{path}?dryRun=All"), &Value::Null);
     *request.body_mut() = http_body_util::Full::new(body.into());
-    #[expect(clippy::disallowed_methods, reason = "a test of how long something takes")]
+    #[expect(clippy::disallowed_methods, reason = "the test measures real time")]
     let started = Instant::now();
-    let response = world.raw(request).await;
+    let response = fixture.raw(request).await;
     let code = response.status().as_u16();
     let warnings: usize = response.headers().get_all("warning").iter().map(http::HeaderValue::len).sum();
-    let answer = response.into_body().collect().await.expect("infallible").to_bytes();
+    let bytes = response.into_body().collect().await.expect("infallible").to_bytes();
     let took = started.elapsed();
-    assert!(took < LONGEST, "{took:?} for {about}");
+    assert!(took < MAX_DURATION, "{took:?} for {description}");
     assert!(
         matches!(code, 201 | 413 | 422),
-        "{code} {}: {about}",
-        String::from_utf8_lossy(&answer[..answer.len().min(400)])
+        "{code} {}: {description}",
+        String::from_utf8_lossy(&bytes[..bytes.len().min(400)])
     );
-    assert!(warnings < 8192, "{warnings} bytes of warnings for {about}");
+    assert!(warnings < 8192, "{warnings} bytes of warnings for {description}");
 }
 
 #[tokio::test]
-async fn the_longest_list_of_a_pod_is_judged_in_time() {
-    let world = World::new().await;
+async fn validates_long_pod_lists_in_time() {
+    let fixture = Fixture::new().await;
     for (spec, element) in LISTS {
         let spec = spec.replace("[C]", r#"[{"name":"c","image":"i"}]"#).replace('@', &elements(element, BYTES));
         let pod = format!(r#"{{"metadata":{{"name":"p"}},"spec":{{{spec}}}}}"#);
-        judge(&world, "/api/v1/namespaces/default/pods", pod, element).await;
+        check_response(&fixture, "/api/v1/namespaces/default/pods", pod, element).await;
     }
 }
 
 #[tokio::test]
-async fn the_longest_lists_of_other_kinds_are_judged_in_time() {
-    let world = World::new().await;
+async fn validates_long_lists_of_other_kinds_in_time() {
+    let fixture = Fixture::new().await;
     for (path, body, element) in OTHERS {
-        judge(&world, path, body.replace('@', &elements(element, BYTES)), element).await;
+        check_response(&fixture, path, body.replace('@', &elements(element, BYTES)), element).await;
     }
     let (spec, element) = LISTS[15];
     let spec = spec.replace('@', &elements(element, BYTES));
@@ -138,5 +137,5 @@ async fn the_longest_lists_of_other_kinds_are_judged_in_time() {
     let body = format!(
         r#"{{"metadata":{{"name":"d"}},"spec":{{"selector":{{"matchLabels":{{"a":"b"}}}},"template":{template}}}}}"#
     );
-    judge(&world, "/apis/apps/v1/namespaces/default/deployments", body, element).await;
+    check_response(&fixture, "/apis/apps/v1/namespaces/default/deployments", body, element).await;
 }

@@ -1,7 +1,7 @@
-//! Whatever clients send in headers, queries and bodies: mutated and deep input is answered, on a small stack,
-//! without a panic and in time. Readers that need no server are tried in `allotment-machinery`.
+//! Fuzzes headers, queries and bodies with mutated and deeply nested input. The server must respond in time, on a small
+//! stack, without panicking. `allotment-machinery` fuzzes the parsers that need no server.
 //!
-//! `ALLOTMENT_SOAK` makes the long run that `cargo xtask verify --soak` asks for.
+//! `ALLOTMENT_SOAK` enables the long run of `cargo xtask verify --soak`.
 
 mod lists;
 
@@ -12,23 +12,22 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Request};
 use http_body_util::{BodyExt as _, Full};
 
-use super::fixture::World;
+use super::fixture::Fixture;
 use super::tokens;
 
-/// The stack that all of it has to do with, in bytes: frames of builds that are not optimised are several times
-/// as large.
+/// The stack size in bytes. Stack frames are several times larger in debug builds.
 const STACK: usize = if cfg!(debug_assertions) { 1 << 20 } else { 256 * 1024 };
 /// Requests of each kind in an ordinary run.
 const CASES: u64 = 200;
 /// Requests in a soak.
 const SOAK_CASES: u64 = 30_000;
-/// How long one answer may take; far beyond what it takes, for slow machines.
-const LONGEST: Duration = Duration::from_secs(5);
+/// The time limit per request, with a wide margin for slow machines.
+const MAX_DURATION: Duration = Duration::from_secs(5);
 
-/// SplitMix64: small, seeded, good enough to mutate texts.
-struct Dice(u64);
+/// A seeded SplitMix64 generator.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -38,16 +37,16 @@ impl Dice {
         usize::try_from(mixed % u64::try_from(bound.max(1)).expect("fits")).expect("fits")
     }
 
-    fn of<'a, T: ?Sized>(&mut self, all: &[&'a T]) -> &'a T {
+    fn choose<'a, T: ?Sized>(&mut self, all: &[&'a T]) -> &'a T {
         all[self.below(all.len())]
     }
 
-    /// Bytes that were right once, changed in a few places.
-    fn mutated(&mut self, right: &[u8], words: &[&[u8]]) -> Vec<u8> {
-        let mut bytes = right.to_vec();
+    /// Applies a few random mutations to valid input.
+    fn mutated(&mut self, valid: &[u8], words: &[&[u8]]) -> Vec<u8> {
+        let mut bytes = valid.to_vec();
         for _ in 0..=self.below(4) {
             let at = self.below(bytes.len() + 1);
-            let word = self.of(words);
+            let word = self.choose(words);
             match self.below(6) {
                 0 => drop(bytes.splice(at..at, word.iter().copied())),
                 1 if at < bytes.len() => drop(bytes.remove(at)),
@@ -96,64 +95,63 @@ const WORDS: &[&[u8]] = &[
     b"9223372036854775808",
 ];
 
-/// Puts mutated requests to a server, and judges the answers.
-fn run(case: fn(&mut Dice, &World) -> Option<Request<Full<Bytes>>>) {
+/// Sends generated requests to a server and checks the responses.
+fn run(case: fn(&mut Rng, &Fixture) -> Option<Request<Full<Bytes>>>) {
     let body = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(async {
-            let world = tokens::world().await;
+            let fixture = tokens::fixture().await;
             let count = if std::env::var_os("ALLOTMENT_SOAK").is_some() { SOAK_CASES } else { CASES };
-            let mut answered = 0;
+            let mut sent = 0;
             for seed in 0..count {
-                let Some(request) = case(&mut Dice(seed), &world) else { continue };
-                judge(&world, seed, request).await;
-                answered += 1;
+                let Some(request) = case(&mut Rng(seed), &fixture) else { continue };
+                check_response(&fixture, seed, request).await;
+                sent += 1;
             }
-            assert!(answered > count / 4, "most cases are requests: {answered}");
+            assert!(sent > count / 4, "too few cases produced a request: {sent}");
         });
     };
     let thread = std::thread::Builder::new().stack_size(STACK).spawn(body).expect("a thread");
     assert!(thread.join().is_ok(), "see above");
 }
 
-async fn judge(world: &World, seed: u64, request: Request<Full<Bytes>>) {
-    let shown = format!("case {seed}: {request:?}");
-    #[expect(clippy::disallowed_methods, reason = "a test of how long something takes")]
+async fn check_response(fixture: &Fixture, seed: u64, request: Request<Full<Bytes>>) {
+    let description = format!("case {seed}: {request:?}");
+    #[expect(clippy::disallowed_methods, reason = "the test measures real time")]
     let started = Instant::now();
-    let response = world.raw(request).await;
+    let response = fixture.raw(request).await;
     let code = response.status().as_u16();
     let body = response.into_body().collect().await.expect("infallible").to_bytes();
     let text = String::from_utf8_lossy(&body);
-    assert!(!text.contains("the request could not be handled"), "a panic: {shown}");
-    // What a client got wrong is not the server's fault; two readers of Kubernetes say otherwise of versions and of
-    // what is applied.
-    assert!(code < 500 || text.contains("resourceVersion") || code == 504, "{code} {text}: {shown}");
-    assert!(started.elapsed() < LONGEST, "too long: {shown}");
+    assert!(!text.contains("the request could not be handled"), "a panic: {description}");
+    // Bad input must not cause a 5xx, except for the resourceVersion errors that kube-apiserver also reports as 5xx.
+    assert!(code < 500 || text.contains("resourceVersion") || code == 504, "{code} {text}: {description}");
+    assert!(started.elapsed() < MAX_DURATION, "too long: {description}");
 }
 
-/// A query's value, as it is written in an URL.
+/// Percent-encodes a query value.
 fn encoded(bytes: &[u8]) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
     bytes.iter().map(|byte| if plain(*byte) { char::from(*byte).to_string() } else { format!("%{byte:02X}") }).collect()
 }
 
-fn get(uri: String, world: &World) -> Option<Request<Full<Bytes>>> {
-    // Whatever URLs cannot be, HTTP refuses before the API sees it.
+fn get(uri: String, fixture: &Fixture) -> Option<Request<Full<Bytes>>> {
+    // The HTTP layer rejects invalid URIs before the API sees them.
     let uri: http::Uri = uri.parse().ok()?;
-    let mut request = world.request("GET", "/", &allotment_machinery::json::Value::Null);
+    let mut request = fixture.request("GET", "/", &allotment_machinery::json::Value::Null);
     *request.uri_mut() = uri;
     Some(request)
 }
 
-fn post(path: &str, media: &'static str, body: Vec<u8>, world: &World) -> Option<Request<Full<Bytes>>> {
-    let mut request = world.request("POST", path, &allotment_machinery::json::Value::Null);
+fn post(path: &str, media: &'static str, body: Vec<u8>, fixture: &Fixture) -> Option<Request<Full<Bytes>>> {
+    let mut request = fixture.request("POST", path, &allotment_machinery::json::Value::Null);
     request.headers_mut().insert("content-type", HeaderValue::from_static(media));
     *request.body_mut() = Full::new(Bytes::from(body));
     Some(request)
 }
 
 #[test]
-fn any_query_of_a_list_is_answered() {
+fn fuzz_list_queries() {
     const SEEDS: &[(&str, &[u8])] = &[
         ("limit=1&continue", b"djIgNSAvZGVmYXVsdC9h"),
         ("labelSelector", b"a in (b,c),!d,e!=f,g>1"),
@@ -163,43 +161,44 @@ fn any_query_of_a_list_is_answered() {
         ("sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds", b"1"),
         ("fieldManager", b"kubectl"),
     ];
-    run(|dice, world| {
-        let (name, seed) = SEEDS[dice.below(SEEDS.len())];
-        let value = dice.mutated(seed, WORDS);
-        let path = dice.of(&["/api/v1/configmaps", "/api/v1/namespaces/default/events", "/apis/apps/v1/deployments"]);
-        get(format!("{path}?{name}={}", encoded(&value)), world)
+    run(|rng, fixture| {
+        let (name, seed) = SEEDS[rng.below(SEEDS.len())];
+        let value = rng.mutated(seed, WORDS);
+        let path =
+            rng.choose(&["/api/v1/configmaps", "/api/v1/namespaces/default/events", "/apis/apps/v1/deployments"]);
+        get(format!("{path}?{name}={}", encoded(&value)), fixture)
     });
 }
 
 #[test]
-fn any_continue_token_that_is_well_encoded_is_answered() {
+fn fuzz_continue_tokens() {
     use base64::Engine as _;
-    run(|dice, world| {
-        let token = dice.mutated(b"v2 5 /default/a", WORDS);
+    run(|rng, fixture| {
+        let token = rng.mutated(b"v2 5 /default/a", WORDS);
         let token = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(token);
-        get(format!("/api/v1/configmaps?limit=1&continue={token}"), world)
+        get(format!("/api/v1/configmaps?limit=1&continue={token}"), fixture)
     });
 }
 
 #[test]
-fn any_path_is_answered() {
-    run(|dice, world| {
-        let seed = dice.of(&[
+fn fuzz_paths() {
+    run(|rng, fixture| {
+        let seed = rng.choose(&[
             "/api/v1/namespaces/default/configmaps/a/status",
             "/apis/apps/v1/namespaces/x/deployments/y/scale",
             "/clusters/a/api/v1/pods",
             "/openapi/v3/apis/apps/v1",
         ]);
-        let path = dice.mutated(seed.as_bytes(), &[b"/", b"//", b"..", b"%2f", b"clusters/", b"watch/", b"%00", b"~"]);
+        let path = rng.mutated(seed.as_bytes(), &[b"/", b"//", b"..", b"%2f", b"clusters/", b"watch/", b"%00", b"~"]);
         let path = String::from_utf8(path).ok().filter(|path| path.starts_with('/'))?;
-        // The path may be that of a watch.
+        // The mutated path may start a watch.
         let next = if path.contains('?') { '&' } else { '?' };
-        get(format!("{path}{next}timeoutSeconds=1"), world)
+        get(format!("{path}{next}timeoutSeconds=1"), fixture)
     });
 }
 
 #[test]
-fn any_header_is_answered() {
+fn fuzz_headers() {
     const SEEDS: &[(&str, &[u8])] = &[
         ("accept", b"application/json;as=Table;v=v1;g=meta.k8s.io,application/json;q=0.5"),
         ("accept", b"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1, */*;q=0.1"),
@@ -213,23 +212,23 @@ fn any_header_is_answered() {
         ("user-agent", b"kubectl/v1.36.0 (linux/amd64) kubernetes/abc"),
         ("if-none-match", b"\"abc\""),
     ];
-    run(|dice, world| {
-        let path = dice.of(&["/api/v1/configmaps", "/apis", "/openapi/v2", "/api/v1/namespaces/default"]);
-        let mut request = get((*path).to_owned(), world)?;
-        for _ in 0..=dice.below(3) {
-            let (name, seed) = SEEDS[dice.below(SEEDS.len())];
+    run(|rng, fixture| {
+        let path = rng.choose(&["/api/v1/configmaps", "/apis", "/openapi/v2", "/api/v1/namespaces/default"]);
+        let mut request = get((*path).to_owned(), fixture)?;
+        for _ in 0..=rng.below(3) {
+            let (name, seed) = SEEDS[rng.below(SEEDS.len())];
             let name = if name.starts_with("impersonate-extra") {
-                let key = dice.mutated(b"a%2fb", &[b"%", b"%zz", b"%ff", b"-"]);
+                let key = rng.mutated(b"a%2fb", &[b"%", b"%zz", b"%ff", b"-"]);
                 HeaderName::from_bytes(&[b"impersonate-extra-", &*key].concat()).ok()?
             } else {
                 HeaderName::from_static(name)
             };
-            request.headers_mut().append(name, HeaderValue::from_bytes(&dice.mutated(seed, WORDS)).ok()?);
+            request.headers_mut().append(name, HeaderValue::from_bytes(&rng.mutated(seed, WORDS)).ok()?);
         }
         if !request.headers().contains_key("impersonate-user") {
             request.headers_mut().append("impersonate-user", HeaderValue::from_static("a"));
         }
-        if dice.below(2) == 0 {
+        if rng.below(2) == 0 {
             request.extensions_mut().clear();
         }
         Some(request)
@@ -237,7 +236,7 @@ fn any_header_is_answered() {
 }
 
 #[test]
-fn any_review_is_answered() {
+fn fuzz_reviews() {
     const REVIEWS: &[(&str, &str)] = &[
         (
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
@@ -259,14 +258,14 @@ fn any_review_is_answered() {
             r#"{"spec":{"audiences":["a"],"expirationSeconds":600,"boundObjectRef":{"kind":"Pod","apiVersion":"v1","name":"p"}}}"#,
         ),
     ];
-    run(|dice, world| {
-        let (path, seed) = REVIEWS[dice.below(REVIEWS.len())];
-        let media = dice.of(&["application/json", "application/yaml"]);
-        post(path, media, dice.mutated(seed.as_bytes(), WORDS), world)
+    run(|rng, fixture| {
+        let (path, seed) = REVIEWS[rng.below(REVIEWS.len())];
+        let media = rng.choose(&["application/json", "application/yaml"]);
+        post(path, media, rng.mutated(seed.as_bytes(), WORDS), fixture)
     });
 }
 
-/// A field of a protobuf message that holds bytes.
+/// Encodes a length-delimited protobuf field.
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![number << 3 | 2];
     let mut length = bytes.len();
@@ -279,20 +278,20 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A body in protobuf: the envelope around an object.
+/// Wraps an object in the Kubernetes protobuf envelope.
 fn envelope(api_version: &str, kind: &str, raw: &[u8]) -> Vec<u8> {
     let kind = [field(1, api_version.as_bytes()), field(2, kind.as_bytes())].concat();
     [b"k8s\0".to_vec(), field(1, &kind), field(2, raw), field(3, b""), field(4, b"")].concat()
 }
 
 #[test]
-fn any_protobuf_body_is_answered() {
-    run(|dice, world| {
+fn fuzz_protobuf_bodies() {
+    run(|rng, fixture| {
         let metadata = field(1, &[field(1, b"a"), field(11, &[field(1, b"k"), field(2, b"v")].concat())].concat());
         let container =
             [field(1, b"c"), field(2, b"image"), field(7, &[field(1, b"E"), field(2, b"v")].concat())].concat();
         let schema = field(22, &[field(1, b"p"), field(2, &field(5, b"object"))].concat());
-        let (path, right) = match dice.below(4) {
+        let (path, valid) = match rng.below(4) {
             0 => {
                 let data = field(2, &[field(1, b"k"), field(2, b"v")].concat());
                 ("/api/v1/namespaces/default/configmaps", envelope("v1", "ConfigMap", &[metadata, data].concat()))
@@ -317,27 +316,32 @@ fn any_protobuf_body_is_answered() {
                 )
             }
         };
-        post(path, "application/vnd.kubernetes.protobuf", dice.mutated(&right, WORDS), world)
+        post(path, "application/vnd.kubernetes.protobuf", rng.mutated(&valid, WORDS), fixture)
     });
 }
 
 #[test]
-fn the_deepest_bodies_are_answered_in_every_form() {
-    run(|dice, world| {
-        let depth = [MAX_DEPTH - 4, MAX_DEPTH, MAX_DEPTH + 1, 4 * MAX_DEPTH, 100_000][dice.below(5)];
-        let (open, close) = [("[", "]"), ("{\"a\":", "}")][dice.below(2)];
+fn handles_deeply_nested_bodies() {
+    run(|rng, fixture| {
+        let depth = [MAX_DEPTH - 4, MAX_DEPTH, MAX_DEPTH + 1, 4 * MAX_DEPTH, 100_000][rng.below(5)];
+        let (open, close) = [("[", "]"), ("{\"a\":", "}")][rng.below(2)];
         let deep = format!("{}1{}", open.repeat(depth), close.repeat(depth));
-        match dice.below(5) {
+        match rng.below(5) {
             0 => {
                 let body = format!(r#"{{"metadata":{{"name":"a"}},"data":{deep}}}"#);
-                post("/api/v1/namespaces/default/configmaps", "application/json", body.into(), world)
+                post("/api/v1/namespaces/default/configmaps", "application/json", body.into(), fixture)
             }
             1 => {
                 let body =
                     format!(r#"{{"spec":{{"versions":[{{"schema":{{"openAPIV3Schema":{{"default":{deep}}}}}}}]}}}}"#);
-                post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "application/json", body.into(), world)
+                post(
+                    "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+                    "application/json",
+                    body.into(),
+                    fixture,
+                )
             }
-            2 => post("/api/v1/namespaces/default/configmaps", "application/yaml", deep.into(), world),
+            2 => post("/api/v1/namespaces/default/configmaps", "application/yaml", deep.into(), fixture),
             3 => {
                 let mut schema = field(5, b"object");
                 for _ in 0..depth.min(5_000) {
@@ -347,14 +351,14 @@ fn the_deepest_bodies_are_answered_in_every_form() {
                 let raw = field(2, &field(7, &version));
                 let body = envelope("apiextensions.k8s.io/v1", "CustomResourceDefinition", &raw);
                 let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-                post(path, "application/vnd.kubernetes.protobuf", body, world)
+                post(path, "application/vnd.kubernetes.protobuf", body, fixture)
             }
             _ => {
                 let mut request = post(
                     "/api/v1/namespaces/default/configmaps/kube-root-ca.crt",
                     "application/merge-patch+json",
                     deep.into(),
-                    world,
+                    fixture,
                 )?;
                 *request.method_mut() = http::Method::PATCH;
                 Some(request)

@@ -1,10 +1,11 @@
-//! Whom a request asks to be taken for: its `Impersonate-*` headers.
+//! Parses the `Impersonate-*` headers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use allotment_machinery::gotext::go_quote;
 use http::HeaderMap;
+use percent_encoding::percent_decode_str;
 
 use crate::auth::UserInfo;
 use crate::status::ApiError;
@@ -14,45 +15,36 @@ const HEADER_GROUP: &str = "impersonate-group";
 const HEADER_UID: &str = "impersonate-uid";
 const HEADER_EXTRA_PREFIX: &str = "impersonate-extra-";
 
-/// What the headers say, as they say it. An empty user counts as none.
-pub(super) fn wanted_user(headers: &HeaderMap) -> Result<Option<UserInfo>, ApiError> {
+/// Returns the user that the headers request, without implied groups. An empty user name means no impersonation.
+pub(super) fn requested_user(headers: &HeaderMap) -> Result<Option<UserInfo>, ApiError> {
     let text = |value: &http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
     let first = |name: &str| headers.get(name).map(text).unwrap_or_default();
-    let mut wanted = UserInfo { name: first(HEADER_USER), uid: first(HEADER_UID), ..UserInfo::default() };
-    wanted.groups = headers.get_all(HEADER_GROUP).iter().map(text).collect();
+    let mut requested = UserInfo { name: first(HEADER_USER), uid: first(HEADER_UID), ..UserInfo::default() };
+    requested.groups = headers.get_all(HEADER_GROUP).iter().map(text).collect();
     for (name, value) in headers {
         if let Some(key) = name.as_str().strip_prefix(HEADER_EXTRA_PREFIX) {
-            wanted.extra.entry(unescaped(key)).or_default().push(text(value));
+            requested.extra.entry(unescape_key(key)).or_default().push(text(value));
         }
     }
-    let nameless = wanted.name.is_empty();
-    if nameless && (!wanted.uid.is_empty() || !wanted.groups.is_empty() || !wanted.extra.is_empty()) {
-        let message = format!("requested {} without impersonating a user name", as_go_prints(&wanted));
+    let nameless = requested.name.is_empty();
+    if nameless && (!requested.uid.is_empty() || !requested.groups.is_empty() || !requested.extra.is_empty()) {
+        let message = format!("requested {} without impersonating a user name", go_format(&requested));
         return Err(ApiError::bad_request(message));
     }
-    Ok((!nameless).then_some(wanted))
+    Ok((!nameless).then_some(requested))
 }
 
-/// Undoes percent-encoding; what is not well encoded stays as it is.
-fn unescaped(key: &str) -> String {
-    let mut bytes = Vec::with_capacity(key.len());
-    let mut rest = key.as_bytes();
-    while let [first, tail @ ..] = rest {
-        rest = tail;
-        if *first != b'%' {
-            bytes.push(*first);
-            continue;
-        }
-        let digits = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let Some(byte) = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) else { return key.to_owned() };
-        bytes.push(byte);
-        rest = &tail[2..];
+/// Percent-decodes a key. A key with an invalid escape is returned unchanged.
+fn unescape_key(key: &str) -> String {
+    let starts_with_hex = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    match percent_decode_str(key).decode_utf8() {
+        Ok(decoded) if key.split('%').skip(1).all(starts_with_hex) => decoded.into_owned(),
+        _ => key.to_owned(),
     }
-    String::from_utf8(bytes).unwrap_or_else(|_| key.to_owned())
 }
 
-/// The text by which Kubernetes names an incomplete request (Go's `%#v` of a `user.DefaultInfo`).
-fn as_go_prints(user: &UserInfo) -> String {
+/// Formats a user like Go's `%#v` of `user.DefaultInfo`, to match kube-apiserver's error.
+fn go_format(user: &UserInfo) -> String {
     let list = |items: &[String]| {
         let items: Vec<String> = items.iter().map(|item| go_quote(item)).collect();
         format!("[]string{{{}}}", items.join(", "))

@@ -1,4 +1,4 @@
-//! Being taken for somebody else, and whether the one who asks may.
+//! User impersonation and its authorization checks.
 
 mod headers;
 mod mode;
@@ -9,26 +9,26 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::gotext::go_quote;
 use http::request::Parts;
 
-pub(super) use mode::Remembered;
-use mode::{MODES, Mode, node_of};
+pub(super) use mode::ModeCache;
+use mode::{MODES, Mode, node_name};
 
 use super::user::{
     EXTRA_IN_PROCESS, GROUP_AUTHENTICATED, GROUP_MASTERS, GROUP_UNAUTHENTICATED, USER_ANONYMOUS,
     service_account_groups, split_service_account,
 };
 use super::{Attributes, Decision, UserInfo, authorize, forbidden};
-use crate::builtin::{Errors, domain_prefixed};
+use crate::builtin::{Errors, validate_domain_prefixed_path};
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, TenantState};
 use crate::status::ApiError;
 
 const AUTHENTICATION_GROUP: &str = "authentication.k8s.io";
 const NODES_GROUP: &str = "system:nodes";
-/// From how many groups or values on it is asked first whether all of them are allowed.
-const MANY: usize = 4;
+/// Number of groups or extra values at which one wildcard check is tried before the individual checks.
+const WILDCARD_THRESHOLD: usize = 4;
 
-/// The identity that the request asks to be taken for, if `user` may take it for this request; `user` itself where
-/// it asks for none.
+/// Authorizes impersonation and returns the impersonated user. Returns `user` if the request has no impersonation
+/// headers.
 pub(crate) async fn impersonate(
     server: &ApiServer,
     tenant: &TenantState,
@@ -36,29 +36,29 @@ pub(crate) async fn impersonate(
     parts: &Parts,
     info: &RequestInfo,
 ) -> Result<Arc<UserInfo>, ApiError> {
-    let Some(wanted) = headers::wanted_user(&parts.headers)? else { return Ok(user) };
-    let remembered = &tenant.access.impersonated;
-    let last = remembered.get(&user.name);
-    let mut refused = None;
+    let Some(requested) = headers::requested_user(&parts.headers)? else { return Ok(user) };
+    let cache = &tenant.access.impersonation_modes;
+    let last = cache.get(&user.name);
+    let mut first_error = None;
     for mode in last.into_iter().chain(MODES.into_iter().filter(|mode| Some(*mode) != last)) {
-        if !mode.applies(&wanted, &user) {
+        if !mode.applies(&requested, &user) {
             continue;
         }
-        match (Attempt { server, tenant, requestor: &user, mode }).check(&wanted, info).await {
-            Ok(()) if wanted.extra.contains_key(EXTRA_IN_PROCESS) => {
+        match (Attempt { server, tenant, requestor: &user, mode }).check(&requested, info).await {
+            Ok(()) if requested.extra.contains_key(EXTRA_IN_PROCESS) => {
                 return Err(ApiError::bad_request(format!("{EXTRA_IN_PROCESS} cannot be impersonated")));
             }
             Ok(()) => {
-                remembered.set(&user.name, mode);
-                return Ok(Arc::new(completed(wanted, mode)));
+                cache.set(&user.name, mode);
+                return Ok(Arc::new(with_implied_groups(requested, mode)));
             }
-            Err(error) => refused = refused.or(Some(error)),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(refused.unwrap_or_else(|| ApiError::internal("all impersonation modes failed")))
+    Err(first_error.unwrap_or_else(|| ApiError::internal("all impersonation modes failed")))
 }
 
-/// One way, tried by one who asks. Every right that it takes is asked for, in order.
+/// An attempt to authorize impersonation in one mode. Checks each required permission in order.
 struct Attempt<'a> {
     server: &'a ApiServer,
     tenant: &'a TenantState,
@@ -67,19 +67,19 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    async fn check(&self, wanted: &UserInfo, info: &RequestInfo) -> Result<(), ApiError> {
+    async fn check(&self, requested: &UserInfo, info: &RequestInfo) -> Result<(), ApiError> {
         if let Some(verb) = self.mode.verb_on(info.verb) {
-            self.ask(info, &verb).await?;
+            self.authorize(info, &verb).await?;
         }
-        self.name(&wanted.name).await?;
-        if !wanted.uid.is_empty() {
-            self.allowed(&on(AUTHENTICATION_GROUP, "uids", &wanted.uid)).await?;
+        self.check_name(&requested.name).await?;
+        if !requested.uid.is_empty() {
+            self.check_target(&resource_info(AUTHENTICATION_GROUP, "uids", &requested.uid)).await?;
         }
-        self.groups(wanted).await?;
-        self.extra(wanted).await
+        self.check_groups(requested).await?;
+        self.check_extra(requested).await
     }
 
-    async fn ask(&self, request: &RequestInfo, verb: &str) -> Result<(), ApiError> {
+    async fn authorize(&self, request: &RequestInfo, verb: &str) -> Result<(), ApiError> {
         let attributes = Attributes { user: self.requestor, request, verb };
         match authorize(self.server, self.tenant, &attributes).await {
             Decision::Allow { .. } => Ok(()),
@@ -87,78 +87,78 @@ impl Attempt<'_> {
         }
     }
 
-    async fn allowed(&self, thing: &RequestInfo) -> Result<(), ApiError> {
-        self.ask(thing, &self.mode.verb()).await
+    async fn check_target(&self, target: &RequestInfo) -> Result<(), ApiError> {
+        self.authorize(target, &self.mode.verb()).await
     }
 
-    fn refuse(&self, thing: &RequestInfo, why: &str) -> ApiError {
-        forbidden(&Attributes { user: self.requestor, request: thing, verb: &self.mode.verb() }, why)
+    fn deny(&self, target: &RequestInfo, message: &str) -> ApiError {
+        forbidden(&Attributes { user: self.requestor, request: target, verb: &self.mode.verb() }, message)
     }
 
-    /// The group of users and their groups.
+    /// Returns the API group of the `users` and `groups` resources in this mode.
     fn group(&self) -> &'static str {
         if self.mode.is_constrained() { AUTHENTICATION_GROUP } else { "" }
     }
 
-    async fn name(&self, name: &str) -> Result<(), ApiError> {
-        let node = node_of(name).filter(|_| self.mode.is_constrained());
-        let thing = match (node, split_service_account(name)) {
-            // The right is one to the node of whichever pod the account is used in.
-            (Some(_), _) if self.mode == Mode::AssociatedNode => on(self.group(), "nodes", "*"),
-            (Some(node), _) => on(self.group(), "nodes", node),
+    async fn check_name(&self, name: &str) -> Result<(), ApiError> {
+        let node = node_name(name).filter(|_| self.mode.is_constrained());
+        let target = match (node, split_service_account(name)) {
+            // The permission covers whichever node the service account's Pod runs on.
+            (Some(_), _) if self.mode == Mode::AssociatedNode => resource_info(self.group(), "nodes", "*"),
+            (Some(node), _) => resource_info(self.group(), "nodes", node),
             (None, Some((namespace, name))) => {
-                RequestInfo { namespace: namespace.to_owned(), ..on(self.group(), "serviceaccounts", name) }
+                RequestInfo { namespace: namespace.to_owned(), ..resource_info(self.group(), "serviceaccounts", name) }
             }
-            (None, None) => on(self.group(), "users", name),
+            (None, None) => resource_info(self.group(), "users", name),
         };
-        self.allowed(&thing).await
+        self.check_target(&target).await
     }
 
-    async fn groups(&self, wanted: &UserInfo) -> Result<(), ApiError> {
-        let one = |name: &str| on(self.group(), "groups", name);
+    async fn check_groups(&self, requested: &UserInfo) -> Result<(), ApiError> {
+        let target = |name: &str| resource_info(self.group(), "groups", name);
         if self.mode.is_constrained() {
-            if wanted.groups.iter().any(String::is_empty) {
-                return Err(self.refuse(&one(""), "impersonating the empty string group is not allowed"));
+            if requested.groups.iter().any(String::is_empty) {
+                return Err(self.deny(&target(""), "impersonating the empty string group is not allowed"));
             }
-            if wanted.is_in(GROUP_MASTERS) {
-                let why = "impersonating the system:masters group is not allowed";
-                return Err(self.refuse(&one(GROUP_MASTERS), why));
+            if requested.is_in(GROUP_MASTERS) {
+                let message = "impersonating the system:masters group is not allowed";
+                return Err(self.deny(&target(GROUP_MASTERS), message));
             }
-            if wanted.groups.len() >= MANY && self.allowed(&one("*")).await.is_ok() {
+            if requested.groups.len() >= WILDCARD_THRESHOLD && self.check_target(&target("*")).await.is_ok() {
                 return Ok(());
             }
         }
-        for group in &wanted.groups {
-            self.allowed(&one(group)).await?;
+        for group in &requested.groups {
+            self.check_target(&target(group)).await?;
         }
         Ok(())
     }
 
-    async fn extra(&self, wanted: &UserInfo) -> Result<(), ApiError> {
-        let one = |key: &str, value: &str| RequestInfo {
+    async fn check_extra(&self, requested: &UserInfo) -> Result<(), ApiError> {
+        let target = |key: &str, value: &str| RequestInfo {
             subresource: key.to_owned(),
-            ..on(AUTHENTICATION_GROUP, "userextras", value)
+            ..resource_info(AUTHENTICATION_GROUP, "userextras", value)
         };
         if self.mode.is_constrained() {
-            if let Some(why) = wrong_extra(wanted) {
-                return Err(self.refuse(&one("", ""), &why));
+            if let Some(message) = validate_extra(requested) {
+                return Err(self.deny(&target("", ""), &message));
             }
-            let values: usize = wanted.extra.values().map(Vec::len).sum();
-            if values >= MANY && self.allowed(&one("*", "*")).await.is_ok() {
+            let values: usize = requested.extra.values().map(Vec::len).sum();
+            if values >= WILDCARD_THRESHOLD && self.check_target(&target("*", "*")).await.is_ok() {
                 return Ok(());
             }
         }
-        for (key, values) in &wanted.extra {
+        for (key, values) in &requested.extra {
             for value in values {
-                self.allowed(&one(key, value)).await?;
+                self.check_target(&target(key, value)).await?;
             }
         }
         Ok(())
     }
 }
 
-/// What it takes a right to, so that somebody can be taken for another one.
-fn on(group: &str, resource: &str, name: &str) -> RequestInfo {
+/// Builds the resource attributes for one impersonation check.
+fn resource_info(group: &str, resource: &str, name: &str) -> RequestInfo {
     RequestInfo {
         is_resource: true,
         group: group.to_owned(),
@@ -169,16 +169,19 @@ fn on(group: &str, resource: &str, name: &str) -> RequestInfo {
     }
 }
 
-/// What else one says of oneself has to be well formed where rights are confined.
-fn wrong_extra(wanted: &UserInfo) -> Option<String> {
-    wanted.extra.iter().find_map(|(key, values)| {
+/// Returns the first error in the extra keys and values. Only constrained modes validate them.
+fn validate_extra(requested: &UserInfo) -> Option<String> {
+    requested.extra.iter().find_map(|(key, values)| {
         if key.is_empty() {
             return Some("impersonating the empty string key in extra is not allowed".to_owned());
         }
         let mut errors = Errors::default();
-        domain_prefixed(key, &Path::new("extra").child("key"), &mut errors);
+        validate_domain_prefixed_path(key, &Path::new("extra").child("key"), &mut errors);
         if !errors.is_empty() {
-            return Some(format!("impersonating an invalid key in extra is not allowed: {}", together(&errors)));
+            return Some(format!(
+                "impersonating an invalid key in extra is not allowed: {}",
+                format_aggregate(&errors)
+            ));
         }
         if key.chars().any(char::is_uppercase) {
             return Some(format!("impersonating a non-lowercase key in extra is not allowed: {}", go_quote(key)));
@@ -188,28 +191,30 @@ fn wrong_extra(wanted: &UserInfo) -> Option<String> {
     })
 }
 
-/// One error as it is, several in brackets.
-fn together(errors: &[FieldError]) -> String {
+/// Formats errors like a Kubernetes aggregate error: several errors go in brackets.
+fn format_aggregate(errors: &[FieldError]) -> String {
     match errors {
-        [one] => one.to_string(),
+        [only] => only.to_string(),
         several => format!("[{}]", several.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
     }
 }
 
-/// Adds the groups that go without saying: those of a service account if no group was named, that of all nodes
-/// where nodes are told from others, and whether the user counts as authenticated unless the request says that
-/// itself.
-fn completed(mut wanted: UserInfo, mode: Mode) -> UserInfo {
-    if mode.is_constrained() && node_of(&wanted.name).is_some() {
-        wanted.groups = vec![NODES_GROUP.to_owned()];
+/// Adds the implied groups:
+///
+/// - `system:nodes` for a node in a constrained mode
+/// - the service account groups, if the request lists no groups
+/// - `system:authenticated`, unless the user is anonymous or explicitly unauthenticated
+fn with_implied_groups(mut requested: UserInfo, mode: Mode) -> UserInfo {
+    if mode.is_constrained() && node_name(&requested.name).is_some() {
+        requested.groups = vec![NODES_GROUP.to_owned()];
     }
-    if let (Some((namespace, _)), true) = (split_service_account(&wanted.name), wanted.groups.is_empty()) {
-        wanted.groups = service_account_groups(namespace);
+    if let (Some((namespace, _)), true) = (split_service_account(&requested.name), requested.groups.is_empty()) {
+        requested.groups = service_account_groups(namespace);
     }
-    if wanted.name == USER_ANONYMOUS {
-        wanted.add_group(GROUP_UNAUTHENTICATED);
-    } else if !wanted.is_in(GROUP_UNAUTHENTICATED) {
-        wanted.add_group(GROUP_AUTHENTICATED);
+    if requested.name == USER_ANONYMOUS {
+        requested.add_group(GROUP_UNAUTHENTICATED);
+    } else if !requested.is_in(GROUP_UNAUTHENTICATED) {
+        requested.add_group(GROUP_AUTHENTICATED);
     }
-    wanted
+    requested
 }

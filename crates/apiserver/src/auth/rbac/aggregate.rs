@@ -1,5 +1,4 @@
-//! Aggregated ClusterRoles: their rules are those of all roles that their selectors match, kept so by the
-//! server.
+//! The ClusterRole aggregation controller. It sets an aggregated role's rules from the roles that its selectors match.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -19,21 +18,21 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::RBAC_GROUP;
 use crate::server::ApiServer;
 
-/// Rounds of one pass. Roles may aggregate roles that aggregate others; the built-in ones are three deep.
+/// Maximum iterations per reconcile. Aggregation can be nested; the default roles are three levels deep.
 const MAX_ROUNDS: usize = 8;
 
-/// How long to wait before trying again when the store does not answer.
-const RETRY: Duration = Duration::from_millis(500);
+/// Delay before retrying after a store error.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a tenant waits whose roles made a pass panic; others go on meanwhile.
-const RETRY_PANICKED: Duration = Duration::from_secs(30);
+/// Delay before retrying a tenant whose reconcile panicked. Other tenants are not delayed.
+const PANIC_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Who a role's `managedFields` say its rules come from, as in kube-controller-manager. Rules written by
-/// hand stay as long as nothing matches; aggregated ones go with the last role that they come from.
+/// The field manager of aggregated rules, as in kube-controller-manager. Manually written rules stay until a role
+/// matches. Aggregated rules are removed with the last matching role.
 const MANAGER: &str = "clusterrole-aggregation-controller";
 
-/// The rules that `role` should have, in order of the names of the roles they come from and each once;
-/// `None` where it aggregates nothing.
+/// Returns the desired rules of `role`, deduplicated and ordered by source role name. Returns `None` if the role has no
+/// aggregation rule.
 pub(super) fn aggregated_rules(role: &Value, roles: &[Value]) -> Option<Vec<Value>> {
     let selectors = role.at(&["aggregationRule", "clusterRoleSelectors"])?.as_array()?;
     let name = role.at(&["metadata", "name"])?.as_str()?;
@@ -41,10 +40,11 @@ pub(super) fn aggregated_rules(role: &Value, roles: &[Value]) -> Option<Vec<Valu
     for selector in selectors {
         let Ok(selector) = LabelSelector::from_object(Some(selector)) else { continue };
         let labels = |role: &Value| role.at(&["metadata", "labels"]).and_then(Value::as_object).cloned();
-        let mut parts: Vec<&Value> = roles.iter().filter(|part| selector.matches(labels(part).as_ref())).collect();
-        parts.retain(|part| name_of(part) != name);
-        parts.sort_by(|left, right| name_of(left).cmp(name_of(right)));
-        for rule in parts.into_iter().filter_map(|part| part.get("rules")?.as_array()).flatten() {
+        let mut sources: Vec<&Value> =
+            roles.iter().filter(|source| selector.matches(labels(source).as_ref())).collect();
+        sources.retain(|source| name_of(source) != name);
+        sources.sort_by(|left, right| name_of(left).cmp(name_of(right)));
+        for rule in sources.into_iter().filter_map(|source| source.get("rules")?.as_array()).flatten() {
             if !rules.contains(rule) {
                 rules.push(rule.clone());
             }
@@ -53,7 +53,7 @@ pub(super) fn aggregated_rules(role: &Value, roles: &[Value]) -> Option<Vec<Valu
     Some(rules)
 }
 
-/// What an aggregated role's `managedFields` say of its rules.
+/// Returns the `managedFields` that assign a role's rules to this controller.
 pub(super) fn managed_fields(now: Timestamp) -> Value {
     json!([{
         "manager": MANAGER, "operation": "Apply", "apiVersion": "rbac.authorization.k8s.io/v1",
@@ -67,7 +67,7 @@ fn is_managed(role: &Value) -> bool {
     entries.iter().any(|entry| entry.get("manager").and_then(Value::as_str) == Some(MANAGER))
 }
 
-/// The role with its rules brought up to date; `None` where nothing has to change.
+/// Returns the role with updated rules, or `None` if it is up to date.
 fn updated(role: &Value, roles: &[Value], now: Timestamp) -> Option<Map> {
     let rules = aggregated_rules(role, roles)?;
     let current = role.get("rules").and_then(Value::as_array).unwrap_or_default();
@@ -93,14 +93,14 @@ fn name_of(role: &Value) -> &str {
 #[derive(Debug, Default)]
 pub(crate) struct Aggregation {
     pending: Mutex<BTreeSet<Tenant>>,
-    bell: Notify,
+    notify: Notify,
 }
 
 impl Aggregation {
-    /// Says that a ClusterRole of the tenant has changed.
-    pub(crate) fn mark(&self, tenant: &Tenant) {
+    /// Enqueues a tenant after one of its ClusterRoles has changed.
+    pub(crate) fn enqueue(&self, tenant: &Tenant) {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(tenant.clone());
-        self.bell.notify_one();
+        self.notify.notify_one();
     }
 
     fn take(&self) -> Option<Tenant> {
@@ -113,43 +113,45 @@ pub(crate) async fn run_aggregation(server: ApiServer) {
     let stopping = server.stopping().clone();
     let mut panicked = BTreeMap::<Tenant, Instant>::new();
     loop {
-        let due = panicked.values().min().copied();
+        let retry_at = panicked.values().min().copied();
         tokio::select! {
             biased;
             () = stopping.cancelled() => return,
-            () = server.aggregation().bell.notified() => {}
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            () = server.aggregation().notify.notified() => {}
+            () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
         }
         let now = Instant::now();
-        panicked.extract_if(.., |_, due| *due <= now).for_each(|(tenant, _)| server.aggregation().mark(&tenant));
+        panicked
+            .extract_if(.., |_, retry_at| *retry_at <= now)
+            .for_each(|(tenant, _)| server.aggregation().enqueue(&tenant));
         while let Some(tenant) = server.aggregation().take() {
-            // A tenant that is not known was removed, or is marked again once it is.
+            // An unknown tenant was removed, or will be enqueued again once it is registered.
             let Some(state) = server.known_tenant(&tenant) else { continue };
             let now = server.clock().now();
-            let work = state.within(reconcile_aggregates(server.store(), &tenant, now));
+            let work = state.run_until_removed(reconcile_aggregates(server.store(), &tenant, now));
             let error = match AssertUnwindSafe(work).catch_unwind().await {
                 Ok(None | Some(Ok(_))) => continue,
                 Ok(Some(Err(error))) => error,
-                // Rules that were to go are granted until it is done.
+                // Always retry: revoked rules stay in effect until aggregation succeeds.
                 Err(_) => {
-                    tracing::error!(tenant = tenant.as_str(), "aggregating roles panicked, trying again later");
-                    panicked.insert(tenant, Instant::now() + RETRY_PANICKED);
+                    tracing::error!(tenant = tenant.as_str(), "ClusterRole aggregation panicked, retrying later");
+                    panicked.insert(tenant, Instant::now() + PANIC_RETRY_INTERVAL);
                     continue;
                 }
             };
-            tracing::warn!(tenant = tenant.as_str(), %error, "aggregated roles could not be brought up to date");
-            server.aggregation().mark(&tenant);
+            tracing::warn!(tenant = tenant.as_str(), %error, "failed to aggregate ClusterRoles, retrying");
+            server.aggregation().enqueue(&tenant);
             tokio::select! {
                 biased;
                 () = stopping.cancelled() => return,
-                () = sleep(RETRY) => {}
+                () = sleep(RETRY_INTERVAL) => {}
             }
         }
     }
 }
 
-/// Brings the rules of all aggregated roles of a tenant up to date; how many had to be changed. A role
-/// that somebody changes meanwhile is left to the next pass, which that change makes necessary anyway.
+/// Updates a tenant's aggregated roles and returns the number of updates. Conflicts are skipped, because the
+/// conflicting write triggers another reconcile.
 async fn reconcile_aggregates(store: &Arc<dyn Store>, tenant: &Tenant, now: Timestamp) -> Result<usize, StoreError> {
     let mut changed = 0;
     for _ in 0..MAX_ROUNDS {

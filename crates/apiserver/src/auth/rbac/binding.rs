@@ -1,4 +1,4 @@
-//! Bindings as the index keeps them: who, and which role.
+//! The indexed form of RoleBindings and ClusterRoleBindings.
 
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json::Value;
@@ -9,15 +9,14 @@ use crate::auth::user::service_account_user;
 /// The role that a binding refers to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RoleRef {
-    /// Whether it is a `ClusterRole`; else a `Role` of the binding's namespace.
+    /// True for a ClusterRole, false for a Role in the binding's namespace.
     pub(crate) cluster: bool,
-    /// Its name.
     pub(crate) name: String,
 }
 
 impl RoleRef {
-    /// Reads `roleRef` of a binding; `None` where it refers to something else than a role.
-    pub(crate) fn of(binding: &Value) -> Option<Self> {
+    /// Parses a binding's `roleRef`. Returns `None` unless it refers to a Role or ClusterRole.
+    pub(crate) fn parse(binding: &Value) -> Option<Self> {
         let reference = binding.get("roleRef")?;
         let cluster = match reference.get("kind")?.as_str()? {
             "ClusterRole" => true,
@@ -32,7 +31,7 @@ impl RoleRef {
     }
 }
 
-/// Somebody whom a binding gives a role to.
+/// A subject of a binding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
     User(String),
@@ -41,14 +40,14 @@ pub(crate) enum Subject {
 }
 
 impl Subject {
-    /// Reads the subjects of a binding. `namespace` is the binding's, which accounts without one are in;
-    /// in a binding without one they are nobody.
-    pub(crate) fn all_of(binding: &Value, namespace: &str) -> Vec<Self> {
+    /// Parses a binding's subjects. A service account's namespace defaults to the binding's `namespace`. If both are
+    /// empty, the subject is dropped.
+    pub(crate) fn parse_all(binding: &Value, namespace: &str) -> Vec<Self> {
         let list = binding.get("subjects").and_then(Value::as_array).unwrap_or_default();
-        list.iter().filter_map(|subject| Subject::of(subject, namespace)).collect()
+        list.iter().filter_map(|subject| Subject::parse(subject, namespace)).collect()
     }
 
-    fn of(subject: &Value, binding_namespace: &str) -> Option<Self> {
+    fn parse(subject: &Value, binding_namespace: &str) -> Option<Self> {
         let text = |field: &str| subject.get(field).and_then(Value::as_str).unwrap_or_default();
         let name = text("name").to_owned();
         match text("kind") {
@@ -62,7 +61,7 @@ impl Subject {
         }
     }
 
-    pub(crate) fn is(&self, user: &UserInfo) -> bool {
+    pub(crate) fn matches(&self, user: &UserInfo) -> bool {
         match self {
             Subject::User(name) => *name == user.name,
             Subject::Group(name) => user.is_in(name),
@@ -70,16 +69,18 @@ impl Subject {
         }
     }
 
-    /// The key under which bindings of `namespace` to this subject are found.
+    /// Returns the index key for this subject's bindings in `namespace`.
     pub(super) fn key(&self, namespace: &str) -> String {
         match self {
             Subject::User(name) => user_key(namespace, name),
             Subject::Group(name) => group_key(namespace, name),
-            Subject::ServiceAccount { namespace: home, name } => user_key(namespace, &service_account_user(home, name)),
+            Subject::ServiceAccount { namespace: account_namespace, name } => {
+                user_key(namespace, &service_account_user(account_namespace, name))
+            }
         }
     }
 
-    /// `User "x"`, `ServiceAccount "name/namespace"`.
+    /// Formats the subject as `User "x"` or `ServiceAccount "name/namespace"`.
     pub(crate) fn describe(&self) -> String {
         match self {
             Subject::User(name) => format!("User {}", go_quote(name)),
@@ -91,7 +92,7 @@ impl Subject {
     }
 }
 
-// Namespaces hold no NUL, so keys of different namespaces never meet, whatever a user is called.
+// A namespace cannot contain NUL, so no user name can make keys of different namespaces collide.
 pub(super) fn user_key(namespace: &str, name: &str) -> String {
     format!("u{namespace}\0{name}")
 }
@@ -100,7 +101,7 @@ pub(super) fn group_key(namespace: &str, name: &str) -> String {
     format!("g{namespace}\0{name}")
 }
 
-/// One binding.
+/// A RoleBinding or ClusterRoleBinding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Binding {
     pub(crate) role: Option<RoleRef>,
@@ -108,18 +109,18 @@ pub(crate) struct Binding {
 }
 
 impl Binding {
-    pub(crate) fn of(object: &Value, namespace: &str) -> Self {
-        Binding { role: RoleRef::of(object), subjects: Subject::all_of(object, namespace) }
+    pub(crate) fn parse(object: &Value, namespace: &str) -> Self {
+        Binding { role: RoleRef::parse(object), subjects: Subject::parse_all(object, namespace) }
     }
 
-    /// `RoleBinding "name/namespace" of Role "x" to User "y"`, as reasons of decisions name it.
+    /// Formats the binding for a decision's reason: `RoleBinding "name/namespace" of Role "x" to User "y"`.
     pub(crate) fn describe(&self, namespace: &str, name: &str, role: &RoleRef, subject: &Subject) -> String {
-        let (kind, shown) = if namespace.is_empty() {
+        let (kind, full_name) = if namespace.is_empty() {
             ("ClusterRoleBinding", name.to_owned())
         } else {
             ("RoleBinding", format!("{name}/{namespace}"))
         };
-        let (shown, role_name) = (go_quote(&shown), go_quote(&role.name));
-        format!("{kind} {shown} of {} {role_name} to {}", role.kind(), subject.describe())
+        let (full_name, role_name) = (go_quote(&full_name), go_quote(&role.name));
+        format!("{kind} {full_name} of {} {role_name} to {}", role.kind(), subject.describe())
     }
 }

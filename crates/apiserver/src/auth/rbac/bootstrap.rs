@@ -1,5 +1,4 @@
-//! The roles and bindings that every key space begins with. The facts stand in `bootstrap.txt`; here they
-//! become objects.
+//! Builds every tenant's default roles and bindings from the table in `bootstrap.txt`.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
@@ -13,8 +12,8 @@ use super::aggregate::{aggregated_rules, managed_fields};
 
 const TABLE: &str = include_str!("bootstrap.txt");
 
-/// Roles, bindings and what they aggregate to, as entries of a template. The same `created` gives the same
-/// entries, UIDs included.
+/// Returns the default roles and bindings as template entries, with aggregation applied. The result, including UIDs,
+/// depends only on `created`.
 pub fn bootstrap_policy(created: Timestamp) -> Vec<TemplateEntry> {
     let mut objects: Vec<Object> = Vec::new();
     for line in TABLE.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
@@ -176,7 +175,7 @@ fn subject(word: &str) -> Value {
     }
 }
 
-/// Fills in the rules of aggregates. Those that are parts of others come first: view, edit, admin.
+/// Fills in the rules of aggregated roles in dependency order: view, edit, admin.
 fn aggregate(objects: &mut [Object]) {
     for name in ["view", "edit", "admin"] {
         let roles: Vec<Value> = objects.iter().filter(|object| object.plural == "clusterroles").map(as_value).collect();
@@ -198,8 +197,7 @@ fn as_value(object: &Object) -> Value {
     Value::Object(content)
 }
 
-/// A UID that follows from the name alone (RFC 9562, version 8), so that the template is the same in every
-/// process.
+/// Derives a UID (RFC 9562, version 8) from the name, so the template is identical in every process.
 fn stable_uid(plural: &str, namespace: &str, name: &str) -> String {
     let mut bytes = token_digest(format!("{RBAC_GROUP}/{plural}/{namespace}/{name}").as_bytes());
     bytes[6] = (bytes[6] & 0x0f) | 0x80;

@@ -1,5 +1,4 @@
-//! Nobody gives away rights that he does not have: checks on writes of roles and bindings
-//! (`k8s.io/kubernetes/pkg/registry/rbac`).
+//! Privilege escalation checks for roles and bindings (`k8s.io/kubernetes/pkg/registry/rbac`).
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
@@ -7,14 +6,14 @@ use allotment_machinery::rbac::{self, PolicyRule, ResourceRequest};
 
 use super::RBAC_GROUP;
 use super::binding::RoleRef;
-use super::policy::{Policy, in_one};
+use super::policy::{Policy, format_aggregate};
 use crate::auth::user::GROUP_MASTERS;
-use crate::auth::{Action, Decision, What, decide};
+use crate::auth::{Action, ActionTarget, Decision, decide};
 use crate::server::Context;
-use crate::status::{About, ApiError};
+use crate::status::{ApiError, ErrorSubject};
 
-/// Whether the user may write `object` as far as the rights go that it would give away; `old` is the
-/// object before an update. Objects of other kinds pass.
+/// Rejects a role or binding that grants permissions the user does not hold. `old` is the existing object on update.
+/// Other kinds always pass.
 pub(crate) async fn check_escalation(
     cx: &Context,
     group: &str,
@@ -34,82 +33,85 @@ pub(crate) async fn check_escalation(
 
 async fn check_role(cx: &Context, resource: &str, object: &Map, old: Option<&Map>) -> Result<(), ApiError> {
     let name = cx.info.name.as_str();
-    if may(cx, "escalate", resource, name).await || old.is_some_and(|old| differs_only_in_ownership(object, old)) {
+    if is_authorized(cx, "escalate", resource, name).await || old.is_some_and(|old| changes_only_gc_fields(object, old))
+    {
         return Ok(());
     }
-    let wanted = PolicyRule::list_from_json(object.get("rules"));
-    let refused = |why: &str| ApiError::forbidden(about(resource, object), why);
-    confirm(cx, &wanted).await?.map_err(|why| refused(&why))?;
-    // A role that aggregates may come to hold anything.
-    if aggregates(object) || old.is_some_and(aggregates) {
-        let everything = confirm(cx, &full_authority()).await?;
-        everything.map_err(|_| refused("must have cluster-admin privileges to use the aggregationRule"))?;
+    let requested = PolicyRule::list_from_json(object.get("rules"));
+    let forbidden = |message: &str| ApiError::forbidden(subject(resource, object), message);
+    confirm_no_escalation(cx, &requested).await?.map_err(|message| forbidden(&message))?;
+    // An aggregated role can acquire any permission.
+    if has_aggregation_rule(object) || old.is_some_and(has_aggregation_rule) {
+        let everything = confirm_no_escalation(cx, &full_authority()).await?;
+        everything.map_err(|_| forbidden("must have cluster-admin privileges to use the aggregationRule"))?;
     }
     Ok(())
 }
 
 async fn check_binding(cx: &Context, resource: &str, object: &Map, old: Option<&Map>) -> Result<(), ApiError> {
-    if old.is_some_and(|old| differs_only_in_ownership(object, old)) {
+    if old.is_some_and(|old| changes_only_gc_fields(object, old)) {
         return Ok(());
     }
-    // Validation refuses what refers to no role.
-    let Some(role) = RoleRef::of(&Value::Object(object.clone())) else { return Ok(()) };
+    // Validation rejects an invalid roleRef.
+    let Some(role) = RoleRef::parse(&Value::Object(object.clone())) else { return Ok(()) };
     let role_resource = if role.cluster { "clusterroles" } else { "roles" };
-    if may(cx, "bind", role_resource, &role.name).await {
+    if is_authorized(cx, "bind", role_resource, &role.name).await {
         return Ok(());
     }
     let namespace = cx.info.namespace.as_str();
-    let given = ask(cx, |policy| policy.role_rules(&role, namespace).ok()).await?;
-    let Some(given) = given else {
-        // As kube-apiserver words it: with the resource of the request.
-        return Err(ApiError::not_found(About { group: RBAC_GROUP, resource, name: &role.name }));
+    let granted = with_policy(cx, |policy| policy.role_rules(&role, namespace).ok()).await?;
+    let Some(granted) = granted else {
+        // kube-apiserver names the request's resource here, not the role's.
+        return Err(ApiError::not_found(ErrorSubject { group: RBAC_GROUP, resource, name: &role.name }));
     };
-    confirm(cx, &given).await?.map_err(|why| ApiError::forbidden(about(resource, object), &why))
+    confirm_no_escalation(cx, &granted)
+        .await?
+        .map_err(|message| ApiError::forbidden(subject(resource, object), &message))
 }
 
-fn about<'a>(resource: &'a str, object: &'a Map) -> About<'a> {
-    About { group: RBAC_GROUP, resource, name: metadata_str(object, "name").unwrap_or_default() }
+fn subject<'a>(resource: &'a str, object: &'a Map) -> ErrorSubject<'a> {
+    ErrorSubject { group: RBAC_GROUP, resource, name: metadata_str(object, "name").unwrap_or_default() }
 }
 
-async fn may(cx: &Context, verb: &str, resource: &str, name: &str) -> bool {
+async fn is_authorized(cx: &Context, verb: &str, resource: &str, name: &str) -> bool {
     let resource = ResourceRequest { verb, api_group: RBAC_GROUP, resource, subresource: "", name };
-    let action = Action { namespace: &cx.info.namespace, what: What::Resource(resource) };
+    let action = Action { namespace: &cx.info.namespace, target: ActionTarget::Resource(resource) };
     matches!(decide(&cx.server, &cx.tenant, &cx.user, &action).await, Decision::Allow { .. })
 }
 
-async fn ask<T>(cx: &Context, question: impl FnOnce(&Policy) -> T + Send) -> Result<T, ApiError> {
-    let answer = cx.tenant.access.rbac.ask(cx.server.store(), &cx.tenant.tenant, question).await;
-    answer.map_err(|error| ApiError::internal(error.to_string()))
+async fn with_policy<T>(cx: &Context, query: impl FnOnce(&Policy) -> T + Send) -> Result<T, ApiError> {
+    let result = cx.tenant.access.rbac.with_policy(cx.server.store(), &cx.tenant.tenant, query).await;
+    result.map_err(|error| ApiError::internal(error.to_string()))
 }
 
-/// Whether the user's own rules cover `wanted`; if not, what is missing.
-async fn confirm(cx: &Context, wanted: &[PolicyRule]) -> Result<Result<(), String>, ApiError> {
-    let (own, errors) = ask(cx, |policy| policy.rules_for(&cx.user, &cx.info.namespace)).await?;
-    let missing = rbac::uncovered(&own, wanted);
+/// Checks that the user's rules cover `requested`. The inner error lists the missing permissions.
+async fn confirm_no_escalation(cx: &Context, requested: &[PolicyRule]) -> Result<Result<(), String>, ApiError> {
+    let (own, errors) = with_policy(cx, |policy| policy.rules_for(&cx.user, &cx.info.namespace)).await?;
+    let missing = rbac::uncovered(&own, requested);
     if missing.is_empty() {
         return Ok(Ok(()));
     }
-    let mut why = rbac::escalation_message(&cx.user.name, &cx.user.groups, &missing);
+    let mut message = rbac::escalation_message(&cx.user.name, &cx.user.groups, &missing);
     if !errors.is_empty() {
-        why.push_str(&format!("; resolution errors: [{}]", in_one(&errors)));
+        message.push_str(&format!("; resolution errors: [{}]", format_aggregate(&errors)));
     }
-    Ok(Err(why))
+    Ok(Err(message))
 }
 
-/// What cluster-admin may.
+/// Returns the rules of cluster-admin.
 fn full_authority() -> [PolicyRule; 2] {
     let all = || vec![rbac::ALL.to_owned()];
     let resources = PolicyRule { verbs: all(), api_groups: all(), resources: all(), ..PolicyRule::default() };
     [resources, PolicyRule { verbs: all(), non_resource_urls: all(), ..PolicyRule::default() }]
 }
 
-fn aggregates(role: &Map) -> bool {
+fn has_aggregation_rule(role: &Map) -> bool {
     let selectors = role.get("aggregationRule").and_then(|rule| rule.get("clusterRoleSelectors"));
     selectors.and_then(Value::as_array).is_some_and(|selectors| !selectors.is_empty())
 }
 
-/// Whether only those fields change that the garbage collector writes; it gives nobody rights.
-fn differs_only_in_ownership(object: &Map, old: &Map) -> bool {
+/// Returns whether only fields that the garbage collector writes have changed. Such an update grants nothing.
+fn changes_only_gc_fields(object: &Map, old: &Map) -> bool {
     let stripped = |object: &Map| {
         let mut object = object.clone();
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {

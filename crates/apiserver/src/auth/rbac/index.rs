@@ -1,9 +1,7 @@
-//! A tenant's [`Policy`], kept current.
+//! A lazily loaded cache of a tenant's [`Policy`].
 //!
-//! # Flow
-//! Nothing is kept until somebody asks. Then roles and bindings are read once, and from then on followed,
-//! event by event. Writers are answered only after their event has been followed, so whoever changed a
-//! role sees the change in his next request.
+//! The first authorization check lists the roles and bindings. Watch events then keep them current. The server responds
+//! to a write only after its event has been applied, so a client's next request sees its RBAC change.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -15,7 +13,7 @@ use super::RBAC_GROUP;
 use super::binding::Binding;
 use super::policy::Policy;
 
-/// The collections that decide about access.
+/// The indexed RBAC resources.
 const COLLECTIONS: [&str; 4] = ["roles", "clusterroles", "rolebindings", "clusterrolebindings"];
 
 fn collection(resource: &Resource) -> Option<usize> {
@@ -25,10 +23,10 @@ fn collection(resource: &Resource) -> Option<usize> {
 
 #[derive(Debug, Default)]
 enum State {
-    /// Nobody has asked yet.
+    /// Not loaded yet.
     #[default]
     Idle,
-    /// Being read; what changes meanwhile is put on top afterwards.
+    /// The list is in progress. Buffered changes are applied when it completes.
     Loading(Vec<Change>),
     Loaded(Box<Policy>),
 }
@@ -41,7 +39,7 @@ struct Change {
     deleted: bool,
 }
 
-/// Roles and bindings of one tenant, current.
+/// The current roles and bindings of one tenant.
 #[derive(Debug, Default)]
 pub(crate) struct RbacIndex {
     state: RwLock<State>,
@@ -50,24 +48,24 @@ pub(crate) struct RbacIndex {
 }
 
 impl RbacIndex {
-    /// Answers a question from what is current, reading it first if this is the first question.
-    pub(crate) async fn ask<T>(
+    /// Runs `query` on the current policy, loading it first if necessary.
+    pub(crate) async fn with_policy<T>(
         &self,
         store: &Arc<dyn Store>,
         tenant: &Tenant,
-        question: impl FnOnce(&Policy) -> T + Send,
+        query: impl FnOnce(&Policy) -> T + Send,
     ) -> Result<T, StoreError> {
         if !self.is_loaded() {
             self.load(store, tenant).await?;
         }
         match &*self.state.read().unwrap_or_else(PoisonError::into_inner) {
-            State::Loaded(policy) => Ok(question(policy)),
-            // Once loaded it stays so; without rules nothing is allowed.
-            State::Idle | State::Loading(_) => Ok(question(&Policy::default())),
+            State::Loaded(policy) => Ok(query(policy)),
+            // The index was reset after the load. An empty policy denies everything.
+            State::Idle | State::Loading(_) => Ok(query(&Policy::default())),
         }
     }
 
-    /// Follows an event of the tenant. They come in order.
+    /// Applies one of the tenant's events. Events must arrive in order.
     pub(crate) fn apply(&self, event: &Event) {
         let Some(collection) = collection(&event.entry.resource) else { return };
         let change = || Change {
@@ -79,7 +77,7 @@ impl RbacIndex {
         match &mut *self.state.write().unwrap_or_else(PoisonError::into_inner) {
             State::Idle => {}
             State::Loading(changes) => changes.push(change()),
-            State::Loaded(policy) => observe(policy, change()),
+            State::Loaded(policy) => apply_change(policy, change()),
         }
     }
 
@@ -87,26 +85,26 @@ impl RbacIndex {
         matches!(&*self.state.read().unwrap_or_else(PoisonError::into_inner), State::Loaded(_))
     }
 
-    /// Forgets everything, since events were missed; the next question reads it again.
+    /// Drops the policy after missed events. The next query reloads it.
     pub(crate) fn reset(&self) {
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = State::Idle;
     }
 
-    /// Whether everything has been read (again) since this was last asked.
+    /// Returns whether the policy has been loaded since the previous call.
     pub(crate) fn take_fresh(&self) -> bool {
         self.fresh.swap(false, Ordering::Relaxed)
     }
 
     async fn load(&self, store: &Arc<dyn Store>, tenant: &Tenant) -> Result<(), StoreError> {
-        let _one_at_a_time = self.loading.lock().await;
+        let _guard = self.loading.lock().await;
         while !self.is_loaded() {
             *self.state.write().unwrap_or_else(PoisonError::into_inner) = State::Loading(Vec::new());
             let mut policy = read(store, tenant).await?;
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            // What was read while events were missed may lack them, and is read again.
+            // A reset during the list means that the result may be stale, so list again.
             let State::Loading(changes) = &mut *state else { continue };
             for change in std::mem::take(changes) {
-                observe(&mut policy, change);
+                apply_change(&mut policy, change);
             }
             *state = State::Loaded(policy);
             self.fresh.store(true, Ordering::Relaxed);
@@ -128,9 +126,8 @@ async fn read(store: &Arc<dyn Store>, tenant: &Tenant) -> Result<Box<Policy>, St
     Ok(policy)
 }
 
-/// An event that the collection was read after tells nothing new, and must not bring back what has been
-/// deleted since.
-fn observe(policy: &mut Policy, change: Change) {
+/// Applies a change unless the list already included it. Replaying an older event could restore a deleted object.
+fn apply_change(policy: &mut Policy, change: Change) {
     if change.revision > policy.read_at[change.collection] {
         put(policy, change.collection, change.entry, change.deleted);
     }
@@ -144,7 +141,7 @@ fn put(policy: &mut Policy, collection: usize, entry: Arc<Entry>, deleted: bool)
         (true, true) => policy.remove_role(&name),
         (false, false) => {
             let object = json::parse(&entry.body()).unwrap_or_default();
-            let binding = Binding::of(&object, &name.0);
+            let binding = Binding::parse(&object, &name.0);
             policy.put_binding(name, binding);
         }
         (false, true) => policy.remove_binding(&name),

@@ -1,5 +1,4 @@
-//! Role-based access control: what a tenant's roles and bindings allow (`rbac.authorization.k8s.io`). What
-//! a single rule means is left to [`allotment_machinery::rbac`].
+//! Role-based access control (`rbac.authorization.k8s.io`). Rule matching is in [`allotment_machinery::rbac`].
 
 mod aggregate;
 mod binding;
@@ -12,7 +11,7 @@ pub(crate) use aggregate::{Aggregation, run_aggregation};
 pub use bootstrap::bootstrap_policy;
 pub(crate) use escalation::check_escalation;
 pub(super) use index::RbacIndex;
-pub(super) use policy::in_one;
+pub(super) use policy::format_aggregate;
 
 /// API group of roles and bindings.
 pub(crate) const RBAC_GROUP: &str = "rbac.authorization.k8s.io";

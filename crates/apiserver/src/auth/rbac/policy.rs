@@ -1,4 +1,4 @@
-//! The roles and bindings of one tenant at one moment, found by whom they are for.
+//! A snapshot of one tenant's roles and bindings, indexed by subject.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -13,8 +13,8 @@ use crate::auth::{Action, Decision, UserInfo};
 /// Namespace (empty for cluster-scoped objects) and name.
 pub(super) type Name = (Arc<str>, Arc<str>);
 
-/// Roles and bindings, indexed. A tenant that nobody asks costs nothing, since rules are read off their
-/// objects, which the store has anyhow, only when a decision needs them.
+/// Indexed roles and bindings. Roles share the store's entries, and their rules are parsed on first use, so idle
+/// tenants cost no extra memory.
 #[derive(Debug, Default)]
 pub(crate) struct Policy {
     roles: BTreeMap<Name, Role>,
@@ -61,7 +61,7 @@ impl Policy {
         }
     }
 
-    /// Whether some rule lets `user` do it.
+    /// Decides whether any rule allows `user` to perform `action`.
     pub(crate) fn decide(&self, user: &UserInfo, action: &Action<'_>) -> Decision {
         let mut errors = Vec::new();
         for source in self.sources(user, action.namespace) {
@@ -73,12 +73,11 @@ impl Policy {
                 Err(error) => errors.push(error),
             }
         }
-        let reason = if errors.is_empty() { String::new() } else { format!("RBAC: {}", in_one(&errors)) };
+        let reason = if errors.is_empty() { String::new() } else { format!("RBAC: {}", format_aggregate(&errors)) };
         Decision::NoOpinion { reason }
     }
 
-    /// Every rule that applies to `user` in `namespace` (or, if it is empty, everywhere), and what could
-    /// not be found out.
+    /// Returns the rules that apply to `user` in `namespace` (cluster-wide if empty), and any resolution errors.
     pub(crate) fn rules_for(&self, user: &UserInfo, namespace: &str) -> (Vec<PolicyRule>, Vec<String>) {
         let (mut rules, mut errors) = (Vec::new(), Vec::new());
         for source in self.sources(user, namespace) {
@@ -90,19 +89,19 @@ impl Policy {
         (rules, errors)
     }
 
-    /// The rules of the role that a binding in `namespace` refers to; an error says that it is missing.
+    /// Returns the rules of the role that a binding in `namespace` refers to. Fails if the role does not exist.
     pub(crate) fn role_rules(&self, role: &RoleRef, namespace: &str) -> Result<Arc<[PolicyRule]>, String> {
-        let home = if role.cluster { "" } else { namespace };
-        let found = self.roles.get(&(Arc::from(home), Arc::from(role.name.as_str())));
+        let role_namespace = if role.cluster { "" } else { namespace };
+        let found = self.roles.get(&(Arc::from(role_namespace), Arc::from(role.name.as_str())));
         let found = found.ok_or_else(|| {
             let kind = if role.cluster { "clusterrole" } else { "role" };
             format!("{kind}.{} {} not found", super::RBAC_GROUP, allotment_machinery::gotext::go_quote(&role.name))
         })?;
-        Ok(Arc::clone(found.rules.get_or_init(|| rules_of_entry(&found.entry))))
+        Ok(Arc::clone(found.rules.get_or_init(|| parse_rules(&found.entry))))
     }
 
-    /// The bindings that give `user` something in `namespace`: those of the whole cluster first, each in
-    /// order of their names.
+    /// Returns the bindings that apply to `user` in `namespace`: ClusterRoleBindings, then RoleBindings, each sorted by
+    /// name.
     fn sources<'a>(&'a self, user: &'a UserInfo, namespace: &'a str) -> impl Iterator<Item = Source<'a>> {
         let scopes = if namespace.is_empty() { vec![""] } else { vec!["", namespace] };
         scopes.into_iter().flat_map(move |scope| {
@@ -117,7 +116,7 @@ impl Policy {
     }
 }
 
-/// A binding that applies to somebody.
+/// A binding that applies to a user.
 struct Source<'a> {
     namespace: &'a str,
     name: &'a str,
@@ -128,19 +127,18 @@ struct Source<'a> {
 
 impl Source<'_> {
     fn description(&self) -> String {
-        let subject = self.binding.subjects.iter().find(|subject| subject.is(self.user));
+        let subject = self.binding.subjects.iter().find(|subject| subject.matches(self.user));
         subject.map(|subject| self.binding.describe(self.namespace, self.name, &self.role, subject)).unwrap_or_default()
     }
 }
 
-fn rules_of_entry(entry: &Entry) -> Arc<[PolicyRule]> {
+fn parse_rules(entry: &Entry) -> Arc<[PolicyRule]> {
     let role = json::parse(&entry.body()).unwrap_or_default();
     PolicyRule::list_from_json(role.get("rules")).into()
 }
 
-/// Several errors in one line, as Kubernetes' aggregates print them: each once, in brackets if there are
-/// several.
-pub(crate) fn in_one(errors: &[String]) -> String {
+/// Formats errors like a Kubernetes aggregate error: deduplicated, and in brackets if there are several.
+pub(crate) fn format_aggregate(errors: &[String]) -> String {
     let mut seen = BTreeSet::new();
     let distinct: Vec<&str> = errors.iter().map(String::as_str).filter(|error| seen.insert(*error)).collect();
     match distinct[..] {

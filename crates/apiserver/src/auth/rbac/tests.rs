@@ -1,4 +1,4 @@
-//! What roles and bindings allow, by tables and against an evaluation that knows no index.
+//! Table tests for RBAC decisions, and a property test against an unindexed model.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use super::aggregate::aggregated_rules;
 use super::binding::{Binding, Subject};
 use super::policy::Policy;
 use super::{RBAC_GROUP, bootstrap_policy};
-use crate::auth::{Action, Decision, UserInfo, What};
+use crate::auth::{Action, ActionTarget, Decision, UserInfo};
 
 fn entry(plural: &str, object: &Value) -> Arc<Entry> {
     let text = |field: &str| object.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
     let (resource, tenant) = (Resource::new(plural, RBAC_GROUP), Tenant::platform());
     let key = Key { tenant, resource, namespace: text("namespace").into(), name: text("name").into() };
-    // Right behind the brace; these objects have no UID.
+    // These objects have no UID, so the resourceVersion is spliced in after the opening brace.
     Arc::new(Entry::of(key, Revision(1), Encoded { bytes: object.to_vec(), splice: 1 }))
 }
 
@@ -27,7 +27,7 @@ fn add(policy: &mut Policy, plural: &str, object: &Value) {
     let entry = entry(plural, object);
     let name = (Arc::clone(&entry.namespace), Arc::clone(&entry.name));
     if plural.ends_with("bindings") {
-        policy.put_binding(name.clone(), Binding::of(object, &name.0));
+        policy.put_binding(name.clone(), Binding::parse(object, &name.0));
     } else {
         policy.put_role(name, entry);
     }
@@ -53,29 +53,32 @@ fn user(name: &str, groups: &[&str]) -> UserInfo {
     }
 }
 
-/// `verb group/resource/subresource name @namespace`, or `verb /path`.
+/// Parses `verb group/resource/subresource name @namespace` or `verb /path`.
 fn action(text: &str) -> Action<'_> {
     let mut words = text.split(' ');
     let verb = words.next().expect("a verb");
-    let what = words.next().expect("a resource or path");
-    if what.starts_with('/') {
-        return Action { namespace: "", what: What::Path { verb, path: what } };
+    let target = words.next().expect("a resource or path");
+    if target.starts_with('/') {
+        return Action { namespace: "", target: ActionTarget::Path { verb, path: target } };
     }
-    let mut parts = what.split('/');
+    let mut parts = target.split('/');
     let api_group = parts.next().filter(|group| *group != "core").unwrap_or_default();
     let resource = parts.next().expect("a resource");
     let subresource = parts.next().unwrap_or_default();
     let rest: Vec<&str> = words.collect();
     let name = rest.iter().find(|word| !word.starts_with('@')).copied().unwrap_or_default();
     let namespace = rest.iter().find_map(|word| word.strip_prefix('@')).unwrap_or_default();
-    Action { namespace, what: What::Resource(ResourceRequest { verb, api_group, resource, subresource, name }) }
+    Action {
+        namespace,
+        target: ActionTarget::Resource(ResourceRequest { verb, api_group, resource, subresource, name }),
+    }
 }
 
-fn allowed(policy: &Policy, who: &UserInfo, what: &str) -> bool {
-    matches!(policy.decide(who, &action(what)), Decision::Allow { .. })
+fn allowed(policy: &Policy, requester: &UserInfo, request: &str) -> bool {
+    matches!(policy.decide(requester, &action(request)), Decision::Allow { .. })
 }
 
-fn bob_may(rules: Value) -> Policy {
+fn policy_for_bob(rules: Value) -> Policy {
     let mut policy = Policy::default();
     add(&mut policy, "roles", &role("ns", "r", rules));
     add(&mut policy, "rolebindings", &binding("ns", "b", "Role", "r", json!([{"kind": "User", "name": "bob"}])));
@@ -83,15 +86,15 @@ fn bob_may(rules: Value) -> Policy {
 }
 
 #[test]
-fn a_role_allows_what_it_says_in_its_namespace() {
-    let policy = bob_may(json!([
+fn role_applies_only_in_its_namespace() {
+    let policy = policy_for_bob(json!([
         {"verbs": ["get"], "apiGroups": [""], "resources": ["pods/log", "configmaps"]},
         {"verbs": ["update"], "apiGroups": ["apps"], "resources": ["*/scale"]},
         {"verbs": ["delete"], "apiGroups": [""], "resources": ["secrets"], "resourceNames": ["mine"]},
         {"verbs": ["*"], "apiGroups": ["example.com"], "resources": ["*"]}
     ]));
     let bob = user("bob", &[]);
-    for (what, expect) in [
+    for (request, expect) in [
         ("get core/configmaps a @ns", true),
         ("get core/configmaps a @other", false),
         ("get core/configmaps a", false),
@@ -111,20 +114,20 @@ fn a_role_allows_what_it_says_in_its_namespace() {
         ("patch example.org/things a @ns", false),
         ("get /version", false),
     ] {
-        assert_eq!(allowed(&policy, &bob, what), expect, "{what}");
+        assert_eq!(allowed(&policy, &bob, request), expect, "{request}");
     }
-    assert!(!allowed(&policy, &user("eve", &["bob"]), "get core/configmaps a @ns"), "a group is no user");
+    assert!(!allowed(&policy, &user("eve", &["bob"]), "get core/configmaps a @ns"), "a group is not a user");
 }
 
 #[test]
-fn paths_are_allowed_by_cluster_roles_bound_to_the_cluster() {
+fn non_resource_urls_require_a_cluster_role_binding() {
     let mut policy = Policy::default();
     let rules = json!([{"verbs": ["get"], "nonResourceURLs": ["/healthz", "/apis/*"]}]);
     add(&mut policy, "clusterroles", &role("", "paths", rules));
     let everyone = json!([{"kind": "Group", "name": "g"}]);
     add(&mut policy, "clusterrolebindings", &binding("", "b", "ClusterRole", "paths", everyone.clone()));
     let member = user("x", &["g"]);
-    for (what, expect) in [
+    for (request, expect) in [
         ("get /healthz", true),
         ("get /healthz/etcd", false),
         ("get /apis/", true),
@@ -132,16 +135,16 @@ fn paths_are_allowed_by_cluster_roles_bound_to_the_cluster() {
         ("get /apis", false),
         ("post /healthz", false),
     ] {
-        assert_eq!(allowed(&policy, &member, what), expect, "{what}");
+        assert_eq!(allowed(&policy, &member, request), expect, "{request}");
     }
     let mut local = Policy::default();
     add(&mut local, "clusterroles", &role("", "paths", json!([{"verbs": ["get"], "nonResourceURLs": ["*"]}])));
     add(&mut local, "rolebindings", &binding("ns", "b", "ClusterRole", "paths", everyone));
-    assert!(!allowed(&local, &member, "get /healthz"), "a RoleBinding gives no right to paths");
+    assert!(!allowed(&local, &member, "get /healthz"), "a RoleBinding must not grant non-resource URLs");
 }
 
 #[test]
-fn service_accounts_are_bound_by_name_and_by_their_groups() {
+fn binds_service_accounts_by_name_and_group() {
     let mut policy = Policy::default();
     let rules = json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["pods"]}]);
     add(&mut policy, "clusterroles", &role("", "r", rules));
@@ -153,7 +156,7 @@ fn service_accounts_are_bound_by_name_and_by_their_groups() {
     let all = json!([{"kind": "Group", "name": "system:serviceaccounts:home"}]);
     add(&mut policy, "rolebindings", &binding("shared", "group", "ClusterRole", "r", all));
     let account = |namespace| UserInfo::service_account(namespace, "s", "u");
-    for (who, what, expect) in [
+    for (requester, request, expect) in [
         (account("home"), "list core/pods @here", true),
         (account("there"), "list core/pods @here", false),
         (account("there"), "list core/pods @there", true),
@@ -163,12 +166,12 @@ fn service_accounts_are_bound_by_name_and_by_their_groups() {
         (account("home"), "list core/pods", false),
         (account(""), "list core/pods", false),
     ] {
-        assert_eq!(allowed(&policy, &who, what), expect, "{} {what}", who.name);
+        assert_eq!(allowed(&policy, &requester, request), expect, "{} {request}", requester.name);
     }
 }
 
 #[test]
-fn decisions_say_which_binding_allowed_and_which_role_is_missing() {
+fn reason_names_the_binding_or_missing_role() {
     let mut policy = Policy::default();
     let rules = json!([{"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}]);
     add(&mut policy, "clusterroles", &role("", "r", rules));
@@ -210,23 +213,23 @@ fn decisions_say_which_binding_allowed_and_which_role_is_missing() {
 }
 
 #[test]
-fn a_changed_binding_forgets_whom_it_was_for() {
-    let mut policy = bob_may(json!([{"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}]));
+fn updated_binding_drops_old_subjects() {
+    let mut policy = policy_for_bob(json!([{"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}]));
     let (bob, eve) = (user("bob", &[]), user("eve", &[]));
     assert!(allowed(&policy, &bob, "get core/pods a @ns"));
     add(&mut policy, "rolebindings", &binding("ns", "b", "Role", "r", json!([{"kind": "User", "name": "eve"}])));
     assert!(!allowed(&policy, &bob, "get core/pods a @ns"));
     assert!(allowed(&policy, &eve, "get core/pods a @ns"));
     add(&mut policy, "roles", &role("ns", "r", json!([])));
-    assert!(!allowed(&policy, &eve, "get core/pods a @ns"), "a changed role is read again");
+    assert!(!allowed(&policy, &eve, "get core/pods a @ns"), "an updated role must be parsed again");
 }
 
 fn bootstrapped() -> (Policy, Vec<(String, Value)>) {
     let mut policy = Policy::default();
     let mut objects = Vec::new();
-    for made in bootstrap_policy("2026-07-01T00:00:00Z".parse().expect("a time")) {
-        let object = parse(&made.body.bytes).expect("JSON");
-        let plural = made.resource.as_str().trim_end_matches(&format!(".{RBAC_GROUP}")).to_owned();
+    for entry in bootstrap_policy("2026-07-01T00:00:00Z".parse().expect("a time")) {
+        let object = parse(&entry.body.bytes).expect("JSON");
+        let plural = entry.resource.as_str().trim_end_matches(&format!(".{RBAC_GROUP}")).to_owned();
         add(&mut policy, &plural, &object);
         objects.push((plural, object));
     }
@@ -238,23 +241,24 @@ fn name_of(object: &Value) -> &str {
 }
 
 #[test]
-fn the_bootstrap_policy_has_what_clients_expect() {
+fn bootstrap_policy_grants_default_permissions() {
     let (policy, objects) = bootstrapped();
-    let count = |wanted: &str| objects.iter().filter(|(plural, _)| plural == wanted).count();
+    let count = |resource: &str| objects.iter().filter(|(plural, _)| plural == resource).count();
     let counts = ["clusterroles", "clusterrolebindings", "roles", "rolebindings"].map(count);
-    assert_eq!(counts, [69, 50, 7, 7], "as many as kube-apiserver 1.36 makes");
-    let (anyone, nobody) = (user("x", &["system:authenticated"]), user("x", &["system:unauthenticated"]));
-    for (who, what, expect) in [
+    assert_eq!(counts, [69, 50, 7, 7], "counts must match kube-apiserver 1.36");
+    let (authenticated, unauthenticated) =
+        (user("x", &["system:authenticated"]), user("x", &["system:unauthenticated"]));
+    for (requester, request, expect) in [
         (&user("x", &["system:masters"]), "delete core/nodes n", true),
-        (&anyone, "get /api", true),
-        (&anyone, "get /openapi/v3", true),
-        (&anyone, "get /metrics", false),
-        (&anyone, "create authorization.k8s.io/selfsubjectaccessreviews", true),
-        (&anyone, "create authentication.k8s.io/selfsubjectreviews", true),
-        (&anyone, "create authorization.k8s.io/subjectaccessreviews", false),
-        (&anyone, "list core/pods @default", false),
-        (&nobody, "get /version", true),
-        (&nobody, "get /apis", false),
+        (&authenticated, "get /api", true),
+        (&authenticated, "get /openapi/v3", true),
+        (&authenticated, "get /metrics", false),
+        (&authenticated, "create authorization.k8s.io/selfsubjectaccessreviews", true),
+        (&authenticated, "create authentication.k8s.io/selfsubjectreviews", true),
+        (&authenticated, "create authorization.k8s.io/subjectaccessreviews", false),
+        (&authenticated, "list core/pods @default", false),
+        (&unauthenticated, "get /version", true),
+        (&unauthenticated, "get /apis", false),
         (&UserInfo::service_account("a", "b", "c"), "get /openid/v1/jwks", true),
         (&user("system:kube-controller-manager", &[]), "list example.com/things", true),
         (
@@ -263,12 +267,12 @@ fn the_bootstrap_policy_has_what_clients_expect() {
             true,
         ),
     ] {
-        assert_eq!(allowed(&policy, who, what), expect, "{} {what}", who.name);
+        assert_eq!(allowed(&policy, requester, request), expect, "{} {request}", requester.name);
     }
 }
 
 #[test]
-fn the_bootstrap_policy_is_sound() {
+fn bootstrap_policy_is_valid_and_deterministic() {
     let (_, objects) = bootstrapped();
     let roles: Vec<&Value> =
         objects.iter().filter(|(plural, _)| plural.ends_with("roles")).map(|(_, role)| role).collect();
@@ -281,12 +285,12 @@ fn the_bootstrap_policy_is_sound() {
             assert!(words.clone().all(|word| !word.contains([' ', ',', '='])), "{}: {rule}", name_of(role));
         }
     }
-    for (plural, bound) in objects.iter().filter(|(plural, _)| plural.ends_with("bindings")) {
-        let wanted = bound.at(&["roleRef", "name"]).and_then(Value::as_str).expect("a role");
-        let namespace = bound.at(&["metadata", "namespace"]);
+    for (plural, binding) in objects.iter().filter(|(plural, _)| plural.ends_with("bindings")) {
+        let role_name = binding.at(&["roleRef", "name"]).and_then(Value::as_str).expect("a role");
+        let namespace = binding.at(&["metadata", "namespace"]);
         let found =
-            roles.iter().any(|role| name_of(role) == wanted && role.at(&["metadata", "namespace"]) == namespace);
-        assert!(found, "{plural} {} refers to {wanted}, which is absent", name_of(bound));
+            roles.iter().any(|role| name_of(role) == role_name && role.at(&["metadata", "namespace"]) == namespace);
+        assert!(found, "{plural} {} refers to {role_name}, which is absent", name_of(binding));
     }
     let mut uids: Vec<&Value> = objects.iter().filter_map(|(_, object)| object.at(&["metadata", "uid"])).collect();
     uids.sort_by_key(|uid| uid.to_string());
@@ -307,19 +311,19 @@ fn admin_covers_edit_covers_view() {
     };
     let (admin, edit, view) = (rules("admin"), rules("edit"), rules("view"));
     assert!(!view.is_empty());
-    for (name, held, wanted) in [
+    for (name, held, required) in [
         ("edit has view", &edit, &view),
         ("admin has edit", &admin, &edit),
-        ("view is what aggregates to it", &view, &rules("system:aggregate-to-view")),
+        ("view has its aggregated rules", &view, &rules("system:aggregate-to-view")),
     ] {
-        assert_eq!(allotment_machinery::rbac::uncovered(held, wanted), [], "{name}");
+        assert_eq!(allotment_machinery::rbac::uncovered(held, required), [], "{name}");
     }
     assert_ne!(allotment_machinery::rbac::uncovered(&view, &edit), []);
     assert_ne!(allotment_machinery::rbac::uncovered(&edit, &admin), []);
 }
 
 #[test]
-fn aggregates_take_each_rule_once_in_order_of_the_roles() {
+fn aggregation_deduplicates_and_orders_rules() {
     let get = |resource: &str| json!({"verbs": ["get"], "apiGroups": [""], "resources": [resource]});
     let part = |name: &str, label: &str, rules: Value| json!({"metadata": {"name": name, "labels": {label: "true"}}, "rules": rules});
     let select = |label: &str| json!({"matchLabels": {label: "true"}});
@@ -339,46 +343,47 @@ fn aggregates_take_each_rule_once_in_order_of_the_roles() {
     assert_eq!(aggregated_rules(&roles[0], &roles), None);
 }
 
-/// Everything there is, for the evaluation without an index.
+/// A reference model that evaluates RBAC without an index.
 #[derive(Clone, Debug)]
-struct World {
+struct Model {
     roles: Vec<Value>,
     bindings: Vec<Value>,
 }
 
-impl World {
+impl Model {
     fn policy(&self) -> Policy {
         let mut policy = Policy::default();
         for role in &self.roles {
             add(&mut policy, if namespace_of(role).is_empty() { "clusterroles" } else { "roles" }, role);
         }
-        for bound in &self.bindings {
-            let plural = if namespace_of(bound).is_empty() { "clusterrolebindings" } else { "rolebindings" };
-            add(&mut policy, plural, bound);
+        for binding in &self.bindings {
+            let plural = if namespace_of(binding).is_empty() { "clusterrolebindings" } else { "rolebindings" };
+            add(&mut policy, plural, binding);
         }
         policy
     }
 
-    /// By looking at every binding and every rule.
-    fn allows(&self, who: &UserInfo, what: &Action<'_>) -> bool {
-        self.bindings.iter().any(|bound| {
-            let home = namespace_of(bound);
-            let in_scope = home.is_empty() || home == what.namespace;
-            let applies = Subject::all_of(bound, home).iter().any(|subject| match subject {
-                Subject::User(name) => *name == who.name,
-                Subject::Group(name) => who.groups.contains(name),
+    /// Scans every binding and rule.
+    fn allows(&self, requester: &UserInfo, action: &Action<'_>) -> bool {
+        self.bindings.iter().any(|binding| {
+            let binding_namespace = namespace_of(binding);
+            let in_scope = binding_namespace.is_empty() || binding_namespace == action.namespace;
+            let applies = Subject::parse_all(binding, binding_namespace).iter().any(|subject| match subject {
+                Subject::User(name) => *name == requester.name,
+                Subject::Group(name) => requester.groups.contains(name),
                 Subject::ServiceAccount { namespace, name } => {
-                    who.name == format!("system:serviceaccount:{namespace}:{name}")
+                    requester.name == format!("system:serviceaccount:{namespace}:{name}")
                 }
             });
-            let wanted = bound.at(&["roleRef", "name"]);
-            let role_home = if bound.at(&["roleRef", "kind"]) == Some(&"ClusterRole".into()) { "" } else { home };
+            let role_name = binding.at(&["roleRef", "name"]);
+            let role_namespace =
+                if binding.at(&["roleRef", "kind"]) == Some(&"ClusterRole".into()) { "" } else { binding_namespace };
             let role = self
                 .roles
                 .iter()
-                .find(|role| role.at(&["metadata", "name"]) == wanted && namespace_of(role) == role_home);
+                .find(|role| role.at(&["metadata", "name"]) == role_name && namespace_of(role) == role_namespace);
             let rules = PolicyRule::list_from_json(role.and_then(|role| role.get("rules")));
-            in_scope && applies && rules.iter().any(|rule| what.is_allowed_by(rule))
+            in_scope && applies && rules.iter().any(|rule| action.is_allowed_by(rule))
         })
     }
 }
@@ -391,11 +396,12 @@ fn pick(words: &'static [&'static str]) -> impl Strategy<Value = &'static str> {
     prop::sample::select(words)
 }
 
-fn some_rule() -> impl Strategy<Value = Value> {
+fn arb_rule() -> impl Strategy<Value = Value> {
     let list = |words| prop::collection::vec(pick(words), 1..3);
     let names = prop::collection::vec(pick(&["a", "b"]), 0..2);
-    let on = (list(&["get", "list", "*"]), list(&["", "apps", "*"]), list(&["pods", "pods/log", "*", "*/log"]), names);
-    let on = on.prop_map(|(verbs, groups, resources, names)| {
+    let resource_rules =
+        (list(&["get", "list", "*"]), list(&["", "apps", "*"]), list(&["pods", "pods/log", "*", "*/log"]), names);
+    let resource_rules = resource_rules.prop_map(|(verbs, groups, resources, names)| {
         let values = |words: Vec<&str>| words.into_iter().map(Value::from).collect::<Vec<_>>();
         json!({
             "verbs": (values(verbs)), "apiGroups": (values(groups)), "resources": (values(resources)),
@@ -403,16 +409,16 @@ fn some_rule() -> impl Strategy<Value = Value> {
         })
     });
     let paths = pick(&["/version", "/api*", "*"]).prop_map(|path| json!({"verbs": ["get"], "nonResourceURLs": [path]}));
-    prop_oneof![4 => on, 1 => paths]
+    prop_oneof![4 => resource_rules, 1 => paths]
 }
 
-fn some_role() -> impl Strategy<Value = Value> {
-    let rules = prop::collection::vec(some_rule(), 0..3);
+fn arb_role() -> impl Strategy<Value = Value> {
+    let rules = prop::collection::vec(arb_rule(), 0..3);
     (pick(&["", "n1", "n2"]), pick(&["r1", "r2"]), rules)
         .prop_map(|(namespace, name, rules)| role(namespace, name, Value::Array(rules)))
 }
 
-fn some_subject() -> impl Strategy<Value = Value> {
+fn arb_subject() -> impl Strategy<Value = Value> {
     prop_oneof![
         pick(&["u1", "u2"]).prop_map(|name| json!({"kind": "User", "name": name})),
         pick(&["g1", "g2"]).prop_map(|name| json!({"kind": "Group", "name": name})),
@@ -421,10 +427,10 @@ fn some_subject() -> impl Strategy<Value = Value> {
     ]
 }
 
-fn some_binding() -> impl Strategy<Value = Value> {
-    let subjects = prop::collection::vec(some_subject(), 0..3);
-    let place = (pick(&["", "n1", "n2"]), pick(&["b1", "b2", "b3"]));
-    (place, pick(&["Role", "ClusterRole"]), pick(&["r1", "r2", "r3"]), subjects).prop_map(
+fn arb_binding() -> impl Strategy<Value = Value> {
+    let subjects = prop::collection::vec(arb_subject(), 0..3);
+    let key = (pick(&["", "n1", "n2"]), pick(&["b1", "b2", "b3"]));
+    (key, pick(&["Role", "ClusterRole"]), pick(&["r1", "r2", "r3"]), subjects).prop_map(
         |((namespace, name), kind, role, subjects)| {
             let kind = if namespace.is_empty() { "ClusterRole" } else { kind };
             binding(namespace, name, kind, role, Value::Array(subjects))
@@ -432,11 +438,11 @@ fn some_binding() -> impl Strategy<Value = Value> {
     )
 }
 
-/// Of objects of one name the last counts, as when they are written one after another.
+/// Keeps the last object with each name, as sequential writes would.
 fn distinct(objects: Vec<Value>) -> Vec<Value> {
     let mut out: Vec<Value> = Vec::new();
     for object in objects {
-        out.retain(|have| (namespace_of(have), name_of(have)) != (namespace_of(&object), name_of(&object)));
+        out.retain(|existing| (namespace_of(existing), name_of(existing)) != (namespace_of(&object), name_of(&object)));
         out.push(object);
     }
     out
@@ -444,30 +450,30 @@ fn distinct(objects: Vec<Value>) -> Vec<Value> {
 
 proptest! {
     #[test]
-    fn the_index_decides_as_a_look_at_every_rule_does(
-        roles in prop::collection::vec(some_role(), 0..6),
-        bindings in prop::collection::vec(some_binding(), 0..8),
-        who in pick(&["u1", "u2", "system:serviceaccount:n1:s1", "system:serviceaccount:n2:s1"]),
+    fn index_matches_linear_scan(
+        roles in prop::collection::vec(arb_role(), 0..6),
+        bindings in prop::collection::vec(arb_binding(), 0..8),
+        requester in pick(&["u1", "u2", "system:serviceaccount:n1:s1", "system:serviceaccount:n2:s1"]),
         groups in prop::collection::vec(pick(&["g1", "g2", "u1"]), 0..3),
-        what in pick(&[
+        request in pick(&[
             "get core/pods a @n1", "get core/pods/log a @n1", "list apps/pods @n2", "get core/pods a", "list core/pods/log",
             "get /version", "get /apis", "delete apps/pods b @n1",
         ]),
     ) {
-        let whole = World { roles: distinct(roles.clone()), bindings: distinct(bindings.clone()) };
-        let who = user(who, &groups);
-        let what = action(what);
-        // Written one after another, replacing what was there, the index has to end where the whole does.
-        let written = World { roles, bindings };
-        for policy in [whole.policy(), written.policy()] {
-            let decided = matches!(policy.decide(&who, &what), Decision::Allow { .. });
-            prop_assert_eq!(decided, whole.allows(&who, &what));
+        let model = Model { roles: distinct(roles.clone()), bindings: distinct(bindings.clone()) };
+        let requester = user(requester, &groups);
+        let request = action(request);
+        // Overwriting objects one by one must give the same index as loading the final state.
+        let written = Model { roles, bindings };
+        for policy in [model.policy(), written.policy()] {
+            let decided = matches!(policy.decide(&requester, &request), Decision::Allow { .. });
+            prop_assert_eq!(decided, model.allows(&requester, &request));
         }
-        // Taken away again, nothing is left that allows anything.
+        // Removing all bindings must revoke everything.
         let mut emptied = written.policy();
-        for bound in &whole.bindings {
-            emptied.remove_binding(&(namespace_of(bound).into(), name_of(bound).into()));
+        for binding in &model.bindings {
+            emptied.remove_binding(&(namespace_of(binding).into(), name_of(binding).into()));
         }
-        prop_assert_eq!(emptied.decide(&who, &what), Decision::NoOpinion { reason: String::new() });
+        prop_assert_eq!(emptied.decide(&requester, &request), Decision::NoOpinion { reason: String::new() });
     }
 }

@@ -1,4 +1,4 @@
-//! May somebody do this: for anybody, for oneself, for anybody in one namespace.
+//! SubjectAccessReview, SelfSubjectAccessReview and LocalSubjectAccessReview.
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::rbac::ResourceRequest;
@@ -6,13 +6,13 @@ use allotment_machinery::selector::{FieldSelector, LabelSelector, Operator, Requ
 use async_trait::async_trait;
 
 use super::validation::{check_local, check_self, check_subject};
-use super::{AUTHORIZATION, answer, text, texts};
-use crate::auth::{Action, Decision, UserInfo, What, decide};
+use super::{AUTHORIZATION, review_response, strings, text};
+use crate::auth::{Action, ActionTarget, Decision, UserInfo, decide};
 use crate::registry::Connect;
 use crate::server::Context;
 use crate::status::ApiError;
 
-/// Whether somebody may do something.
+/// The handler that checks whether a given user may perform an action.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SubjectAccessReview;
 
@@ -20,12 +20,12 @@ pub struct SubjectAccessReview;
 impl Connect for SubjectAccessReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         check_subject(&object)?;
-        let status = review(cx, &named_user(&object), object.get("spec")).await;
-        Ok(answer("SubjectAccessReview", AUTHORIZATION, &object, status))
+        let status = review(cx, &user_from_spec(&object), object.get("spec")).await;
+        Ok(review_response("SubjectAccessReview", AUTHORIZATION, &object, status))
     }
 }
 
-/// Whether one may oneself do something.
+/// The handler that checks whether the caller may perform an action.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SelfSubjectAccessReview;
 
@@ -34,11 +34,11 @@ impl Connect for SelfSubjectAccessReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         check_self(&object)?;
         let status = review(cx, &cx.user, object.get("spec")).await;
-        Ok(answer("SelfSubjectAccessReview", AUTHORIZATION, &object, status))
+        Ok(review_response("SelfSubjectAccessReview", AUTHORIZATION, &object, status))
     }
 }
 
-/// Whether somebody may do something in the namespace of the path.
+/// The handler that checks whether a given user may perform an action in the request's namespace.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LocalSubjectAccessReview;
 
@@ -46,23 +46,23 @@ pub struct LocalSubjectAccessReview;
 impl Connect for LocalSubjectAccessReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         check_local(&object, &cx.info.namespace)?;
-        let status = review(cx, &named_user(&object), object.get("spec")).await;
-        Ok(answer("LocalSubjectAccessReview", AUTHORIZATION, &object, status))
+        let status = review(cx, &user_from_spec(&object), object.get("spec")).await;
+        Ok(review_response("LocalSubjectAccessReview", AUTHORIZATION, &object, status))
     }
 }
 
-/// The user that a review is about, exactly as it says: no groups are added.
-fn named_user(object: &Value) -> UserInfo {
+/// Returns the user in a review's spec, without adding implied groups.
+fn user_from_spec(object: &Value) -> UserInfo {
     let spec = object.get("spec");
     let mut user = UserInfo {
         name: text(spec, "user").to_owned(),
         uid: text(spec, "uid").to_owned(),
-        groups: texts(spec, "groups"),
+        groups: strings(spec, "groups"),
         ..UserInfo::default()
     };
     let extra = spec.and_then(|spec| spec.get("extra")).and_then(Value::as_object);
     for key in extra.into_iter().flat_map(Map::keys) {
-        user.extra.insert(key.to_owned(), texts(spec.and_then(|spec| spec.get("extra")), key));
+        user.extra.insert(key.to_owned(), strings(spec.and_then(|spec| spec.get("extra")), key));
     }
     user
 }
@@ -72,7 +72,7 @@ async fn review(cx: &Context, user: &UserInfo, spec: Option<&Value>) -> Map {
     let action = match resource {
         Some(_) => Action {
             namespace: text(resource, "namespace"),
-            what: What::Resource(ResourceRequest {
+            target: ActionTarget::Resource(ResourceRequest {
                 verb: text(resource, "verb"),
                 api_group: text(resource, "group"),
                 resource: text(resource, "resource"),
@@ -82,7 +82,7 @@ async fn review(cx: &Context, user: &UserInfo, spec: Option<&Value>) -> Map {
         },
         None => {
             let path = spec.and_then(|spec| spec.get("nonResourceAttributes"));
-            Action { namespace: "", what: What::Path { verb: text(path, "verb"), path: text(path, "path") } }
+            Action { namespace: "", target: ActionTarget::Path { verb: text(path, "verb"), path: text(path, "path") } }
         }
     };
     let (allowed, reason) = match decide(&cx.server, &cx.tenant, user, &action).await {
@@ -94,47 +94,49 @@ async fn review(cx: &Context, user: &UserInfo, spec: Option<&Value>) -> Map {
     if !reason.is_empty() {
         status.insert("reason", reason);
     }
-    let unread = unread_selectors(resource);
-    if !unread.is_empty() {
-        status.insert("evaluationError", unread.join("; "));
+    let errors = selector_errors(resource);
+    if !errors.is_empty() {
+        status.insert("evaluationError", errors.join("; "));
     }
     status
 }
 
-/// What could not be read of the selectors that a review names. Rights do not depend on selectors here, so the
-/// rest of them is left out too, which makes what is asked for broader at most.
-fn unread_selectors(resource: Option<&Value>) -> Vec<String> {
-    let mut unread = Vec::new();
-    for (name, judge) in [("fieldSelector", judge_fields as fn(&Value) -> Read), ("labelSelector", judge_labels)] {
+/// Returns an evaluation error for each selector that fails to parse. RBAC ignores valid selectors too, which can only
+/// broaden the action under review.
+fn selector_errors(resource: Option<&Value>) -> Vec<String> {
+    let mut errors = Vec::new();
+    for (name, check) in
+        [("fieldSelector", check_field_selector as fn(&Value) -> Validity), ("labelSelector", check_label_selector)]
+    {
         let selector = resource.and_then(|resource| resource.get(name)).filter(|selector| !selector.is_null());
-        let how = match selector.map(judge) {
-            None | Some(Read::Whole) => continue,
-            Some(Read::InPart) => "partially ignored",
-            Some(Read::Nothing) => "ignored",
+        let effect = match selector.map(check) {
+            None | Some(Validity::Valid) => continue,
+            Some(Validity::PartlyValid) => "partially ignored",
+            Some(Validity::Invalid) => "ignored",
         };
-        unread.push(format!("spec.resourceAttributes.{name} {how} due to parse error"));
+        errors.push(format!("spec.resourceAttributes.{name} {effect} due to parse error"));
     }
-    unread
+    errors
 }
 
-/// How much of a selector was understood.
-enum Read {
-    Whole,
-    InPart,
-    Nothing,
+/// The outcome of parsing a selector.
+enum Validity {
+    Valid,
+    PartlyValid,
+    Invalid,
 }
 
-/// `in` and `notin` of one value are what field selectors can say.
-fn judge_fields(selector: &Value) -> Read {
-    judge(
+/// Checks a field selector, which supports only `In` and `NotIn` with a single value.
+fn check_field_selector(selector: &Value) -> Validity {
+    check_selector(
         selector,
         |raw| raw.parse::<FieldSelector>().is_ok(),
         |operator, _, values| matches!(operator, "In" | "NotIn") && values.len() == 1,
     )
 }
 
-fn judge_labels(selector: &Value) -> Read {
-    judge(
+fn check_label_selector(selector: &Value) -> Validity {
+    check_selector(
         selector,
         |raw| raw.parse::<LabelSelector>().is_ok(),
         |operator, key, values| {
@@ -150,22 +152,22 @@ fn judge_labels(selector: &Value) -> Read {
     )
 }
 
-fn judge(
+fn check_selector(
     selector: &Value,
-    raw_is_sound: impl Fn(&str) -> bool,
-    is_sound: impl Fn(&str, &str, Vec<String>) -> bool,
-) -> Read {
+    raw_is_valid: impl Fn(&str) -> bool,
+    is_valid: impl Fn(&str, &str, Vec<String>) -> bool,
+) -> Validity {
     let requirements = selector.get("requirements").and_then(Value::as_array).unwrap_or_default();
     if requirements.is_empty() {
-        return if raw_is_sound(text(Some(selector), "rawSelector")) { Read::Whole } else { Read::Nothing };
+        return if raw_is_valid(text(Some(selector), "rawSelector")) { Validity::Valid } else { Validity::Invalid };
     }
-    let sound = requirements.iter().filter(|requirement| {
+    let valid = requirements.iter().filter(|requirement| {
         let requirement = Some(*requirement);
-        is_sound(text(requirement, "operator"), text(requirement, "key"), texts(requirement, "values"))
+        is_valid(text(requirement, "operator"), text(requirement, "key"), strings(requirement, "values"))
     });
-    match sound.count() {
-        0 => Read::Nothing,
-        all if all == requirements.len() => Read::Whole,
-        _ => Read::InPart,
+    match valid.count() {
+        0 => Validity::Invalid,
+        all if all == requirements.len() => Validity::Valid,
+        _ => Validity::PartlyValid,
     }
 }

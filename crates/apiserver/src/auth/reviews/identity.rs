@@ -1,18 +1,18 @@
-//! Who is that: of oneself, and of the holder of a token.
+//! SelfSubjectReview and TokenReview.
 
 use allotment_machinery::json::{Map, Value};
 use async_trait::async_trait;
 
-use super::{AUTHENTICATION, answer, list, text, texts};
+use super::{AUTHENTICATION, list, review_response, strings, text};
 use crate::auth::UserInfo;
-use crate::auth::authenticate::{Refusal, authenticate_token};
+use crate::auth::authenticate::{TokenRejection, authenticate_token};
 use crate::auth::token::format_time;
 use crate::auth::user::EXTRA_IN_PROCESS;
 use crate::registry::Connect;
 use crate::server::Context;
 use crate::status::ApiError;
 
-/// Who one is, after impersonation.
+/// The handler that returns the caller's identity after impersonation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SelfSubjectReview;
 
@@ -25,11 +25,11 @@ impl Connect for SelfSubjectReview {
         status.insert("userInfo", user_info(&cx.user));
         let mut object = Map::new();
         object.insert("metadata", metadata);
-        Ok(answer("SelfSubjectReview", AUTHENTICATION, &Value::Object(object), status))
+        Ok(review_response("SelfSubjectReview", AUTHENTICATION, &Value::Object(object), status))
     }
 }
 
-/// Whose a token is, and for which of the audiences asked for.
+/// The handler that authenticates a token and returns its user and matching audiences.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokenReview;
 
@@ -41,27 +41,27 @@ impl Connect for TokenReview {
         if token.is_empty() {
             return Err(ApiError::bad_request("token is required for TokenReview in authentication"));
         }
-        let mut audiences = texts(spec, "audiences");
+        let mut audiences = strings(spec, "audiences");
         if audiences.is_empty() {
             audiences =
                 cx.tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences()).unwrap_or_default();
         }
         let mut status = Map::new();
         match authenticate_token(&cx.server, &cx.tenant, token, &audiences).await {
-            Ok(holder) => {
+            Ok(authenticated) => {
                 status.insert("authenticated", true);
-                status.insert("user", user_info(&holder.user));
-                if !holder.audiences.is_empty() {
-                    status.insert("audiences", list(holder.audiences));
+                status.insert("user", user_info(&authenticated.user));
+                if !authenticated.audiences.is_empty() {
+                    status.insert("audiences", list(authenticated.audiences));
                 }
             }
-            Err(Refusal::Failed(error)) => return Err(error),
-            Err(refusal) => {
+            Err(TokenRejection::Failed(error)) => return Err(error),
+            Err(rejection) => {
                 status.insert("user", Map::new());
-                status.insert("error", refusal.to_review_error());
+                status.insert("error", rejection.to_review_error());
             }
         }
-        Ok(answer("TokenReview", AUTHENTICATION, &object, status))
+        Ok(review_response("TokenReview", AUTHENTICATION, &object, status))
     }
 }
 
@@ -75,8 +75,8 @@ fn user_info(user: &UserInfo) -> Map {
     if !user.groups.is_empty() {
         out.insert("groups", list(user.groups.iter().cloned()));
     }
-    let shown = user.extra.iter().filter(|(key, _)| *key != EXTRA_IN_PROCESS);
-    let extra: Map = shown.map(|(key, values)| (key.clone(), Value::Array(list(values.iter().cloned())))).collect();
+    let visible = user.extra.iter().filter(|(key, _)| *key != EXTRA_IN_PROCESS);
+    let extra: Map = visible.map(|(key, values)| (key.clone(), Value::Array(list(values.iter().cloned())))).collect();
     if !extra.is_empty() {
         out.insert("extra", extra);
     }

@@ -1,5 +1,5 @@
-//! Reviews: what may somebody do (`authorization.k8s.io`), and who is that (`authentication.k8s.io`).
-//! Nothing is stored; a create is answered with the object and its status.
+//! The review APIs of `authorization.k8s.io` and `authentication.k8s.io`. Reviews are not stored: a create returns the
+//! object with its status filled in.
 
 mod access;
 mod identity;
@@ -15,8 +15,8 @@ use allotment_machinery::json::{Map, Value};
 const AUTHORIZATION: &str = "authorization.k8s.io";
 const AUTHENTICATION: &str = "authentication.k8s.io";
 
-/// What a review is answered with: what was sent, and the status.
-fn answer(kind: &str, group: &str, object: &Value, status: Map) -> Value {
+/// Builds the response from the submitted object and `status`.
+fn review_response(kind: &str, group: &str, object: &Value, status: Map) -> Value {
     let mut out = Map::new();
     out.insert("kind", kind);
     out.insert("apiVersion", format!("{group}/v1"));
@@ -32,7 +32,7 @@ fn text<'a>(object: Option<&'a Value>, field: &str) -> &'a str {
     object.and_then(|object| object.get(field)).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn texts(object: Option<&Value>, field: &str) -> Vec<String> {
+fn strings(object: Option<&Value>, field: &str) -> Vec<String> {
     let items = object.and_then(|object| object.get(field)).and_then(Value::as_array).unwrap_or_default();
     items.iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }

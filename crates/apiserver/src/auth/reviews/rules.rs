@@ -1,16 +1,16 @@
-//! What may I do in a namespace, all of it: `kubectl auth can-i --list`.
+//! SelfSubjectRulesReview, which backs `kubectl auth can-i --list`.
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::rbac::PolicyRule;
 use async_trait::async_trait;
 
-use super::{AUTHORIZATION, answer, text};
-use crate::auth::rbac::in_one;
+use super::{AUTHORIZATION, review_response, text};
+use crate::auth::rbac::format_aggregate;
 use crate::registry::Connect;
 use crate::server::Context;
 use crate::status::ApiError;
 
-/// Lists the rules that apply to the one who asks.
+/// The handler that lists the caller's rules in a namespace.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SelfSubjectRulesReview;
 
@@ -21,12 +21,12 @@ impl Connect for SelfSubjectRulesReview {
         if namespace.is_empty() {
             return Err(ApiError::bad_request("no namespace on request"));
         }
-        let asked = cx
+        let lookup = cx
             .tenant
             .access
             .rbac
-            .ask(cx.server.store(), &cx.tenant.tenant, |policy| policy.rules_for(&cx.user, namespace));
-        let (rules, errors) = asked.await.map_err(|error| ApiError::internal(error.to_string()))?;
+            .with_policy(cx.server.store(), &cx.tenant.tenant, |policy| policy.rules_for(&cx.user, namespace));
+        let (rules, errors) = lookup.await.map_err(|error| ApiError::internal(error.to_string()))?;
         let mut status = Map::new();
         let on_resources = |rule: &&PolicyRule| !rule.resources.is_empty();
         let on_paths = |rule: &&PolicyRule| !rule.non_resource_urls.is_empty();
@@ -34,14 +34,14 @@ impl Connect for SelfSubjectRulesReview {
         status.insert("nonResourceRules", rules.iter().filter(on_paths).map(path_rule).collect::<Vec<_>>());
         status.insert("incomplete", false);
         if !errors.is_empty() {
-            status.insert("evaluationError", in_one(&errors));
+            status.insert("evaluationError", format_aggregate(&errors));
         }
-        // Kubernetes answers without what was asked.
-        let mut answered = answer("SelfSubjectRulesReview", AUTHORIZATION, &Value::Null, status);
-        if let Some(map) = answered.as_object_mut() {
+        // kube-apiserver returns an empty spec.
+        let mut response = review_response("SelfSubjectRulesReview", AUTHORIZATION, &Value::Null, status);
+        if let Some(map) = response.as_object_mut() {
             map.insert("spec", Map::new());
         }
-        Ok(answered)
+        Ok(response)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What is wrong with an access review (`k8s.io/kubernetes/pkg/apis/authorization/validation`).
+//! Validates access reviews (`k8s.io/kubernetes/pkg/apis/authorization/validation`).
 
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::{Map, Value};
@@ -10,125 +10,139 @@ use crate::status::ApiError;
 const AT_MOST_ONE: &str = "cannot be specified in combination with resourceAttributes";
 const EXACTLY_ONE: &str = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
 const NOT_BOTH: &str = "may not specified at the same time as requirements";
-const WANTS_VALUES: &str = "must be specified when `operator` is 'In' or 'NotIn'";
-const WANTS_NO_VALUES: &str = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
+const VALUES_REQUIRED: &str = "must be specified when `operator` is 'In' or 'NotIn'";
+const VALUES_FORBIDDEN: &str = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
 
-/// Checks a review about anybody.
+/// Validates a SubjectAccessReview.
 pub(super) fn check_subject(object: &Value) -> Result<(), ApiError> {
     let mut errors = check_spec(object.get("spec"), true);
     check_metadata(object, &[], "must be empty", &mut errors);
-    refuse(&errors)
+    to_result(&errors)
 }
 
-/// Checks a review about oneself.
+/// Validates a SelfSubjectAccessReview.
 pub(super) fn check_self(object: &Value) -> Result<(), ApiError> {
     let mut errors = check_spec(object.get("spec"), false);
     check_metadata(object, &[], "must be empty", &mut errors);
-    refuse(&errors)
+    to_result(&errors)
 }
 
-/// Checks a review about anybody in `namespace`.
+/// Validates a LocalSubjectAccessReview in `namespace`.
 pub(super) fn check_local(object: &Value, namespace: &str) -> Result<(), ApiError> {
     let spec = object.get("spec");
     let mut errors = check_spec(spec, true);
     check_metadata(object, &["namespace"], "must be empty except for namespace", &mut errors);
-    if let Some(attributes) = member(spec, "resourceAttributes") {
-        let asked = text(Some(attributes), "namespace");
-        if asked != namespace {
+    if let Some(attributes) = non_null(spec, "resourceAttributes") {
+        let requested = text(Some(attributes), "namespace");
+        if requested != namespace {
             let path = Path::new("spec.resourceAttributes.namespace");
-            errors.push(FieldError::invalid(&path, asked, "must match metadata.namespace"));
+            errors.push(FieldError::invalid(&path, requested, "must match metadata.namespace"));
         }
     }
-    if let Some(attributes) = member(spec, "nonResourceAttributes") {
+    if let Some(attributes) = non_null(spec, "nonResourceAttributes") {
         let path = Path::new("spec.nonResourceAttributes");
-        errors.push(FieldError::invalid(&path, shown_path(attributes), "disallowed on this kind of request"));
+        errors.push(FieldError::invalid(
+            &path,
+            format_non_resource_attributes(attributes),
+            "disallowed on this kind of request",
+        ));
     }
-    refuse(&errors)
+    to_result(&errors)
 }
 
-fn refuse(errors: &[FieldError]) -> Result<(), ApiError> {
-    // Kubernetes names no kind here: internal reviews do not know theirs.
+fn to_result(errors: &[FieldError]) -> Result<(), ApiError> {
+    // kube-apiserver reports an empty kind here, because its internal review types do not carry one.
     if errors.is_empty() { Ok(()) } else { Err(ApiError::invalid(AUTHORIZATION, "", "", errors)) }
 }
 
-fn member<'a>(object: Option<&'a Value>, field: &str) -> Option<&'a Value> {
+fn non_null<'a>(object: Option<&'a Value>, field: &str) -> Option<&'a Value> {
     object.and_then(|object| object.get(field)).filter(|value| !value.is_null())
 }
 
-/// Attributes of a path as Go prints the internal type.
-fn shown_path(attributes: &Value) -> ShownValue {
+/// Formats non-resource attributes like the internal Go type.
+fn format_non_resource_attributes(attributes: &Value) -> ShownValue {
     let (path, verb) = (text(Some(attributes), "path"), text(Some(attributes), "verb"));
     ShownValue::raw(format!("{{\"Path\":{},\"Verb\":{}}}", Value::from(path), Value::from(verb)))
 }
 
-fn check_spec(spec: Option<&Value>, of_anybody: bool) -> Vec<FieldError> {
-    let at = Path::new("spec");
-    let (resource, path) = (member(spec, "resourceAttributes"), member(spec, "nonResourceAttributes"));
+fn check_spec(spec: Option<&Value>, requires_subject: bool) -> Vec<FieldError> {
+    let field_path = Path::new("spec");
+    let (resource, path) = (non_null(spec, "resourceAttributes"), non_null(spec, "nonResourceAttributes"));
     let mut errors = Vec::new();
     match (resource, path) {
         (Some(_), Some(path)) => {
-            errors.push(FieldError::invalid(&at.child("nonResourceAttributes"), shown_path(path), AT_MOST_ONE));
+            errors.push(FieldError::invalid(
+                &field_path.child("nonResourceAttributes"),
+                format_non_resource_attributes(path),
+                AT_MOST_ONE,
+            ));
         }
         (None, None) => {
             let null = ShownValue::raw("null");
-            errors.push(FieldError::invalid(&at.child("resourceAttributes"), null, EXACTLY_ONE));
+            errors.push(FieldError::invalid(&field_path.child("resourceAttributes"), null, EXACTLY_ONE));
         }
         _ => {}
     }
-    let groups = member(spec, "groups").and_then(Value::as_array).unwrap_or_default();
-    if of_anybody && text(spec, "user").is_empty() && groups.is_empty() {
-        errors.push(FieldError::invalid(&at.child("user"), "", "at least one of user or group must be specified"));
+    let groups = non_null(spec, "groups").and_then(Value::as_array).unwrap_or_default();
+    if requires_subject && text(spec, "user").is_empty() && groups.is_empty() {
+        errors.push(FieldError::invalid(
+            &field_path.child("user"),
+            "",
+            "at least one of user or group must be specified",
+        ));
     }
     if let Some(attributes) = resource {
-        let at = at.child("resourceAttributes");
+        let field_path = field_path.child("resourceAttributes");
         for (field, is_label) in [("fieldSelector", false), ("labelSelector", true)] {
-            if let Some(selector) = member(Some(attributes), field) {
-                check_selector(selector, &at.child(field), is_label, &mut errors);
+            if let Some(selector) = non_null(Some(attributes), field) {
+                check_selector(selector, &field_path.child(field), is_label, &mut errors);
             }
         }
     }
     errors
 }
 
-fn check_selector(selector: &Value, at: &Path, is_label: bool, errors: &mut Vec<FieldError>) {
+fn check_selector(selector: &Value, field_path: &Path, is_label: bool, errors: &mut Vec<FieldError>) {
     let raw = text(Some(selector), "rawSelector");
-    let requirements = member(Some(selector), "requirements").and_then(Value::as_array).unwrap_or_default();
+    let requirements = non_null(Some(selector), "requirements").and_then(Value::as_array).unwrap_or_default();
     if !raw.is_empty() && !requirements.is_empty() {
-        errors.push(FieldError::invalid(&at.child("rawSelector"), raw, NOT_BOTH));
+        errors.push(FieldError::invalid(&field_path.child("rawSelector"), raw, NOT_BOTH));
     }
     if raw.is_empty() && requirements.is_empty() {
-        let detail = format!("when {at} is specified, requirements or rawSelector is required");
-        errors.push(FieldError::required(&at.child("requirements"), detail));
+        let detail = format!("when {field_path} is specified, requirements or rawSelector is required");
+        errors.push(FieldError::required(&field_path.child("requirements"), detail));
     }
     for (index, requirement) in requirements.iter().enumerate() {
-        check_requirement(requirement, &at.child("requirements").index(index), is_label, errors);
+        check_requirement(requirement, &field_path.child("requirements").index(index), is_label, errors);
     }
 }
 
-/// Operators that are not known pass: a newer client may mean something by them.
-fn check_requirement(requirement: &Value, at: &Path, is_label: bool, errors: &mut Vec<FieldError>) {
+/// Validates a selector requirement. Unknown operators are allowed, because a newer client may send them.
+fn check_requirement(requirement: &Value, field_path: &Path, is_label: bool, errors: &mut Vec<FieldError>) {
     let key = text(Some(requirement), "key");
-    let values = member(Some(requirement), "values").and_then(Value::as_array).unwrap_or_default();
+    let values = non_null(Some(requirement), "values").and_then(Value::as_array).unwrap_or_default();
     if !is_label && key.is_empty() {
-        errors.push(FieldError::required(&at.child("key"), "must be specified"));
+        errors.push(FieldError::required(&field_path.child("key"), "must be specified"));
     }
     match text(Some(requirement), "operator") {
-        "In" | "NotIn" if values.is_empty() => errors.push(FieldError::required(&at.child("values"), WANTS_VALUES)),
+        "In" | "NotIn" if values.is_empty() => {
+            errors.push(FieldError::required(&field_path.child("values"), VALUES_REQUIRED))
+        }
         "Exists" | "DoesNotExist" if !values.is_empty() => {
-            errors.push(FieldError::forbidden(&at.child("values"), WANTS_NO_VALUES));
+            errors.push(FieldError::forbidden(&field_path.child("values"), VALUES_FORBIDDEN));
         }
         _ => {}
     }
     if !is_label {
         return;
     }
-    for fault in names::qualified_name(key) {
-        errors.push(FieldError::invalid(&at.child("key"), key, fault));
+    for message in names::qualified_name(key) {
+        errors.push(FieldError::invalid(&field_path.child("key"), key, message));
     }
     for (index, value) in values.iter().enumerate() {
         let value = value.as_str().unwrap_or_default();
-        for fault in names::label_value(value) {
-            errors.push(FieldError::invalid(&at.child("values").index(index), value, fault));
+        for message in names::label_value(value) {
+            errors.push(FieldError::invalid(&field_path.child("values").index(index), value, message));
         }
     }
 }
@@ -144,13 +158,13 @@ fn check_metadata(object: &Value, allowed: &[&str], detail: &str, errors: &mut V
         Value::Bool(_) | Value::Number(_) => true,
     };
     if metadata.iter().any(|(key, value)| !ignored(key) && is_set(value)) {
-        errors.push(FieldError::invalid(&Path::new("metadata"), shown_metadata(metadata), detail));
+        errors.push(FieldError::invalid(&Path::new("metadata"), format_metadata(metadata), detail));
     }
 }
 
-/// Metadata as Go writes it: in the order of its type.
-fn shown_metadata(metadata: &Map) -> ShownValue {
-    const MEMBERS: [&str; 14] = [
+/// Formats metadata in the field order of the Go struct.
+fn format_metadata(metadata: &Map) -> ShownValue {
+    const FIELDS: [&str; 14] = [
         "name",
         "generateName",
         "namespace",
@@ -167,15 +181,15 @@ fn shown_metadata(metadata: &Map) -> ShownValue {
         "finalizers",
     ];
     const ENTRY: [&str; 7] = ["manager", "operation", "apiVersion", "time", "fieldsType", "fieldsV1", "subresource"];
-    let ordered = |members: &[&str], of: &Map| -> Vec<String> {
-        let member = |name: &&str| of.get(name).map(|value| format!("{}:{value}", Value::from(*name)));
-        members.iter().filter_map(member).collect()
+    let ordered = |fields: &[&str], object: &Map| -> Vec<String> {
+        let format_field = |name: &&str| object.get(name).map(|value| format!("{}:{value}", Value::from(*name)));
+        fields.iter().filter_map(format_field).collect()
     };
-    let mut members = ordered(&MEMBERS, metadata);
+    let mut fields = ordered(&FIELDS, metadata);
     if let Some(entries) = metadata.get("managedFields").and_then(Value::as_array) {
         let entries = entries.iter().filter_map(Value::as_object);
         let entries: Vec<String> = entries.map(|entry| format!("{{{}}}", ordered(&ENTRY, entry).join(","))).collect();
-        members.push(format!("\"managedFields\":[{}]", entries.join(",")));
+        fields.push(format!("\"managedFields\":[{}]", entries.join(",")));
     }
-    ShownValue::raw(format!("{{{}}}", members.join(",")))
+    ShownValue::raw(format!("{{{}}}", fields.join(",")))
 }

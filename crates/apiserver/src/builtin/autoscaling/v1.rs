@@ -107,7 +107,7 @@ fn to_v2(v1: &Map) -> Map {
         let kind = (v2.remove("apiVersion"), v2.remove("kind"));
         // Annotations can hold any JSON. If decoding fails, drop the fields that came from them.
         let original = v2.clone();
-        if canonical::decode_whole(message, &mut v2).is_err() {
+        if canonical::decode_with_metadata(message, &mut v2).is_err() {
             v2 = original;
             if let Some(spec) = v2.object_mut("spec") {
                 spec.remove("metrics");
@@ -117,7 +117,7 @@ fn to_v2(v1: &Map) -> Map {
                 status.remove("currentMetrics");
                 status.remove("conditions");
             }
-            let _ = canonical::decode_whole(message, &mut v2);
+            let _ = canonical::decode_with_metadata(message, &mut v2);
         }
         types::defaults::apply(message, &mut v2);
         set_or_remove(&mut v2, "apiVersion", kind.0);

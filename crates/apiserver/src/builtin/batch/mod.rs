@@ -17,7 +17,8 @@ use crate::builtin::print::cells;
 use crate::builtin::print::{self, number, ratio};
 use crate::builtin::rules::accessors::{flag, int, is_set, items, list, object, object_at, string};
 use crate::builtin::rules::checks::{
-    domain_prefixed, format_selector, validate_enum, validate_immutable, validate_non_negative, validate_required_enum,
+    format_selector, validate_domain_prefixed_path, validate_enum, validate_immutable, validate_non_negative,
+    validate_required_enum,
 };
 use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
 use crate::builtin::types::conditional_defaults::{default_labels, template_labels};
@@ -278,7 +279,7 @@ fn validate_job_spec(spec: &Map, path: &Path, errors: &mut Errors) {
     }
     if is_set(spec, "managedBy") {
         let manager = string(spec, "managedBy");
-        domain_prefixed(manager, &path.child("managedBy"), errors);
+        validate_domain_prefixed_path(manager, &path.child("managedBy"), errors);
         if manager.len() > MAX_MANAGED_BY_LENGTH {
             errors.push(FieldError::too_long(&path.child("managedBy"), MAX_MANAGED_BY_LENGTH));
         }

@@ -7,7 +7,7 @@ use crate::builtin::admissionregistration::{self as admission, GROUP};
 use crate::builtin::core::account::Lease;
 use crate::builtin::core::event::EventsV1Event;
 use crate::builtin::rbac::{Binding, Role};
-use crate::crd::DefinitionStrategy;
+use crate::crd::CrdStrategy;
 use crate::registry::Subresources;
 
 const EVENTS_V1_FIELDS: &[&str] = &[
@@ -74,7 +74,7 @@ fn control_plane() -> Vec<ResourceSpec> {
                 "apiextensions.k8s.io",
                 "apiextensions/v1.CustomResourceDefinition",
                 "customresourcedefinitions",
-                DefinitionStrategy,
+                CrdStrategy,
             )
         },
     ]

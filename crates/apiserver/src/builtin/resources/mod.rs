@@ -126,7 +126,7 @@ mod tests {
     fn resources_have_types_and_matching_columns() {
         for kind in kinds() {
             let version = &kind.versions[0];
-            let message = types::message_of_kind(&version.api_version(&kind.group), &kind.kind);
+            let message = types::message_for_kind(&version.api_version(&kind.group), &kind.kind);
             assert!(message.is_some(), "{} of {}", kind.kind, kind.group);
             let mut object = allotment_machinery::json::Map::new();
             version.schema.decode(&mut object).expect("an empty object decodes as any kind");

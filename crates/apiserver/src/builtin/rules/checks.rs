@@ -207,7 +207,7 @@ pub(crate) fn is_empty_selector(selector: &Map) -> bool {
 }
 
 /// Validates a domain-prefixed path such as `example.com/thing`.
-pub(crate) fn domain_prefixed(value: &str, path: &Path, errors: &mut Errors) {
+pub(crate) fn validate_domain_prefixed_path(value: &str, path: &Path, errors: &mut Errors) {
     let (domain, rest) = value.split_once('/').unwrap_or((value, ""));
     if value.is_empty() {
         errors.push(FieldError::required(path, ""));

@@ -31,7 +31,7 @@ pub(crate) fn decode(message: &'static Message, object: &mut Map) -> Result<Deco
 ///
 /// # Errors
 /// See [`decode`].
-pub(crate) fn decode_whole(message: &'static Message, object: &mut Map) -> Result<Decoded, DecodeError> {
+pub(crate) fn decode_with_metadata(message: &'static Message, object: &mut Map) -> Result<Decoded, DecodeError> {
     Decoder::new(message).run(object, false)
 }
 
@@ -545,7 +545,7 @@ mod tests {
         );
         let mut metadata = Map::from_iter([("name".to_owned(), Value::from(""))]);
         let message = types::message("meta/v1.ObjectMeta").expect("exists");
-        assert_eq!(decode_whole(message, &mut metadata), Ok(Decoded::default()));
+        assert_eq!(decode_with_metadata(message, &mut metadata), Ok(Decoded::default()));
         assert!(metadata.is_empty());
     }
 

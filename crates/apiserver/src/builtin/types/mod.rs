@@ -141,7 +141,7 @@ pub(crate) fn message(name: &str) -> Option<&'static Message> {
 
 /// Looks up the message for a kind: `rbac.authorization.k8s.io/v1`, `Role` → `rbac/v1.Role`. Request options such as
 /// `DeleteOptions` exist in every group.
-pub(crate) fn message_of_kind(api_version: &str, kind: &str) -> Option<&'static Message> {
+pub(crate) fn message_for_kind(api_version: &str, kind: &str) -> Option<&'static Message> {
     if matches!(kind, "DeleteOptions" | "CreateOptions" | "UpdateOptions" | "PatchOptions") {
         return message(&format!("meta/v1.{kind}"));
     }
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn finds_kinds_by_api_version() {
-        let name = |api_version, kind| message_of_kind(api_version, kind).map(|message| message.name);
+        let name = |api_version, kind| message_for_kind(api_version, kind).map(|message| message.name);
         assert_eq!(name("v1", "ConfigMap"), Some("core/v1.ConfigMap"));
         assert_eq!(name("rbac.authorization.k8s.io/v1", "Role"), Some("rbac/v1.Role"));
         assert_eq!(name("apps/v1", "DeleteOptions"), Some("meta/v1.DeleteOptions"));

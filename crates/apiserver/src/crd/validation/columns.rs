@@ -1,4 +1,4 @@
-//! Printer columns and the subresource scale.
+//! Validates printer columns and the scale subresource.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -29,28 +29,28 @@ pub(super) fn check(column: &Map, path: &Path, errors: &mut Vec<FieldError>) {
     if json_path.is_empty() {
         errors.push(FieldError::required(&path.child("JSONPath"), ""));
     } else {
-        errors.extend(not_simple(json_path, &path.child("JSONPath")));
+        errors.extend(check_simple_path(json_path, &path.child("JSONPath")));
     }
 }
 
-fn not_simple(json_path: &str, path: &Path) -> Option<FieldError> {
-    let fault = "must be a simple json path starting with .";
-    (!json_path.starts_with('.')).then(|| FieldError::invalid(path, json_path, fault))
+fn check_simple_path(json_path: &str, path: &Path) -> Option<FieldError> {
+    let detail = "must be a simple json path starting with .";
+    (!json_path.starts_with('.')).then(|| FieldError::invalid(path, json_path, detail))
 }
 
 /// Checks the subresources of a version.
 pub(super) fn check_subresources(subresources: &Value, path: &Path, errors: &mut Vec<FieldError>) {
     let Some(scale) = subresources.get("scale").and_then(Value::as_object) else { return };
     let path = path.child("scale");
-    for (name, below) in [("specReplicasPath", ".spec"), ("statusReplicasPath", ".status")] {
+    for (name, prefix) in [("specReplicasPath", ".spec"), ("statusReplicasPath", ".status")] {
         let json_path = spec::text(scale, name);
         let path = path.child(name);
         if json_path.is_empty() {
             errors.push(FieldError::required(&path, ""));
-        } else if let Some(error) = not_simple(json_path, &path) {
+        } else if let Some(error) = check_simple_path(json_path, &path) {
             errors.push(error);
-        } else if !json_path.starts_with(&format!("{below}.")) {
-            errors.push(FieldError::invalid(&path, json_path, format!("should be a json path under {below}")));
+        } else if !json_path.starts_with(&format!("{prefix}.")) {
+            errors.push(FieldError::invalid(&path, json_path, format!("should be a json path under {prefix}")));
         }
     }
     let selector = spec::text(scale, "labelSelectorPath");
@@ -58,7 +58,7 @@ pub(super) fn check_subresources(subresources: &Value, path: &Path, errors: &mut
     if selector.is_empty() {
         return;
     }
-    if let Some(error) = not_simple(selector, &path) {
+    if let Some(error) = check_simple_path(selector, &path) {
         errors.push(error);
     } else if !selector.starts_with(".spec.") && !selector.starts_with(".status.") {
         let detail = "should be a json path under either .spec or .status";

@@ -1,6 +1,7 @@
-//! Versions and schemas as messages show them: by the names of their fields in Go, each field there whether
-//! it says anything or not. Messages show the internal form, in which parts that all versions share have
-//! moved elsewhere.
+//! Formats CRD versions and schemas as they appear in kube-apiserver's validation errors.
+//!
+//! Those errors serialize the internal Go types: fields have their Go names, zero values are included, and fields that
+//! all versions share are moved out of the versions.
 
 use allotment_machinery::field::ShownValue;
 use allotment_machinery::json::Value;
@@ -8,240 +9,248 @@ use allotment_machinery::schema::canonical_number;
 
 use crate::crd::spec::VersionSpec;
 
-/// How many bytes are written at least before the rest is left out: no message shows more.
-const ENOUGH: usize = 64 * 1024;
+/// Formatting stops after this many bytes, because errors truncate longer values.
+const MAX_BYTES: usize = 64 * 1024;
 
-/// How a member is written.
+/// The serialization of a field.
 #[derive(Clone, Copy)]
-enum Form {
-    /// A text, empty where it is absent.
-    Text,
+enum FieldType {
+    /// A string, empty if unset.
+    String,
     /// `true` or `false`.
-    Flag,
-    /// A number, zero where it is absent.
+    Bool,
+    /// A number, zero if unset.
     Number,
-    /// As it was given, null where it is absent.
-    Given,
+    /// The value unchanged, null if unset.
+    Raw,
     /// A schema.
     Schema,
     /// A list of schemas.
     Schemas,
-    /// An object of schemas.
-    Named,
+    /// A map of schemas.
+    SchemaMap,
     /// `items`: a schema or a list of them.
     Items,
-    /// `additionalProperties` and its like: a schema, or whether there may be others.
-    Allowed,
+    /// `additionalProperties` and `additionalItems`: a schema or a boolean.
+    SchemaOrBool,
     /// `dependencies`: schemas or lists of names.
     Dependencies,
-    /// An object of these members.
-    Members(&'static [Member]),
-    /// A list of objects of these members.
-    List(&'static [Member]),
+    /// A struct with these fields.
+    Struct(&'static [Field]),
+    /// A list of structs with these fields.
+    List(&'static [Field]),
 }
 
-/// Name in Go, name in JSON, form.
-type Member = (&'static str, &'static str, Form);
+/// A field's Go name, JSON name and serialization.
+type Field = (&'static str, &'static str, FieldType);
 
-const DOCS: &[Member] = &[("Description", "description", Form::Text), ("URL", "url", Form::Text)];
+const DOCS: &[Field] = &[("Description", "description", FieldType::String), ("URL", "url", FieldType::String)];
 
-const RULE: &[Member] = &[
-    ("Rule", "rule", Form::Text),
-    ("Message", "message", Form::Text),
-    ("MessageExpression", "messageExpression", Form::Text),
-    ("Reason", "reason", Form::Given),
-    ("FieldPath", "fieldPath", Form::Text),
-    ("OptionalOldSelf", "optionalOldSelf", Form::Given),
+const RULE: &[Field] = &[
+    ("Rule", "rule", FieldType::String),
+    ("Message", "message", FieldType::String),
+    ("MessageExpression", "messageExpression", FieldType::String),
+    ("Reason", "reason", FieldType::Raw),
+    ("FieldPath", "fieldPath", FieldType::String),
+    ("OptionalOldSelf", "optionalOldSelf", FieldType::Raw),
 ];
 
-const SCHEMA: &[Member] = &[
-    ("ID", "id", Form::Text),
-    ("Schema", "$schema", Form::Text),
-    ("Ref", "$ref", Form::Given),
-    ("Description", "description", Form::Text),
-    ("Type", "type", Form::Text),
-    ("Nullable", "nullable", Form::Flag),
-    ("Format", "format", Form::Text),
-    ("Title", "title", Form::Text),
-    ("Default", "default", Form::Given),
-    ("Maximum", "maximum", Form::Given),
-    ("ExclusiveMaximum", "exclusiveMaximum", Form::Flag),
-    ("Minimum", "minimum", Form::Given),
-    ("ExclusiveMinimum", "exclusiveMinimum", Form::Flag),
-    ("MaxLength", "maxLength", Form::Given),
-    ("MinLength", "minLength", Form::Given),
-    ("Pattern", "pattern", Form::Text),
-    ("MaxItems", "maxItems", Form::Given),
-    ("MinItems", "minItems", Form::Given),
-    ("UniqueItems", "uniqueItems", Form::Flag),
-    ("MultipleOf", "multipleOf", Form::Given),
-    ("Enum", "enum", Form::Given),
-    ("MaxProperties", "maxProperties", Form::Given),
-    ("MinProperties", "minProperties", Form::Given),
-    ("Required", "required", Form::Given),
-    ("Items", "items", Form::Items),
-    ("AllOf", "allOf", Form::Schemas),
-    ("OneOf", "oneOf", Form::Schemas),
-    ("AnyOf", "anyOf", Form::Schemas),
-    ("Not", "not", Form::Schema),
-    ("Properties", "properties", Form::Named),
-    ("AdditionalProperties", "additionalProperties", Form::Allowed),
-    ("PatternProperties", "patternProperties", Form::Named),
-    ("Dependencies", "dependencies", Form::Dependencies),
-    ("AdditionalItems", "additionalItems", Form::Allowed),
-    ("Definitions", "definitions", Form::Named),
-    ("ExternalDocs", "externalDocs", Form::Members(DOCS)),
-    ("Example", "example", Form::Given),
-    ("XPreserveUnknownFields", "x-kubernetes-preserve-unknown-fields", Form::Given),
-    ("XEmbeddedResource", "x-kubernetes-embedded-resource", Form::Flag),
-    ("XIntOrString", "x-kubernetes-int-or-string", Form::Flag),
-    ("XListMapKeys", "x-kubernetes-list-map-keys", Form::Given),
-    ("XListType", "x-kubernetes-list-type", Form::Given),
-    ("XMapType", "x-kubernetes-map-type", Form::Given),
-    ("XValidations", "x-kubernetes-validations", Form::List(RULE)),
+const SCHEMA: &[Field] = &[
+    ("ID", "id", FieldType::String),
+    ("Schema", "$schema", FieldType::String),
+    ("Ref", "$ref", FieldType::Raw),
+    ("Description", "description", FieldType::String),
+    ("Type", "type", FieldType::String),
+    ("Nullable", "nullable", FieldType::Bool),
+    ("Format", "format", FieldType::String),
+    ("Title", "title", FieldType::String),
+    ("Default", "default", FieldType::Raw),
+    ("Maximum", "maximum", FieldType::Raw),
+    ("ExclusiveMaximum", "exclusiveMaximum", FieldType::Bool),
+    ("Minimum", "minimum", FieldType::Raw),
+    ("ExclusiveMinimum", "exclusiveMinimum", FieldType::Bool),
+    ("MaxLength", "maxLength", FieldType::Raw),
+    ("MinLength", "minLength", FieldType::Raw),
+    ("Pattern", "pattern", FieldType::String),
+    ("MaxItems", "maxItems", FieldType::Raw),
+    ("MinItems", "minItems", FieldType::Raw),
+    ("UniqueItems", "uniqueItems", FieldType::Bool),
+    ("MultipleOf", "multipleOf", FieldType::Raw),
+    ("Enum", "enum", FieldType::Raw),
+    ("MaxProperties", "maxProperties", FieldType::Raw),
+    ("MinProperties", "minProperties", FieldType::Raw),
+    ("Required", "required", FieldType::Raw),
+    ("Items", "items", FieldType::Items),
+    ("AllOf", "allOf", FieldType::Schemas),
+    ("OneOf", "oneOf", FieldType::Schemas),
+    ("AnyOf", "anyOf", FieldType::Schemas),
+    ("Not", "not", FieldType::Schema),
+    ("Properties", "properties", FieldType::SchemaMap),
+    ("AdditionalProperties", "additionalProperties", FieldType::SchemaOrBool),
+    ("PatternProperties", "patternProperties", FieldType::SchemaMap),
+    ("Dependencies", "dependencies", FieldType::Dependencies),
+    ("AdditionalItems", "additionalItems", FieldType::SchemaOrBool),
+    ("Definitions", "definitions", FieldType::SchemaMap),
+    ("ExternalDocs", "externalDocs", FieldType::Struct(DOCS)),
+    ("Example", "example", FieldType::Raw),
+    ("XPreserveUnknownFields", "x-kubernetes-preserve-unknown-fields", FieldType::Raw),
+    ("XEmbeddedResource", "x-kubernetes-embedded-resource", FieldType::Bool),
+    ("XIntOrString", "x-kubernetes-int-or-string", FieldType::Bool),
+    ("XListMapKeys", "x-kubernetes-list-map-keys", FieldType::Raw),
+    ("XListType", "x-kubernetes-list-type", FieldType::Raw),
+    ("XMapType", "x-kubernetes-map-type", FieldType::Raw),
+    ("XValidations", "x-kubernetes-validations", FieldType::List(RULE)),
 ];
 
-const SCALE: &[Member] = &[
-    ("SpecReplicasPath", "specReplicasPath", Form::Text),
-    ("StatusReplicasPath", "statusReplicasPath", Form::Text),
-    ("LabelSelectorPath", "labelSelectorPath", Form::Given),
+const SCALE: &[Field] = &[
+    ("SpecReplicasPath", "specReplicasPath", FieldType::String),
+    ("StatusReplicasPath", "statusReplicasPath", FieldType::String),
+    ("LabelSelectorPath", "labelSelectorPath", FieldType::Raw),
 ];
 
-const COLUMN: &[Member] = &[
-    ("Name", "name", Form::Text),
-    ("Type", "type", Form::Text),
-    ("Format", "format", Form::Text),
-    ("Description", "description", Form::Text),
-    ("Priority", "priority", Form::Number),
-    ("JSONPath", "jsonPath", Form::Text),
+const COLUMN: &[Field] = &[
+    ("Name", "name", FieldType::String),
+    ("Type", "type", FieldType::String),
+    ("Format", "format", FieldType::String),
+    ("Description", "description", FieldType::String),
+    ("Priority", "priority", FieldType::Number),
+    ("JSONPath", "jsonPath", FieldType::String),
 ];
 
-/// The members of a version that each keeps for itself.
-const OWN: &[Member] = &[
-    ("Name", "name", Form::Text),
-    ("Served", "served", Form::Flag),
-    ("Storage", "storage", Form::Flag),
-    ("Deprecated", "deprecated", Form::Flag),
-    ("DeprecationWarning", "deprecationWarning", Form::Given),
+/// The fields that always stay in a version.
+const VERSION_FIELDS: &[Field] = &[
+    ("Name", "name", FieldType::String),
+    ("Served", "served", FieldType::Bool),
+    ("Storage", "storage", FieldType::Bool),
+    ("Deprecated", "deprecated", FieldType::Bool),
+    ("DeprecationWarning", "deprecationWarning", FieldType::Raw),
 ];
 
-/// The members that move elsewhere where all versions have the same.
-const PARTS: &[Member] = &[
-    ("Schema", "schema", Form::Members(&[("OpenAPIV3Schema", "openAPIV3Schema", Form::Schema)])),
+/// The fields that move up to `spec` if all versions share them.
+const SHAREABLE_FIELDS: &[Field] = &[
+    ("Schema", "schema", FieldType::Struct(&[("OpenAPIV3Schema", "openAPIV3Schema", FieldType::Schema)])),
     (
         "Subresources",
         "subresources",
-        Form::Members(&[("Status", "status", Form::Members(&[])), ("Scale", "scale", Form::Members(SCALE))]),
+        FieldType::Struct(&[
+            ("Status", "status", FieldType::Struct(&[])),
+            ("Scale", "scale", FieldType::Struct(SCALE)),
+        ]),
     ),
-    ("AdditionalPrinterColumns", "additionalPrinterColumns", Form::List(COLUMN)),
-    ("SelectableFields", "selectableFields", Form::List(&[("JSONPath", "jsonPath", Form::Text)])),
+    ("AdditionalPrinterColumns", "additionalPrinterColumns", FieldType::List(COLUMN)),
+    ("SelectableFields", "selectableFields", FieldType::List(&[("JSONPath", "jsonPath", FieldType::String)])),
 ];
 
-/// A list of versions; `shared` tells of a part whether all have the same.
+/// Formats a list of versions. `shared` reports whether a field is identical in all of them.
 pub(super) fn versions(versions: &[VersionSpec<'_>], shared: impl Fn(&str) -> bool) -> ShownValue {
     let mut out = String::from("[");
     for (index, version) in versions.iter().enumerate() {
         out.push_str(if index == 0 { "{" } else { ",{" });
-        let own = OWN.iter().map(|member| (member, version.0.get(member.1)));
-        let parts = PARTS.iter().map(|member| (member, version.part(member.1).filter(|_| !shared(member.1))));
-        members(own.chain(parts), &mut out);
+        let own = VERSION_FIELDS.iter().map(|field| (field, version.0.get(field.1)));
+        let shareable =
+            SHAREABLE_FIELDS.iter().map(|field| (field, version.field(field.1).filter(|_| !shared(field.1))));
+        write_fields(own.chain(shareable), &mut out);
         out.push('}');
     }
     out.push(']');
     ShownValue::raw(out)
 }
 
-/// A schema.
+/// Formats a schema.
 pub(super) fn schema(schema: &Value) -> ShownValue {
     let mut out = String::new();
-    write(Form::Schema, Some(schema), &mut out);
+    write(FieldType::Schema, Some(schema), &mut out);
     ShownValue::raw(out)
 }
 
-fn members<'a>(list: impl Iterator<Item = (&'a Member, Option<&'a Value>)>, out: &mut String) {
-    for (index, ((name, _, form), value)) in list.enumerate() {
+fn write_fields<'a>(list: impl Iterator<Item = (&'a Field, Option<&'a Value>)>, out: &mut String) {
+    for (index, ((name, _, field_type), value)) in list.enumerate() {
         if index > 0 {
             out.push(',');
         }
         out.push_str(&format!("\"{name}\":"));
-        write(*form, value, out);
+        write(*field_type, value, out);
     }
 }
 
-fn write(form: Form, value: Option<&Value>, out: &mut String) {
-    if out.len() > ENOUGH {
+fn write(field_type: FieldType, value: Option<&Value>, out: &mut String) {
+    if out.len() > MAX_BYTES {
         return;
     }
     let value = value.filter(|value| !value.is_null());
-    match (form, value) {
-        (Form::Text, None) => out.push_str("\"\""),
-        (Form::Flag, value) => out.push_str(if value == Some(&Value::Bool(true)) { "true" } else { "false" }),
-        (Form::Number, None) => out.push('0'),
+    match (field_type, value) {
+        (FieldType::String, None) => out.push_str("\"\""),
+        (FieldType::Bool, value) => out.push_str(if value == Some(&Value::Bool(true)) { "true" } else { "false" }),
+        (FieldType::Number, None) => out.push('0'),
         (_, None) => out.push_str("null"),
-        (Form::Text | Form::Given | Form::Number, Some(value)) => out.push_str(&plain(value).to_string()),
-        (Form::Schema, Some(value)) => write(Form::Members(SCHEMA), Some(value), out),
-        (Form::Members(list), Some(value)) => {
+        (FieldType::String | FieldType::Raw | FieldType::Number, Some(value)) => {
+            out.push_str(&canonical(value).to_string())
+        }
+        (FieldType::Schema, Some(value)) => write(FieldType::Struct(SCHEMA), Some(value), out),
+        (FieldType::Struct(list), Some(value)) => {
             out.push('{');
-            members(list.iter().map(|member| (member, value.get(member.1))), out);
+            write_fields(list.iter().map(|field| (field, value.get(field.1))), out);
             out.push('}');
         }
-        (Form::Schemas, Some(value)) => elements(Form::Schema, value, out),
-        (Form::List(list), Some(value)) => elements(Form::Members(list), value, out),
-        (Form::Named, Some(value)) => entries(Form::Schema, value, out),
-        (Form::Dependencies, Some(value)) => entries(Form::Dependencies, value, out),
-        (Form::Items, Some(value)) => choice(value, ["Schema", "JSONSchemas"], out),
-        (Form::Allowed, Some(value)) => {
+        (FieldType::Schemas, Some(value)) => write_list(FieldType::Schema, value, out),
+        (FieldType::List(list), Some(value)) => write_list(FieldType::Struct(list), value, out),
+        (FieldType::SchemaMap, Some(value)) => write_map(FieldType::Schema, value, out),
+        (FieldType::Dependencies, Some(value)) => write_map(FieldType::Dependencies, value, out),
+        (FieldType::Items, Some(value)) => write_union(value, ["Schema", "JSONSchemas"], out),
+        (FieldType::SchemaOrBool, Some(value)) => {
             let allows = value != &Value::Bool(false);
             out.push_str(&format!("{{\"Allows\":{allows},\"Schema\":"));
-            write(Form::Schema, Some(value).filter(|value| value.as_object().is_some()), out);
+            write(FieldType::Schema, Some(value).filter(|value| value.as_object().is_some()), out);
             out.push('}');
         }
     }
 }
 
-/// A schema under the first name or a list under the second.
-fn choice(value: &Value, [one, many]: [&str; 2], out: &mut String) {
+/// Writes a union type: a schema under the first field name, or a list under the second.
+fn write_union(value: &Value, [schema_field, list_field]: [&str; 2], out: &mut String) {
     let list = value.as_array().is_some();
-    out.push_str(&format!("{{\"{one}\":"));
-    write(Form::Schema, Some(value).filter(|_| !list), out);
-    out.push_str(&format!(",\"{many}\":"));
-    let texts = value.as_array().unwrap_or_default().iter().all(|item| item.as_str().is_some());
-    write(if texts { Form::Given } else { Form::Schemas }, Some(value).filter(|_| list), out);
+    out.push_str(&format!("{{\"{schema_field}\":"));
+    write(FieldType::Schema, Some(value).filter(|_| !list), out);
+    out.push_str(&format!(",\"{list_field}\":"));
+    let all_strings = value.as_array().unwrap_or_default().iter().all(|item| item.as_str().is_some());
+    write(if all_strings { FieldType::Raw } else { FieldType::Schemas }, Some(value).filter(|_| list), out);
     out.push('}');
 }
 
-fn elements(form: Form, value: &Value, out: &mut String) {
+fn write_list(field_type: FieldType, value: &Value, out: &mut String) {
     out.push('[');
     for (index, item) in value.as_array().unwrap_or_default().iter().enumerate() {
         if index > 0 {
             out.push(',');
         }
-        write(form, Some(item), out);
+        write(field_type, Some(item), out);
     }
     out.push(']');
 }
 
-fn entries(form: Form, value: &Value, out: &mut String) {
+fn write_map(field_type: FieldType, value: &Value, out: &mut String) {
     out.push('{');
     for (index, (name, entry)) in value.as_object().into_iter().flat_map(|map| map.iter()).enumerate() {
         if index > 0 {
             out.push(',');
         }
         out.push_str(&format!("{}:", Value::from(name)));
-        match form {
-            Form::Dependencies => choice(entry, ["Schema", "Property"], out),
-            form => write(form, Some(entry), out),
+        match field_type {
+            FieldType::Dependencies => write_union(entry, ["Schema", "Property"], out),
+            field_type => write(field_type, Some(entry), out),
         }
     }
     out.push('}');
 }
 
-/// A value with its numbers as Go writes them.
-fn plain(value: &Value) -> Value {
+/// Returns the value with its numbers formatted as in Go.
+fn canonical(value: &Value) -> Value {
     match value {
         Value::Number(number) if number.as_i64().is_none() => Value::Number(canonical_number(number)),
-        Value::Array(items) => Value::Array(items.iter().map(plain).collect()),
-        Value::Object(map) => Value::Object(map.iter().map(|(name, value)| (name.to_owned(), plain(value))).collect()),
+        Value::Array(items) => Value::Array(items.iter().map(canonical).collect()),
+        Value::Object(map) => {
+            Value::Object(map.iter().map(|(name, value)| (name.to_owned(), canonical(value))).collect())
+        }
         other => other.clone(),
     }
 }
@@ -255,19 +264,19 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(shown: ShownValue, starts: &str, holds: &[&str]) {
-        let text = FieldError::invalid(&Path::new("x"), shown, "").to_string();
-        assert!(text.starts_with(&format!("x: Invalid value: {starts}")), "{text}");
-        holds.iter().for_each(|part| assert!(text.contains(part), "{part} is not in {text}"));
+    fn check(value: ShownValue, prefix: &str, fragments: &[&str]) {
+        let text = FieldError::invalid(&Path::new("x"), value, "").to_string();
+        assert!(text.starts_with(&format!("x: Invalid value: {prefix}")), "{text}");
+        fragments.iter().for_each(|part| assert!(text.contains(part), "{part} is not in {text}"));
     }
 
     #[test]
-    fn schemas_are_shown_with_all_their_fields() {
-        let given = json!({"type": "object", "maximum": (Value::Number(Number::parse("1.50").unwrap())),
+    fn formats_all_schema_fields() {
+        let input = json!({"type": "object", "maximum": (Value::Number(Number::parse("1.50").unwrap())),
             "properties": {"a": {"items": {"type": "string"}, "x-kubernetes-list-map-keys": ["k"]}},
             "additionalProperties": true, "dependencies": {"d": ["e"]}, "externalDocs": {"url": "u"}});
         check(
-            schema(&given),
+            schema(&input),
             r#"{"ID":"","Schema":"","Ref":null,"Description":"","Type":"object","Nullable":false,"#,
             &[
                 r#""Maximum":1.5,"ExclusiveMaximum":false"#,
@@ -283,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_are_shown_without_what_they_share() {
+    fn omits_shared_version_fields() {
         let first: Map =
             json!({"name": "v1", "subresources": {"status": {}}, "additionalPrinterColumns": [{"name": "c"}]})
                 .as_object()

@@ -1,4 +1,4 @@
-//! Fields that objects can be selected by.
+//! Validates `selectableFields`.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +8,22 @@ use allotment_machinery::schema::{Schema, Shape};
 
 use crate::crd::spec;
 
-/// How many fields there may be, as in Kubernetes.
-const MOST_FIELDS: usize = 8;
+/// Maximum number of selectable fields, as in Kubernetes.
+const MAX_FIELDS: usize = 8;
 
-/// Checks `selectableFields` of a version with `schema`, if that can be read.
+/// Checks a version's `selectableFields`. `schema` is `None` if it failed to parse.
 pub(super) fn check(fields: &[Value], schema: Option<&Schema>, path: &Path, errors: &mut Vec<FieldError>) {
     let mut seen = BTreeSet::new();
     for (index, field) in fields.iter().filter_map(Value::as_object).enumerate() {
         let path = path.index(index).child("jsonPath");
-        check_one(field, schema, &path, &mut seen, errors);
+        check_field(field, schema, &path, &mut seen, errors);
     }
-    if seen.len() > MOST_FIELDS {
-        errors.push(FieldError::too_many(path, seen.len(), MOST_FIELDS));
+    if seen.len() > MAX_FIELDS {
+        errors.push(FieldError::too_many(path, seen.len(), MAX_FIELDS));
     }
 }
 
-fn check_one(
+fn check_field(
     field: &Map,
     schema: Option<&Schema>,
     path: &Path,
@@ -54,18 +54,15 @@ fn check_one(
     }
 }
 
-/// The node that a path of plain member names leads to.
-///
-/// # Errors
-/// Why it leads nowhere.
+/// Returns the schema node at a dotted field path, or the reason the path is invalid.
 fn path_in_schema<'a>(json_path: &str, schema: &'a Schema) -> Result<&'a Schema, String> {
-    let Some(members) = json_path.strip_prefix('.') else {
+    let Some(segments) = json_path.strip_prefix('.') else {
         let first = json_path.split(['.', '[']).next().unwrap_or(json_path);
         return Err(format!("expected [ or . but got: {first}"));
     };
     let mut node = schema;
-    for member in members.split('.') {
-        let (name, is_element) = member.split_once('[').map_or((member, false), |(name, _)| (name, true));
+    for segment in segments.split('.') {
+        let (name, is_element) = segment.split_once('[').map_or((segment, false), |(name, _)| (name, true));
         node = node.property(name).ok_or("does not refer to a valid field")?;
         if is_element {
             return Err("array notation is not allowed".to_owned());

@@ -1,5 +1,5 @@
-//! What is set in new pods that depends on other objects: the account that they run as, with its token, and their
-//! priority (`k8s.io/kubernetes/plugin/pkg/admission/serviceaccount`, `priority`).
+//! The ServiceAccount, Priority and RuntimeClass admission plugins for new Pods
+//! (`k8s.io/kubernetes/plugin/pkg/admission`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,48 +11,56 @@ use allotment_store::{ListQuery, Resource, Scope};
 use jiff::Timestamp;
 
 use super::super::store;
-use super::{about_pod, key, row};
-use crate::builtin::{self, MIRROR_POD};
-use crate::registry::Row;
+use super::{builtin_resource, key, pod_subject};
+use crate::builtin::{self, MIRROR_POD_ANNOTATION};
+use crate::registry::RegisteredResource;
 use crate::server::Context;
 use crate::status::ApiError;
 
 const DEFAULT_ACCOUNT: &str = "default";
 const ENFORCE_SECRETS: &str = "kubernetes.io/enforce-mountable-secrets";
-/// How often the account that every namespace has is looked for while it may be on its way, and how old a namespace is
-/// at most, in seconds, where it may.
-const ACCOUNT_ATTEMPTS: usize = 10;
-const YOUNG_SECS: i64 = 10;
-const ACCOUNT_PERIOD: Duration = Duration::from_millis(100);
+/// Maximum polls for the default ServiceAccount of a namespace younger than [`NEW_NAMESPACE_SECS`].
+const MAX_ACCOUNT_POLLS: usize = 10;
+const NEW_NAMESPACE_SECS: i64 = 10;
+const ACCOUNT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const TOKEN_VOLUME: &str = "kube-api-access-";
-const TOKEN_PLACE: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// How long a pod's token holds, in seconds: an hour, and what it may be overdue.
+const TOKEN_MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The lifetime of a projected token, as in Kubernetes: one hour and a few seconds.
 const TOKEN_LIFETIME_SECS: i64 = 3607;
-/// How many characters make a volume's name unlike others.
+/// Length of the random suffix in the token volume's name.
 const SUFFIX_LENGTH: usize = 5;
-const PREEMPTS: &str = "PreemptLowerPriority";
+const DEFAULT_PREEMPTION_POLICY: &str = "PreemptLowerPriority";
 
-/// Completes a new pod, or refuses it. Other kinds are left alone.
-pub(in crate::endpoints) async fn before_create(cx: &Context, row: &Row, pod: &mut Map) -> Result<(), ApiError> {
-    if !row.kind.group.is_empty() || row.kind.plural != "pods" {
+/// Mutates or rejects a new Pod. Ignores other kinds.
+pub(in crate::endpoints) async fn before_create(
+    cx: &Context,
+    resource: &RegisteredResource,
+    pod: &mut Map,
+) -> Result<(), ApiError> {
+    if !resource.kind.group.is_empty() || resource.kind.plural != "pods" {
         return Ok(());
     }
     let text = |name: &str| metadata_str(pod, name).filter(|text| !text.is_empty()).map(str::to_owned);
     let name = text("name").or_else(|| text("generateName")).unwrap_or_else(|| "Unknown".to_owned());
-    let refuse = |why: String| ApiError::forbidden(about_pod(&name), &why);
-    let mirrors = pod.get("metadata").and_then(|metadata| metadata.at(&["annotations", MIRROR_POD])).is_some();
-    if mirrors {
-        check_mirror(pod).map_err(refuse)?;
+    let forbidden = |reason: String| ApiError::forbidden(pod_subject(&name), &reason);
+    let is_mirror =
+        pod.get("metadata").and_then(|metadata| metadata.at(&["annotations", MIRROR_POD_ANNOTATION])).is_some();
+    if is_mirror {
+        check_mirror(pod).map_err(forbidden)?;
     } else {
-        use_account(cx, pod, &refuse).await?;
+        apply_service_account(cx, pod, &forbidden).await?;
     }
-    set_priority(cx, pod, &refuse).await?;
-    use_runtime(cx, pod, &refuse).await
+    set_priority(cx, pod, &forbidden).await?;
+    apply_runtime_class(cx, pod, &forbidden).await
 }
 
-/// Refuses a pod that would be taken but says itself what its runtime takes, which only a class says.
-pub(in crate::endpoints) async fn check_overhead(cx: &Context, row: &Row, pod: &Map) -> Result<(), ApiError> {
-    let is_pod = row.kind.group.is_empty() && row.kind.plural == "pods";
+/// Rejects a Pod that sets `spec.overhead` unless its RuntimeClass defines one.
+pub(in crate::endpoints) async fn check_overhead(
+    cx: &Context,
+    resource: &RegisteredResource,
+    pod: &Map,
+) -> Result<(), ApiError> {
+    let is_pod = resource.kind.group.is_empty() && resource.kind.plural == "pods";
     let given = || pod.get("spec").and_then(|spec| spec.get("overhead")).is_some_and(|overhead| !overhead.is_null());
     if !is_pod || !given() {
         return Ok(());
@@ -61,14 +69,14 @@ pub(in crate::endpoints) async fn check_overhead(cx: &Context, row: &Row, pod: &
     if class.as_ref().and_then(overhead_of).is_some() {
         return Ok(());
     }
-    let why = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead";
-    Err(ApiError::forbidden(about_pod(metadata_str(pod, "name").unwrap_or_default()), why))
+    let reason = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead";
+    Err(ApiError::forbidden(pod_subject(metadata_str(pod, "name").unwrap_or_default()), reason))
 }
 
 async fn runtime_class(cx: &Context, name: &str) -> Result<Option<Map>, ApiError> {
-    let row = row(cx, "node.k8s.io", "runtimeclasses")?;
-    let key = key(cx, row.kind.resource(), "", name);
-    store::find(cx, &key).await?.map(|entry| store::object_of(&row, &entry.body())).transpose()
+    let resource = builtin_resource(cx, "node.k8s.io", "runtimeclasses")?;
+    let key = key(cx, resource.kind.resource(), "", name);
+    store::find(cx, &key).await?.map(|entry| store::decode(&resource, &entry.body())).transpose()
 }
 
 fn overhead_of(class: &Map) -> Option<Map> {
@@ -76,18 +84,22 @@ fn overhead_of(class: &Map) -> Option<Map> {
     fixed.as_object().cloned()
 }
 
-/// Gives a pod what its runtime takes, and keeps it to the nodes that have the runtime
+/// Applies the RuntimeClass's overhead and scheduling constraints
 /// (`k8s.io/kubernetes/plugin/pkg/admission/runtimeclass`).
-async fn use_runtime(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> ApiError) -> Result<(), ApiError> {
+async fn apply_runtime_class(
+    cx: &Context,
+    pod: &mut Map,
+    forbidden: &impl Fn(String) -> ApiError,
+) -> Result<(), ApiError> {
     let Some(spec) = pod.object_mut("spec") else { return Ok(()) };
     let Some(name) = spec.get("runtimeClassName").and_then(Value::as_str).map(str::to_owned) else { return Ok(()) };
     let Some(class) = runtime_class(cx, &name).await? else {
-        return Err(refuse(format!("pod rejected: RuntimeClass {name:?} not found")));
+        return Err(forbidden(format!("pod rejected: RuntimeClass {name:?} not found")));
     };
     if let Some(overhead) = overhead_of(&class) {
         let given = spec.get("overhead").and_then(Value::as_object).filter(|given| !given.is_empty());
         if given.is_some_and(|given| *given != overhead) {
-            return Err(refuse(
+            return Err(forbidden(
                 "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead".to_owned(),
             ));
         }
@@ -95,22 +107,24 @@ async fn use_runtime(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> Ap
     }
     let Some(scheduling) = class.get("scheduling").and_then(Value::as_object) else { return Ok(()) };
     for (key, value) in scheduling.get("nodeSelector").and_then(Value::as_object).into_iter().flat_map(Map::iter) {
-        let Some(own) = spec.object_mut("nodeSelector") else { break };
-        if let Some(given) = own.get(key).filter(|given| *given != value) {
-            let shown = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-            let (asked, given) = (shown(value), shown(given));
-            return Err(refuse(format!(
-                "conflict: runtimeClass.scheduling.nodeSelector[{key}] = {asked}; pod.spec.nodeSelector[{key}] = {given}"
+        let Some(node_selector) = spec.object_mut("nodeSelector") else { break };
+        if let Some(given) = node_selector.get(key).filter(|given| *given != value) {
+            let to_text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+            let (required, given) = (to_text(value), to_text(given));
+            return Err(forbidden(format!(
+                "conflict: runtimeClass.scheduling.nodeSelector[{key}] = {required}; \
+                 pod.spec.nodeSelector[{key}] = {given}"
             )));
         }
-        own.insert(key, value.clone());
+        node_selector.insert(key, value.clone());
     }
-    let borne = scheduling.get("tolerations").and_then(Value::as_array).unwrap_or_default();
-    if !borne.is_empty()
-        && let Some(own) = spec.get_or_insert_with("tolerations", || Value::Array(Vec::new())).as_array_mut()
+    let class_tolerations = scheduling.get("tolerations").and_then(Value::as_array).unwrap_or_default();
+    if !class_tolerations.is_empty()
+        && let Some(tolerations) = spec.get_or_insert_with("tolerations", || Value::Array(Vec::new())).as_array_mut()
     {
-        let had: BTreeSet<String> = own.iter().map(ToString::to_string).collect();
-        own.extend(borne.iter().filter(|toleration| !had.contains(&toleration.to_string())).cloned());
+        let existing: BTreeSet<String> = tolerations.iter().map(ToString::to_string).collect();
+        tolerations
+            .extend(class_tolerations.iter().filter(|toleration| !existing.contains(&toleration.to_string())).cloned());
     }
     Ok(())
 }
@@ -119,12 +133,12 @@ fn spec_text(pod: &Map, name: &str) -> String {
     pod.get("spec").and_then(|spec| spec.get(name)).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
-/// Pods that show what a node runs of its own have no part in the cluster's secrets.
+/// Rejects a mirror Pod that references a ServiceAccount, a Secret or a projected token.
 fn check_mirror(pod: &Map) -> Result<(), String> {
     if !spec_text(pod, "serviceAccountName").is_empty() {
         return Err("a mirror pod may not reference service accounts".to_owned());
     }
-    if !builtin::secrets_of_pod(pod).is_empty() {
+    if !builtin::referenced_secrets(pod).is_empty() {
         return Err("a mirror pod may not reference secrets".to_owned());
     }
     let volumes = pod.get("spec").and_then(|spec| spec.get("volumes")).and_then(Value::as_array).unwrap_or_default();
@@ -135,13 +149,17 @@ fn check_mirror(pod: &Map) -> Result<(), String> {
     Ok(())
 }
 
-/// Gives a pod its account: the one that it names or that of the namespace, which has to be there.
-async fn use_account(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> ApiError) -> Result<(), ApiError> {
-    let named = spec_text(pod, "serviceAccountName");
-    let name = if named.is_empty() { DEFAULT_ACCOUNT.to_owned() } else { named };
+/// Applies the Pod's ServiceAccount, which defaults to `default` and must exist.
+async fn apply_service_account(
+    cx: &Context,
+    pod: &mut Map,
+    forbidden: &impl Fn(String) -> ApiError,
+) -> Result<(), ApiError> {
+    let requested = spec_text(pod, "serviceAccountName");
+    let name = if requested.is_empty() { DEFAULT_ACCOUNT.to_owned() } else { requested };
     let namespace = cx.info.namespace.as_str();
     let Some(account) = account(cx, namespace, &name).await? else {
-        return Err(refuse(format!(
+        return Err(forbidden(format!(
             "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
         )));
     };
@@ -152,56 +170,60 @@ async fn use_account(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> Ap
     if automount(spec).or_else(|| automount(&account)).unwrap_or(true) {
         mount_token(cx, spec);
     }
-    let pulls = |owner: &Map| owner.get("imagePullSecrets").and_then(Value::as_array).unwrap_or_default().to_vec();
-    if pulls(spec).is_empty() && !pulls(&account).is_empty() {
-        spec.insert("imagePullSecrets", pulls(&account));
+    let pull_secrets =
+        |owner: &Map| owner.get("imagePullSecrets").and_then(Value::as_array).unwrap_or_default().to_vec();
+    if pull_secrets(spec).is_empty() && !pull_secrets(&account).is_empty() {
+        spec.insert("imagePullSecrets", pull_secrets(&account));
     }
     let enforced = account.get("metadata").and_then(|metadata| metadata.at(&["annotations", ENFORCE_SECRETS]));
     let enforced = enforced.and_then(Value::as_str).unwrap_or_default();
     if matches!(enforced, "1" | "t" | "T" | "true" | "TRUE" | "True") {
-        builtin::check_mountable_secrets(&account, pod).map_err(refuse)?;
+        builtin::check_mountable_secrets(&account, pod).map_err(forbidden)?;
     }
     Ok(())
 }
 
 async fn account(cx: &Context, namespace: &str, name: &str) -> Result<Option<Map>, ApiError> {
-    let row = row(cx, "", "serviceaccounts")?;
+    let resource = builtin_resource(cx, "", "serviceaccounts")?;
     let key = key(cx, Resource::new("serviceaccounts", ""), namespace, name);
-    store::find(cx, &key).await?.map(|entry| store::object_of(&row, &entry.body())).transpose()
+    store::find(cx, &key).await?.map(|entry| store::decode(&resource, &entry.body())).transpose()
 }
 
-/// Waits for the account that a young namespace is about to have, where a pod is to be made in it. This comes before
-/// the request takes its share of the server: what waits for others must not keep them from being served.
-pub(crate) async fn await_account(cx: &Context, row: &Row) -> Result<(), ApiError> {
+/// Delays a Pod creation until a new namespace has its default ServiceAccount. Call this before acquiring a flow
+/// control seat, so the wait does not block other requests.
+pub(crate) async fn wait_for_default_account(cx: &Context, resource: &RegisteredResource) -> Result<(), ApiError> {
     let info = &cx.info;
-    let makes_pod = info.verb == "create" && info.subresource.is_empty() && row.kind.plural == "pods";
-    if !makes_pod || !row.kind.group.is_empty() {
+    let creates_pod = info.verb == "create" && info.subresource.is_empty() && resource.kind.plural == "pods";
+    if !creates_pod || !resource.kind.group.is_empty() {
         return Ok(());
     }
     let account = key(cx, Resource::new("serviceaccounts", ""), &info.namespace, DEFAULT_ACCOUNT);
-    for attempt in 0..ACCOUNT_ATTEMPTS {
-        if store::find(cx, &account).await?.is_some() || attempt == 0 && !is_young(cx, &info.namespace).await? {
+    for attempt in 0..MAX_ACCOUNT_POLLS {
+        if store::find(cx, &account).await?.is_some() || attempt == 0 && !is_new_namespace(cx, &info.namespace).await? {
             break;
         }
-        tokio::time::sleep(ACCOUNT_PERIOD).await;
+        tokio::time::sleep(ACCOUNT_POLL_INTERVAL).await;
     }
     Ok(())
 }
 
-async fn is_young(cx: &Context, namespace: &str) -> Result<bool, ApiError> {
-    let row = row(cx, "", "namespaces")?;
-    let Some(entry) = store::find(cx, &key(cx, row.kind.resource(), "", namespace)).await? else { return Ok(false) };
-    let object = store::object_of(&row, &entry.body())?;
+async fn is_new_namespace(cx: &Context, namespace: &str) -> Result<bool, ApiError> {
+    let resource = builtin_resource(cx, "", "namespaces")?;
+    let Some(entry) = store::find(cx, &key(cx, resource.kind.resource(), "", namespace)).await? else {
+        return Ok(false);
+    };
+    let object = store::decode(&resource, &entry.body())?;
     let created = metadata_str(&object, "creationTimestamp").and_then(|text| text.parse::<Timestamp>().ok());
-    Ok(created.is_some_and(|created| cx.server.clock().now().as_second() - created.as_second() < YOUNG_SECS))
+    Ok(created.is_some_and(|created| cx.server.clock().now().as_second() - created.as_second() < NEW_NAMESPACE_SECS))
 }
 
-/// Every container sees the account's token, unless something else lies in its place.
+/// Mounts the token volume in every container that has no other mount at its path.
 fn mount_token(cx: &Context, spec: &mut Map) {
     let volumes = spec.get("volumes").and_then(Value::as_array).unwrap_or_default();
     let names = volumes.iter().filter_map(|volume| volume.get("name").and_then(Value::as_str));
-    let known = names.into_iter().find(|name| name.starts_with(TOKEN_VOLUME)).map(str::to_owned);
-    let name = known.clone().unwrap_or_else(|| format!("{TOKEN_VOLUME}{}", cx.server.entropy().suffix(SUFFIX_LENGTH)));
+    let existing = names.into_iter().find(|name| name.starts_with(TOKEN_VOLUME)).map(str::to_owned);
+    let name =
+        existing.clone().unwrap_or_else(|| format!("{TOKEN_VOLUME}{}", cx.server.entropy().suffix(SUFFIX_LENGTH)));
     let mut needed = false;
     for list in ["initContainers", "containers"] {
         let containers = spec.get_mut(list).and_then(Value::as_array_mut).map(Vec::as_mut_slice).unwrap_or_default();
@@ -211,14 +233,14 @@ fn mount_token(cx: &Context, spec: &mut Map) {
                 *mounts = Value::Array(Vec::new());
             }
             let Some(mounts) = mounts.as_array_mut() else { continue };
-            let taken = |mount: &Value| mount.get("mountPath").and_then(Value::as_str) == Some(TOKEN_PLACE);
+            let taken = |mount: &Value| mount.get("mountPath").and_then(Value::as_str) == Some(TOKEN_MOUNT_PATH);
             if !mounts.iter().any(taken) {
-                mounts.push(json!({"name": (name.as_str()), "readOnly": true, "mountPath": TOKEN_PLACE}));
+                mounts.push(json!({"name": (name.as_str()), "readOnly": true, "mountPath": TOKEN_MOUNT_PATH}));
                 needed = true;
             }
         }
     }
-    if known.is_some() || !needed {
+    if existing.is_some() || !needed {
         return;
     }
     let volumes = spec.get_or_insert_with("volumes", || Value::Array(Vec::new()));
@@ -237,23 +259,23 @@ fn mount_token(cx: &Context, spec: &mut Map) {
     }
 }
 
-/// A class as far as pods go.
+/// The fields of a PriorityClass that apply to Pods.
 struct Priority {
     class: String,
     value: i64,
     preemption: String,
 }
 
-/// Gives a pod the number of its class, or of the class that is the default.
-async fn set_priority(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> ApiError) -> Result<(), ApiError> {
-    let named = spec_text(pod, "priorityClassName");
-    let found = if named.is_empty() { Some(default_class(cx).await?) } else { class(cx, &named).await? };
+/// Sets a Pod's priority from its PriorityClass, or from the global default.
+async fn set_priority(cx: &Context, pod: &mut Map, forbidden: &impl Fn(String) -> ApiError) -> Result<(), ApiError> {
+    let requested = spec_text(pod, "priorityClassName");
+    let found = if requested.is_empty() { Some(default_class(cx).await?) } else { class(cx, &requested).await? };
     let Some(priority) = found else {
-        return Err(refuse(format!("no PriorityClass with name {named} was found")));
+        return Err(forbidden(format!("no PriorityClass with name {requested} was found")));
     };
     let Some(spec) = pod.object_mut("spec") else { return Ok(()) };
     if let Some(given) = spec.get("priority").and_then(Value::as_i64).filter(|given| *given != priority.value) {
-        return Err(refuse(format!(
+        return Err(forbidden(format!(
             "the integer value of priority ({given}) must not be provided in pod spec; priority admission controller \
              computed {} from the given PriorityClass name",
             priority.value
@@ -265,7 +287,7 @@ async fn set_priority(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> A
     spec.insert("priority", priority.value);
     let given = spec.get("preemptionPolicy").and_then(Value::as_str).unwrap_or(&priority.preemption);
     if given != priority.preemption {
-        return Err(refuse(format!(
+        return Err(forbidden(format!(
             "the string value of PreemptionPolicy ({given}) must not be provided in pod spec; priority admission \
              controller computed {} from the given PriorityClass name",
             priority.preemption
@@ -276,7 +298,7 @@ async fn set_priority(cx: &Context, pod: &mut Map, refuse: &impl Fn(String) -> A
 }
 
 fn priority_of(class: &Map) -> Priority {
-    let text = |name: &str| class.get(name).and_then(Value::as_str).unwrap_or(PREEMPTS).to_owned();
+    let text = |name: &str| class.get(name).and_then(Value::as_str).unwrap_or(DEFAULT_PREEMPTION_POLICY).to_owned();
     Priority {
         class: metadata_str(class, "name").unwrap_or_default().to_owned(),
         value: class.get("value").and_then(Value::as_i64).unwrap_or_default(),
@@ -285,35 +307,34 @@ fn priority_of(class: &Map) -> Priority {
 }
 
 async fn class(cx: &Context, name: &str) -> Result<Option<Priority>, ApiError> {
-    let row = row(cx, "scheduling.k8s.io", "priorityclasses")?;
-    let key = key(cx, row.kind.resource(), "", name);
+    let resource = builtin_resource(cx, "scheduling.k8s.io", "priorityclasses")?;
+    let key = key(cx, resource.kind.resource(), "", name);
     let Some(entry) = store::find(cx, &key).await? else {
-        // Every cluster begins with the system's classes; one without them is served all the same.
+        // The system classes work even if their objects are missing.
         return Ok(builtin::system_priority(name).map(|value| Priority {
             class: name.to_owned(),
             value,
-            preemption: PREEMPTS.to_owned(),
+            preemption: DEFAULT_PREEMPTION_POLICY.to_owned(),
         }));
     };
-    Ok(Some(priority_of(&store::object_of(&row, &entry.body())?)))
+    Ok(Some(priority_of(&store::decode(&resource, &entry.body())?)))
 }
 
-/// Whether a stored class may say that it is the default. Each pod without a class asks, and hardly any class is:
-/// those that are not need not be read.
+/// Checks for `globalDefault` without parsing. This runs for every Pod without a class, and few classes set it.
 fn may_be_default(body: &[u8]) -> bool {
-    const SAYS_SO: &[u8] = br#""globalDefault":true"#;
-    body.windows(SAYS_SO.len()).any(|window| window == SAYS_SO)
+    const MARKER: &[u8] = br#""globalDefault":true"#;
+    body.windows(MARKER.len()).any(|window| window == MARKER)
 }
 
-/// The lowest of those that say they are the default; without any it is 0.
+/// Returns the global default class with the lowest value, or priority 0 if there is none.
 async fn default_class(cx: &Context) -> Result<Priority, ApiError> {
-    let row = row(cx, "scheduling.k8s.io", "priorityclasses")?;
-    let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: row.kind.resource(), namespace: None };
+    let resource = builtin_resource(cx, "scheduling.k8s.io", "priorityclasses")?;
+    let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: resource.kind.resource(), namespace: None };
     let query = ListQuery { scope, at: None, after: None, limit: 0 };
     let page = cx.server.store().list(query).await.map_err(|error| store::api_error(&error))?;
     let mut found: Option<Priority> = None;
     for entry in page.entries.iter().filter(|entry| may_be_default(&entry.body())) {
-        let class = store::object_of(&row, &entry.body())?;
+        let class = store::decode(&resource, &entry.body())?;
         if class.get("globalDefault").and_then(Value::as_bool) == Some(true) {
             let priority = priority_of(&class);
             if found.as_ref().is_none_or(|found| found.value > priority.value) {
@@ -321,5 +342,9 @@ async fn default_class(cx: &Context) -> Result<Priority, ApiError> {
             }
         }
     }
-    Ok(found.unwrap_or_else(|| Priority { class: String::new(), value: 0, preemption: PREEMPTS.to_owned() }))
+    Ok(found.unwrap_or_else(|| Priority {
+        class: String::new(),
+        value: 0,
+        preemption: DEFAULT_PREEMPTION_POLICY.to_owned(),
+    }))
 }

@@ -1,5 +1,4 @@
-//! `/binding`: gives a pod its node
-//! (`k8s.io/kubernetes/pkg/registry/core/pod/storage`).
+//! The `pods/binding` subresource, which assigns a Pod to a node (`k8s.io/kubernetes/pkg/registry/core/pod/storage`).
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -7,14 +6,14 @@ use allotment_machinery::object::metadata_str;
 use allotment_store::Expect;
 use async_trait::async_trait;
 
-use super::super::store::{self, Refused};
-use super::super::update::{ATTEMPTS, MODIFIED};
-use super::{about_pod, check_name, done, pod, row, set_condition};
+use super::super::store::{self, WriteError};
+use super::super::update::{MAX_ATTEMPTS, MODIFIED};
+use super::{builtin_resource, check_name, pod, pod_subject, set_condition, success_status};
 use crate::registry::Connect;
 use crate::server::Context;
-use crate::status::{About, ApiError};
+use crate::status::{ApiError, ErrorSubject};
 
-/// Answers a create of a Binding.
+/// The handler that creates Bindings.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Binding;
 
@@ -24,27 +23,27 @@ impl Connect for Binding {
         check_name(cx, &object, "Binding")?;
         let target = object.get("target").and_then(Value::as_object).cloned().unwrap_or_default();
         let node = check_target(&target)?.to_owned();
-        let row = row(cx, "", "pods")?;
-        for _ in 0..ATTEMPTS {
-            let (entry, mut bound) = pod(cx, &row).await?;
+        let resource = builtin_resource(cx, "", "pods")?;
+        for _ in 0..MAX_ATTEMPTS {
+            let (entry, mut bound) = pod(cx, &resource).await?;
             check_preconditions(cx, &object, &bound)?;
             bind(cx, &object, &node, &mut bound)?;
-            let encoded = store::encode(&row, &bound)?;
+            let encoded = store::encode(&resource, &bound)?;
             if dry_run {
-                return Ok(done());
+                return Ok(success_status());
             }
             let expect = Expect::Revision(entry.revision);
             match store::put(cx, entry.key(&cx.tenant.tenant), expect, encoded).await {
-                Ok(_) => return Ok(done()),
-                Err(Refused::Conflict(_)) => {}
-                Err(Refused::Failed(error)) => return Err(error),
+                Ok(_) => return Ok(success_status()),
+                Err(WriteError::Conflict(_)) => {}
+                Err(WriteError::Failed(error)) => return Err(error),
             }
         }
-        Err(ApiError::conflict(about_pod(&cx.info.name), MODIFIED))
+        Err(ApiError::conflict(pod_subject(&cx.info.name), MODIFIED))
     }
 }
 
-/// Pods are bound to nodes, by name.
+/// Validates the binding's target and returns the node name.
 fn check_target(target: &Map) -> Result<&str, ApiError> {
     let text = |name: &str| target.get(name).and_then(Value::as_str).unwrap_or_default();
     let path = Path::new("target");
@@ -55,47 +54,47 @@ fn check_target(target: &Map) -> Result<&str, ApiError> {
     if text("name").is_empty() {
         errors.push(FieldError::required(&path.child("name"), ""));
     }
-    // Kubernetes has no status for it, and so it is taken for a fault of the server.
-    let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    match texts.as_slice() {
+    // kube-apiserver does not wrap these errors in a Status, so they surface as 500.
+    let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
+    match messages.as_slice() {
         [] => Ok(text("name")),
-        [one] => Err(ApiError::new(500, "", one.as_str())),
-        more => Err(ApiError::new(500, "", format!("[{}]", more.join(", ")))),
+        [only] => Err(ApiError::new(500, "", only.as_str())),
+        all => Err(ApiError::new(500, "", format!("[{}]", all.join(", ")))),
     }
 }
 
-/// UID and version of the binding are those that the pod has to have.
+/// Checks the Binding's UID and resourceVersion, which are preconditions on the Pod.
 fn check_preconditions(cx: &Context, binding: &Value, pod: &Map) -> Result<(), ApiError> {
-    for (field, called) in [("uid", "UID"), ("resourceVersion", "ResourceVersion")] {
-        let asked = binding.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
-        let have = metadata_str(pod, field).unwrap_or_default();
-        if !asked.is_empty() && asked != have {
+    for (field, label) in [("uid", "UID"), ("resourceVersion", "ResourceVersion")] {
+        let expected = binding.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
+        let actual = metadata_str(pod, field).unwrap_or_default();
+        if !expected.is_empty() && expected != actual {
             let (namespace, name) = (&cx.info.namespace, &cx.info.name);
-            let why = format!(
+            let reason = format!(
                 "StorageError: invalid object, Code: 4, Key: /registry/pods/{namespace}/{name}, ResourceVersion: 0, \
-                 AdditionalErrorMsg: Precondition failed: {called} in precondition: {asked}, {called} in object meta: \
-                 {have}"
+                 AdditionalErrorMsg: Precondition failed: {label} in precondition: {expected}, {label} in object meta: \
+                 {actual}"
             );
-            return Err(ApiError::conflict(about_pod(name), &why));
+            return Err(ApiError::conflict(pod_subject(name), &reason));
         }
     }
     Ok(())
 }
 
-/// Makes of a pod one that is bound.
+/// Assigns the Pod to `node` and copies the Binding's labels and annotations.
 fn bind(cx: &Context, binding: &Value, node: &str, pod: &mut Map) -> Result<(), ApiError> {
     let name = cx.info.name.as_str();
     let spec = pod.get("spec").cloned().unwrap_or_default();
     let bound_to = spec.get("nodeName").and_then(Value::as_str).unwrap_or_default();
     let gated = spec.get("schedulingGates").and_then(Value::as_array).is_some_and(|gates| !gates.is_empty());
-    let why = match metadata_str(pod, "deletionTimestamp") {
+    let reason = match metadata_str(pod, "deletionTimestamp") {
         Some(_) => format!("pod {name} is being deleted, cannot be assigned to a host"),
         None if !bound_to.is_empty() => format!("pod {name} is already assigned to node {bound_to:?}"),
         None if gated => format!("pod {name} has non-empty .spec.schedulingGates"),
         None => String::new(),
     };
-    if !why.is_empty() {
-        return Err(ApiError::conflict(About { group: "", resource: "pods/binding", name }, &why));
+    if !reason.is_empty() {
+        return Err(ApiError::conflict(ErrorSubject { group: "", resource: "pods/binding", name }, &reason));
     }
     if let Some(spec) = pod.object_mut("spec") {
         spec.insert("nodeName", node);
@@ -103,12 +102,12 @@ fn bind(cx: &Context, binding: &Value, node: &str, pod: &mut Map) -> Result<(), 
     if let Some(status) = pod.object_mut("status") {
         status.remove("nominatedNodeName");
     }
-    for member in ["annotations", "labels"] {
-        let given = binding.at(&["metadata", member]).and_then(Value::as_object).filter(|given| !given.is_empty());
+    for field in ["annotations", "labels"] {
+        let given = binding.at(&["metadata", field]).and_then(Value::as_object).filter(|given| !given.is_empty());
         let Some(given) = given else { continue };
-        if let Some(own) = pod.object_mut("metadata").and_then(|metadata| metadata.object_mut(member)) {
+        if let Some(existing) = pod.object_mut("metadata").and_then(|metadata| metadata.object_mut(field)) {
             for (key, value) in given.iter() {
-                own.insert(key, value.clone());
+                existing.insert(key, value.clone());
             }
         }
     }

@@ -1,5 +1,5 @@
-//! `/eviction`: deletes a pod if its disruption budget lets it
-//! (`k8s.io/kubernetes/pkg/registry/core/pod/storage`, `policy/v1`).
+//! The `pods/eviction` subresource, which deletes a Pod if its PodDisruptionBudget allows it
+//! (`k8s.io/kubernetes/pkg/registry/core/pod/storage`).
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
@@ -11,21 +11,21 @@ use std::sync::Arc;
 use super::super::delete::delete_evicted;
 use super::super::metadata::format_time;
 use super::super::options::DeleteOptions;
-use super::super::store::{self, Refused};
-use super::super::update::{ATTEMPTS, MODIFIED};
-use super::{about_pod, check_name, done, pod, row, set_condition};
+use super::super::store::{self, WriteError};
+use super::super::update::{MAX_ATTEMPTS, MODIFIED};
+use super::{builtin_resource, check_name, pod, pod_subject, set_condition, success_status};
 use crate::query::Query;
-use crate::registry::{Connect, Row};
+use crate::registry::{Connect, RegisteredResource};
 use crate::server::Context;
-use crate::status::{About, ApiError, Cause, Details};
+use crate::status::{ApiError, Cause, Details, ErrorSubject};
 
-/// How many pods a budget may have let go of which nobody has seen yet that they are gone.
-const MOST_DISRUPTED: usize = 2000;
-/// When a client is to ask again while a budget is counted anew, in seconds.
-const COUNTED_SOON_SECS: u32 = 10;
+/// Maximum size of `status.disruptedPods`, the evictions that no controller has confirmed yet.
+const MAX_DISRUPTED_PODS: usize = 2000;
+/// The Retry-After for a budget whose status is stale.
+const STALE_BUDGET_RETRY_SECS: u32 = 10;
 const VIOLATED: &str = "Cannot evict pod as it would violate the pod's disruption budget.";
 
-/// Answers a create of an Eviction.
+/// The handler that creates Evictions.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Eviction;
 
@@ -36,26 +36,26 @@ impl Connect for Eviction {
         let given = object.get("deleteOptions").filter(|options| !options.is_null());
         let options = DeleteOptions::parse(&Query::default(), given)?;
         let options = DeleteOptions { dry_run: options.dry_run || dry_run, ..options };
-        let row = row(cx, "", "pods")?;
-        // A budget is charged once, however often the pod changes before it goes.
+        let resource = builtin_resource(cx, "", "pods")?;
+        // Decrement the budget only once, even if the deletion is retried.
         let mut charged = false;
-        for _ in 0..ATTEMPTS {
-            let (entry, found) = pod(cx, &row).await?;
-            let budget = if charged || is_free(&found) { None } else { budget_of(cx, &found).await? };
-            if let Some((entry, budget)) = budget.filter(|(_, budget)| !is_spared(budget, &found)) {
-                match take_from(cx, &entry, budget, &options).await {
+        for _ in 0..MAX_ATTEMPTS {
+            let (entry, found) = pod(cx, &resource).await?;
+            let budget = if charged || can_ignore_budget(&found) { None } else { find_budget(cx, &found).await? };
+            if let Some((entry, budget)) = budget.filter(|(_, budget)| !can_evict_unhealthy(budget, &found)) {
+                match check_and_decrement(cx, &entry, budget, &options).await {
                     Ok(()) => charged = true,
-                    Err(Refused::Conflict(_)) => continue,
-                    Err(Refused::Failed(error)) => return Err(error),
+                    Err(WriteError::Conflict(_)) => continue,
+                    Err(WriteError::Failed(error)) => return Err(error),
                 }
             }
-            match evict(cx, &row, entry, found, &options).await {
-                Ok(()) => return Ok(done()),
-                Err(Refused::Conflict(_)) => {}
-                Err(Refused::Failed(error)) => return Err(error),
+            match evict(cx, &resource, entry, found, &options).await {
+                Ok(()) => return Ok(success_status()),
+                Err(WriteError::Conflict(_)) => {}
+                Err(WriteError::Failed(error)) => return Err(error),
             }
         }
-        Err(ApiError::conflict(about_pod(&cx.info.name), MODIFIED))
+        Err(ApiError::conflict(pod_subject(&cx.info.name), MODIFIED))
     }
 }
 
@@ -67,14 +67,14 @@ fn count(budget: &Map, name: &str) -> i64 {
     status(budget, name).and_then(Value::as_i64).unwrap_or_default()
 }
 
-/// Whether no budget counts the pod: it has not begun, has ended, or is going anyway.
-fn is_free(pod: &Map) -> bool {
+/// Returns whether the Pod is pending, finished or terminating, which exempts it from budgets.
+fn can_ignore_budget(pod: &Map) -> bool {
     let phase = status(pod, "phase").and_then(Value::as_str).unwrap_or_default();
     matches!(phase, "Succeeded" | "Failed" | "Pending") || metadata_str(pod, "deletionTimestamp").is_some()
 }
 
-/// Whether the budget loses nothing with the pod, which is not healthy.
-fn is_spared(budget: &Map, pod: &Map) -> bool {
+/// Returns whether the Pod is unhealthy and can be evicted without decrementing the budget.
+fn can_evict_unhealthy(budget: &Map, pod: &Map) -> bool {
     let conditions = status(pod, "conditions").and_then(Value::as_array).unwrap_or_default();
     let text = |condition: &Value, name: &str| condition.get(name).and_then(Value::as_str).map(str::to_owned);
     let ready = conditions.iter().any(|condition| {
@@ -86,9 +86,9 @@ fn is_spared(budget: &Map, pod: &Map) -> bool {
     !ready && (policy == Some("AlwaysAllow") || enough)
 }
 
-/// The budget that counts the pod.
-async fn budget_of(cx: &Context, pod: &Map) -> Result<Option<(Arc<Entry>, Map)>, ApiError> {
-    let row = row(cx, "policy", "poddisruptionbudgets")?;
+/// Returns the budget that selects the Pod.
+async fn find_budget(cx: &Context, pod: &Map) -> Result<Option<(Arc<Entry>, Map)>, ApiError> {
+    let resource = builtin_resource(cx, "policy", "poddisruptionbudgets")?;
     let labels = pod.get("metadata").and_then(|metadata| metadata.get("labels")).and_then(Value::as_object);
     let scope = Scope {
         tenant: cx.tenant.tenant.clone(),
@@ -99,7 +99,7 @@ async fn budget_of(cx: &Context, pod: &Map) -> Result<Option<(Arc<Entry>, Map)>,
     let page = cx.server.store().list(query).await.map_err(|error| store::api_error(&error))?;
     let mut found = None;
     for entry in page.entries {
-        let budget = store::object_of(&row, &entry.body())?;
+        let budget = store::decode(&resource, &entry.body())?;
         let selector = budget.get("spec").and_then(|spec| spec.get("selector")).filter(|selector| !selector.is_null());
         let Some(selector) = selector else { continue };
         if !LabelSelector::from_object(Some(selector)).is_ok_and(|selector| selector.matches(labels)) {
@@ -114,36 +114,36 @@ async fn budget_of(cx: &Context, pod: &Map) -> Result<Option<(Arc<Entry>, Map)>,
     Ok(found)
 }
 
-/// 429, with the reason why in a cause.
-fn too_many(retry_after_seconds: u32, why: String) -> ApiError {
-    let cause = Cause { reason: "DisruptionBudget".to_owned(), message: why, ..Cause::default() };
+/// Builds a 429 error with `reason` as its cause.
+fn too_many_requests(retry_after_seconds: u32, reason: String) -> ApiError {
+    let cause = Cause { reason: "DisruptionBudget".to_owned(), message: reason, ..Cause::default() };
     let details = Details { causes: vec![cause], retry_after_seconds, ..Details::default() };
     ApiError { details: Some(Box::new(details)), ..ApiError::new(429, "TooManyRequests", VIOLATED) }
 }
 
-/// Why a budget lets nothing go.
-fn refusal(budget: &Map) -> Option<ApiError> {
+/// Returns an error if the budget allows no disruption.
+fn budget_error(budget: &Map) -> Option<ApiError> {
     let name = metadata_str(budget, "name").unwrap_or_default();
     let generation = budget.get("metadata").and_then(|metadata| metadata.get("generation")).and_then(Value::as_i64);
-    let about = About { group: "policy", resource: "poddisruptionbudget", name };
+    let subject = ErrorSubject { group: "policy", resource: "poddisruptionbudget", name };
     if count(budget, "observedGeneration") < generation.unwrap_or_default() {
-        let why = format!("The disruption budget {name} is still being processed by the server.");
-        return Some(too_many(COUNTED_SOON_SECS, why));
+        let reason = format!("The disruption budget {name} is still being processed by the server.");
+        return Some(too_many_requests(STALE_BUDGET_RETRY_SECS, reason));
     }
     let allowed = count(budget, "disruptionsAllowed");
     if allowed < 0 {
-        return Some(ApiError::forbidden(about, "pdb disruptions allowed is negative"));
+        return Some(ApiError::forbidden(subject, "pdb disruptions allowed is negative"));
     }
     let disrupted = status(budget, "disruptedPods").and_then(Value::as_object).map_or(0, Map::len);
-    if disrupted > MOST_DISRUPTED {
-        let why = "DisruptedPods map too big - too many evictions not confirmed by PDB controller";
-        return Some(ApiError::forbidden(about, why));
+    if disrupted > MAX_DISRUPTED_PODS {
+        let reason = "DisruptedPods map too big - too many evictions not confirmed by PDB controller";
+        return Some(ApiError::forbidden(subject, reason));
     }
-    (allowed == 0).then(|| too_many(0, exhausted(budget, name)))
+    (allowed == 0).then(|| too_many_requests(0, exhausted_message(budget, name)))
 }
 
-/// What is said of a budget that is used up.
-fn exhausted(budget: &Map, name: &str) -> String {
+/// Explains why a budget allows no disruptions.
+fn exhausted_message(budget: &Map, name: &str) -> String {
     let conditions = status(budget, "conditions").and_then(Value::as_array).unwrap_or_default();
     let text =
         |condition: &Value, name: &str| condition.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -170,34 +170,39 @@ fn exhausted(budget: &Map, name: &str) -> String {
     }
 }
 
-/// Takes one disruption from a budget.
-async fn take_from(cx: &Context, entry: &Entry, mut budget: Map, options: &DeleteOptions) -> Result<(), Refused> {
-    if let Some(error) = refusal(&budget) {
-        return Err(Refused::Failed(error));
+/// Checks the budget and decrements `disruptionsAllowed`.
+async fn check_and_decrement(
+    cx: &Context,
+    entry: &Entry,
+    mut budget: Map,
+    options: &DeleteOptions,
+) -> Result<(), WriteError> {
+    if let Some(error) = budget_error(&budget) {
+        return Err(WriteError::Failed(error));
     }
     if options.dry_run {
         return Ok(());
     }
-    let row = row(cx, "policy", "poddisruptionbudgets").map_err(Refused::Failed)?;
-    let left = count(&budget, "disruptionsAllowed") - 1;
+    let resource = builtin_resource(cx, "policy", "poddisruptionbudgets").map_err(WriteError::Failed)?;
+    let remaining = count(&budget, "disruptionsAllowed") - 1;
     let now = format_time(cx.server.clock().now());
     let observed = status(&budget, "observedGeneration").cloned();
     if let Some(status) = budget.object_mut("status") {
-        status.insert("disruptionsAllowed", left);
+        status.insert("disruptionsAllowed", remaining);
         if let Some(disrupted) = status.object_mut("disruptedPods") {
             disrupted.insert(cx.info.name.as_str(), now.as_str());
         }
-        if left == 0 {
-            use_up(status, observed, &now);
+        if remaining == 0 {
+            mark_exhausted(status, observed, &now);
         }
     }
-    let encoded = store::encode(&row, &budget).map_err(Refused::Failed)?;
+    let encoded = store::encode(&resource, &budget).map_err(WriteError::Failed)?;
     let expect = Expect::Revision(entry.revision);
     store::put(cx, entry.key(&cx.tenant.tenant), expect, encoded).await.map(|_| ())
 }
 
-/// Says of a budget that nothing is left of it.
-fn use_up(status: &mut Map, observed: Option<Value>, now: &str) {
+/// Sets the budget's DisruptionAllowed condition to false.
+fn mark_exhausted(status: &mut Map, observed: Option<Value>, now: &str) {
     let mut condition = allotment_machinery::json!({
         "type": "DisruptionAllowed", "status": "False", "reason": "InsufficientPods", "message": "",
         "lastTransitionTime": now
@@ -207,28 +212,29 @@ fn use_up(status: &mut Map, observed: Option<Value>, now: &str) {
     }
     let list = status.get_or_insert_with("conditions", || Value::Array(Vec::new()));
     let Some(conditions) = list.as_array_mut() else { return };
-    match conditions.iter_mut().find(|have| have.get("type") == condition.get("type")) {
-        Some(have) => {
-            if have.get("status") == condition.get("status")
-                && let (Some(since), Some(map)) = (have.get("lastTransitionTime").cloned(), condition.as_object_mut())
+    match conditions.iter_mut().find(|existing| existing.get("type") == condition.get("type")) {
+        Some(existing) => {
+            if existing.get("status") == condition.get("status")
+                && let (Some(since), Some(map)) =
+                    (existing.get("lastTransitionTime").cloned(), condition.as_object_mut())
             {
                 map.insert("lastTransitionTime", since);
             }
-            *have = condition;
+            *existing = condition;
         }
         None => conditions.push(condition),
     }
 }
 
-/// Says why the pod goes, and deletes it.
+/// Sets the DisruptionTarget condition and deletes the Pod.
 async fn evict(
     cx: &Context,
-    row: &Row,
+    resource: &RegisteredResource,
     entry: Arc<Entry>,
     mut pod: Map,
     options: &DeleteOptions,
-) -> Result<(), Refused> {
-    super::super::delete::check_preconditions(row, &pod, &entry, options).map_err(Refused::Failed)?;
+) -> Result<(), WriteError> {
+    super::super::delete::check_preconditions(resource, &pod, &entry, options).map_err(WriteError::Failed)?;
     if options.dry_run {
         return Ok(());
     }
@@ -237,8 +243,8 @@ async fn evict(
         "message": "Eviction API: evicting"
     });
     set_condition(cx, &mut pod, target.as_object().cloned().unwrap_or_default());
-    let encoded = store::encode(row, &pod).map_err(Refused::Failed)?;
+    let encoded = store::encode(resource, &pod).map_err(WriteError::Failed)?;
     let expect = Expect::Revision(entry.revision);
-    let told = store::put(cx, entry.key(&cx.tenant.tenant), expect, encoded).await?;
-    delete_evicted(cx, row, told, options).await.map_err(Refused::Failed)
+    let updated = store::put(cx, entry.key(&cx.tenant.tenant), expect, encoded).await?;
+    delete_evicted(cx, resource, updated, options).await.map_err(WriteError::Failed)
 }

@@ -1,5 +1,5 @@
-//! `/log`, `/exec`, `/attach`, `/portforward` and `/proxy`: ways to a node, of which there is none. What is wrong with
-//! a request is said as where there are nodes (`k8s.io/kubernetes/pkg/registry/core/pod`).
+//! The `log`, `exec`, `attach`, `portforward` and `proxy` subresources. There is no kubelet to connect to, but requests
+//! are validated as in `k8s.io/kubernetes/pkg/registry/core/pod`.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -7,25 +7,22 @@ use allotment_machinery::object::metadata_str;
 use allotment_store::Resource;
 use async_trait::async_trait;
 
-use super::super::create::check_access;
+use super::super::create::authorize_create;
 use super::super::store;
-use super::{about_pod, key, pod, row};
+use super::{builtin_resource, key, pod, pod_subject};
 use crate::builtin;
 use crate::query::Query;
 use crate::registry::Connect;
 use crate::server::Context;
 use crate::status::ApiError;
 
-/// Where a request is led.
+/// A streaming subresource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stream {
-    /// What a container has said.
     Log,
-    /// A program in a container, or one that runs there.
+    /// `exec` and `attach`.
     Container,
-    /// A port of the pod, through the node.
     PortForward,
-    /// A port of the pod, by its address.
     Proxy,
 }
 
@@ -44,79 +41,83 @@ impl Connect for Stream {
             Stream::Log => log(cx, query).await,
             Stream::Proxy => proxy(cx).await,
             Stream::Container | Stream::PortForward => {
-                // Whoever may only read must not come into a container by a GET.
+                // Require `create`, so read-only users cannot enter a container with a GET.
                 if cx.info.verb != "create" {
-                    check_access(cx).await?;
+                    authorize_create(cx).await?;
                 }
-                let row = row(cx, "", "pods")?;
-                let (_, pod) = pod(cx, &row).await?;
+                let resource = builtin_resource(cx, "", "pods")?;
+                let (_, pod) = pod(cx, &resource).await?;
                 if *self == Stream::Container {
                     check_container(&pod, query.text("container"))?;
                 }
-                let node = node_of(&pod);
+                let node = node_name(&pod);
                 if node.is_empty() {
                     let message = format!("pod {} does not have a host assigned", cx.info.name);
                     return Err(ApiError::bad_request(message));
                 }
-                reach(cx, node).await
+                connect_to_node(cx, node).await
             }
         }
     }
 }
 
-fn node_of(pod: &Map) -> &str {
+fn node_name(pod: &Map) -> &str {
     pod.get("spec").and_then(|spec| spec.get("nodeName")).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// A node that is there has no address that could be reached.
-async fn reach(cx: &Context, node: &str) -> Result<(), ApiError> {
+/// Always fails: the node either does not exist or has no reachable address.
+async fn connect_to_node(cx: &Context, node: &str) -> Result<(), ApiError> {
     let key = key(cx, Resource::new("nodes", ""), "", node);
-    // Kubernetes calls the node a pod here.
-    store::find(cx, &key).await?.ok_or_else(|| ApiError::not_found(about_pod(node)))?;
+    // kube-apiserver reports the missing node as a Pod.
+    store::find(cx, &key).await?.ok_or_else(|| ApiError::not_found(pod_subject(node)))?;
     Err(ApiError::new(500, "", "no preferred addresses found; known addresses: []"))
 }
 
-/// The container that is meant: the one of that name, or the only one.
+/// Checks that the named container exists, or that the Pod has exactly one if `name` is empty.
 fn check_container(pod: &Map, name: &str) -> Result<(), ApiError> {
-    let own = metadata_str(pod, "name").unwrap_or_default();
+    let pod_name = metadata_str(pod, "name").unwrap_or_default();
     let names = |list: &str| -> Vec<String> {
         let containers = pod.get("spec").and_then(|spec| spec.get(list)).and_then(Value::as_array).unwrap_or_default();
-        containers.iter().filter_map(|one| one.get("name").and_then(Value::as_str)).map(str::to_owned).collect()
+        containers
+            .iter()
+            .filter_map(|container| container.get("name").and_then(Value::as_str))
+            .map(str::to_owned)
+            .collect()
     };
     let all: Vec<String> =
         ["initContainers", "containers", "ephemeralContainers"].into_iter().flat_map(names).collect();
     if !name.is_empty() {
-        return match all.iter().any(|have| have == name) {
+        return match all.iter().any(|container| container == name) {
             true => Ok(()),
-            false => Err(ApiError::bad_request(format!("container {name} is not valid for pod {own}"))),
+            false => Err(ApiError::bad_request(format!("container {name} is not valid for pod {pod_name}"))),
         };
     }
     match names("containers").len() {
         1 => Ok(()),
-        0 => Err(ApiError::bad_request(format!("a container name must be specified for pod {own}"))),
+        0 => Err(ApiError::bad_request(format!("a container name must be specified for pod {pod_name}"))),
         _ => Err(ApiError::bad_request(format!(
-            "a container name must be specified for pod {own}, choose one of: [{}]",
+            "a container name must be specified for pod {pod_name}, choose one of: [{}]",
             all.join(" ")
         ))),
     }
 }
 
-/// A pod without a node has said nothing.
+/// Handles a log request. An unscheduled Pod has an empty log.
 async fn log(cx: &Context, query: &Query) -> Result<(), ApiError> {
-    let errors = log_faults(query)?;
+    let errors = validate_log_options(query)?;
     if !errors.is_empty() {
         return Err(ApiError::invalid("", "PodLogOptions", &cx.info.name, &errors));
     }
-    let row = row(cx, "", "pods")?;
-    let (_, pod) = pod(cx, &row).await?;
+    let resource = builtin_resource(cx, "", "pods")?;
+    let (_, pod) = pod(cx, &resource).await?;
     check_container(&pod, query.text("container"))?;
-    match node_of(&pod) {
+    match node_name(&pod) {
         "" => Ok(()),
-        node => reach(cx, node).await,
+        node => connect_to_node(cx, node).await,
     }
 }
 
-fn log_faults(query: &Query) -> Result<Vec<FieldError>, ApiError> {
+fn validate_log_options(query: &Query) -> Result<Vec<FieldError>, ApiError> {
     let number = |name: &str| -> Result<Option<i64>, ApiError> {
         match query.text(name) {
             "" => Ok(None),
@@ -146,7 +147,7 @@ fn log_faults(query: &Query) -> Result<Vec<FieldError>, ApiError> {
     Ok(errors)
 }
 
-/// `NAME`, `NAME:PORT` or `SCHEME:NAME:PORT`; the address has to be one that is the pod's alone.
+/// Handles a proxy request to `NAME`, `NAME:PORT` or `SCHEME:NAME:PORT`. Special IPs, such as loopback, are rejected.
 async fn proxy(cx: &Context) -> Result<(), ApiError> {
     let id = cx.info.name.as_str();
     let parts: Vec<&str> = id.split(':').collect();
@@ -159,15 +160,16 @@ async fn proxy(cx: &Context) -> Result<(), ApiError> {
     if !matches!(scheme, "" | "http" | "https") || name.is_empty() {
         return Err(ApiError::bad_request(format!("invalid pod request {id:?}")));
     }
-    let row = row(cx, "", "pods")?;
+    let resource = builtin_resource(cx, "", "pods")?;
     let key = key(cx, Resource::new("pods", ""), &cx.info.namespace, name);
-    let entry = store::find(cx, &key).await?.ok_or_else(|| ApiError::not_found(about_pod(name)))?;
-    let pod = store::object_of(&row, &entry.body())?;
+    let entry = store::find(cx, &key).await?.ok_or_else(|| ApiError::not_found(pod_subject(name)))?;
+    let pod = store::decode(&resource, &entry.body())?;
     let address = pod.get("status").and_then(|status| status.get("podIP")).and_then(Value::as_str).unwrap_or_default();
-    if !builtin::is_reachable(address) {
+    if !builtin::is_global_unicast(address) {
         return Err(ApiError::bad_request("address not allowed"));
     }
     let port = if port.is_empty() { String::new() } else { format!(":{port}") };
-    let message = format!("error trying to reach service: nothing runs at {address}{port}, there are no nodes");
+    let message =
+        format!("error trying to reach service: cannot connect to {address}{port} because this cluster runs no Pods");
     Err(ApiError { details: None, ..ApiError::new(503, "ServiceUnavailable", message) })
 }

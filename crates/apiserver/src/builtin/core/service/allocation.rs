@@ -25,24 +25,24 @@ const NODE_PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
 
 /// A cluster IP or node port, which only one Service in a cluster can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Claim {
+pub(crate) enum Allocation {
     /// A cluster IP.
-    Address(Ipv4Addr),
+    ClusterIp(Ipv4Addr),
     /// A node port.
-    Port(u16),
+    NodePort(u16),
 }
 
 /// The pool that cluster IPs and node ports are allocated from.
-pub(crate) struct Stock<'a> {
+pub(crate) struct AllocationPool<'a> {
     /// Returns whether another Service holds the IP or port.
-    pub(crate) is_taken: &'a dyn Fn(Claim) -> bool,
+    pub(crate) is_taken: &'a dyn Fn(Allocation) -> bool,
     /// Returns a random number that is less than the argument.
-    pub(crate) below: &'a dyn Fn(u32) -> u32,
+    pub(crate) random_below: &'a dyn Fn(u32) -> u32,
 }
 
 /// An allocation failure.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum AllocationError {
     /// A requested value is invalid or already allocated (422).
     Invalid(Vec<FieldError>),
     /// The range is exhausted (500).
@@ -50,16 +50,16 @@ pub(crate) enum Refusal {
 }
 
 /// Returns the cluster IPs and node ports that a Service holds.
-pub(crate) fn claims(service: &Map) -> BTreeSet<Claim> {
+pub(crate) fn allocations(service: &Map) -> BTreeSet<Allocation> {
     let Some(spec) = object(service, "spec") else { return BTreeSet::new() };
-    let addresses = strings(spec, "clusterIPs").filter_map(|ip| ip.parse().ok()).map(Claim::Address);
+    let addresses = strings(spec, "clusterIPs").filter_map(|ip| ip.parse().ok()).map(Allocation::ClusterIp);
     let ports = items(spec, "ports").filter_map(|(_, port)| int(port, "nodePort"));
     let ports = ports.chain(int(spec, "healthCheckNodePort")).filter_map(|port| u16::try_from(port).ok());
-    addresses.chain(ports.filter(|port| *port != 0).map(Claim::Port)).collect()
+    addresses.chain(ports.filter(|port| *port != 0).map(Allocation::NodePort)).collect()
 }
 
 /// Allocates the IPs and ports that a new or updated Service needs, preserving its existing allocations.
-pub(crate) fn allocate(old: Option<&Map>, service: &mut Map, pool: &Stock<'_>) -> Result<(), Refusal> {
+pub(crate) fn allocate(old: Option<&Map>, service: &mut Map, pool: &AllocationPool<'_>) -> Result<(), AllocationError> {
     let old_spec = old.and_then(|old| object(old, "spec"));
     let Some(Value::Object(spec)) = service.get_mut("spec") else { return Ok(()) };
     if let Some(old_spec) = old_spec {
@@ -135,7 +135,7 @@ fn normalize_cluster_ips(old_spec: Option<&Map>, new_spec: &mut Map) {
 }
 
 /// Defaults `ipFamilies` and `ipFamilyPolicy`, and rejects values that the cluster does not support.
-fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), Refusal> {
+fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), AllocationError> {
     if string(spec, "type") == "ExternalName" {
         return Ok(());
     }
@@ -152,7 +152,7 @@ fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), Refusa
     let mut errors = Errors::default();
     validation::validate_families(spec, &mut errors);
     if !errors.is_empty() {
-        return Err(Refusal::Invalid(errors.into_vec()));
+        return Err(AllocationError::Invalid(errors.into_vec()));
     }
     let path = Path::new("spec");
     let policy = string(spec, "ipFamilyPolicy").to_owned();
@@ -189,7 +189,7 @@ fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), Refusa
         }
     }
     if !errors.is_empty() {
-        return Err(Refusal::Invalid(errors.into_vec()));
+        return Err(AllocationError::Invalid(errors.into_vec()));
     }
     if families.is_empty() {
         families.push("IPv4".to_owned());
@@ -204,36 +204,36 @@ fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), Refusa
 
 /// An allocator that records the values it takes from the pool for one Service.
 struct Allocator<'a> {
-    pool: &'a Stock<'a>,
-    allocated: BTreeSet<Claim>,
+    pool: &'a AllocationPool<'a>,
+    allocated: BTreeSet<Allocation>,
 }
 
 impl Allocator<'_> {
-    fn try_allocate(&mut self, claim: Claim) -> bool {
-        !(self.pool.is_taken)(claim) && self.allocated.insert(claim)
+    fn try_allocate(&mut self, allocation: Allocation) -> bool {
+        !(self.pool.is_taken)(allocation) && self.allocated.insert(allocation)
     }
 
-    fn next_ip(&mut self) -> Result<Ipv4Addr, Refusal> {
+    fn next_ip(&mut self) -> Result<Ipv4Addr, AllocationError> {
         let count = LAST_OFFSET - FIRST_OFFSET + 1;
-        let start = (self.pool.below)(count);
+        let start = (self.pool.random_below)(count);
         (0..count)
             .map(|step| Ipv4Addr::from(BASE + FIRST_OFFSET + (start + step) % count))
-            .find(|address| self.try_allocate(Claim::Address(*address)))
-            .ok_or_else(|| Refusal::Full("failed to allocate a serviceIP: range is full".to_owned()))
+            .find(|address| self.try_allocate(Allocation::ClusterIp(*address)))
+            .ok_or_else(|| AllocationError::Full("failed to allocate a serviceIP: range is full".to_owned()))
     }
 
-    fn next_port(&mut self, description: &str) -> Result<u16, Refusal> {
+    fn next_port(&mut self, description: &str) -> Result<u16, AllocationError> {
         let count = NODE_PORTS.end() - NODE_PORTS.start() + 1;
-        let start = u16::try_from((self.pool.below)(u32::from(count))).unwrap_or_default();
+        let start = u16::try_from((self.pool.random_below)(u32::from(count))).unwrap_or_default();
         (0..count)
             .map(|step| NODE_PORTS.start() + (start + step) % count)
-            .find(|port| self.try_allocate(Claim::Port(*port)))
-            .ok_or_else(|| Refusal::Full(format!("failed to allocate a {description}: range is full")))
+            .find(|port| self.try_allocate(Allocation::NodePort(*port)))
+            .ok_or_else(|| AllocationError::Full(format!("failed to allocate a {description}: range is full")))
     }
 
     /// Allocates a specific node port.
-    fn allocate_port(&mut self, port: i64, path: &Path) -> Result<(), Refusal> {
-        let reject = |detail: String| Err(Refusal::Invalid(vec![FieldError::invalid(path, port, detail)]));
+    fn allocate_port(&mut self, port: i64, path: &Path) -> Result<(), AllocationError> {
+        let reject = |detail: String| Err(AllocationError::Invalid(vec![FieldError::invalid(path, port, detail)]));
         match u16::try_from(port).ok().filter(|port| NODE_PORTS.contains(port)) {
             None => reject(format!(
                 "provided port is not in the valid range. The range of valid ports is {}-{}",
@@ -241,16 +241,23 @@ impl Allocator<'_> {
                 NODE_PORTS.end()
             )),
             // A Service can use the same node port for several protocols.
-            Some(port) if self.allocated.contains(&Claim::Port(port)) || self.try_allocate(Claim::Port(port)) => Ok(()),
+            Some(port)
+                if self.allocated.contains(&Allocation::NodePort(port))
+                    || self.try_allocate(Allocation::NodePort(port)) =>
+            {
+                Ok(())
+            }
             Some(_) => reject("provided port is already allocated".to_owned()),
         }
     }
 
     /// Allocates a specific cluster IP.
-    fn allocate_ip(&mut self, text: &str, bad_value: &Value) -> Result<(), Refusal> {
+    fn allocate_ip(&mut self, text: &str, bad_value: &Value) -> Result<(), AllocationError> {
         let reason = match text.parse::<Ipv4Addr>() {
             Ok(address) if !(BASE + 1..=BASE + LAST_OFFSET).contains(&u32::from(address)) => OTHER_NETWORK.to_owned(),
-            Ok(address) if u32::from(address) < BASE + FIRST_OFFSET || !self.try_allocate(Claim::Address(address)) => {
+            Ok(address)
+                if u32::from(address) < BASE + FIRST_OFFSET || !self.try_allocate(Allocation::ClusterIp(address)) =>
+            {
                 "provided IP is already allocated".to_owned()
             }
             Ok(_) => return Ok(()),
@@ -258,12 +265,16 @@ impl Allocator<'_> {
         };
         let detail = format!("failed to allocate IP {text}: {reason}");
         let path = Path::new("spec").child("clusterIPs");
-        Err(Refusal::Invalid(vec![FieldError::invalid(&path, bad_value, detail)]))
+        Err(AllocationError::Invalid(vec![FieldError::invalid(&path, bad_value, detail)]))
     }
 }
 
 /// Allocates a cluster IP if the Service needs one and did not have one before.
-fn allocate_cluster_ip(old_spec: Option<&Map>, spec: &mut Map, allocator: &mut Allocator<'_>) -> Result<(), Refusal> {
+fn allocate_cluster_ip(
+    old_spec: Option<&Map>,
+    spec: &mut Map,
+    allocator: &mut Allocator<'_>,
+) -> Result<(), AllocationError> {
     // An unknown Service type also gets an IP here. Validation rejects it later.
     if string(spec, "type") == "ExternalName" || is_headless(spec) || old_spec.is_some_and(needs_cluster_ip) {
         return Ok(());
@@ -305,7 +316,11 @@ impl NodePorts {
     }
 }
 
-fn allocate_node_ports(old_spec: Option<&Map>, spec: &mut Map, allocator: &mut Allocator<'_>) -> Result<(), Refusal> {
+fn allocate_node_ports(
+    old_spec: Option<&Map>,
+    spec: &mut Map,
+    allocator: &mut Allocator<'_>,
+) -> Result<(), AllocationError> {
     let old_ports: BTreeSet<i64> = old_spec
         .into_iter()
         .flat_map(|old_spec| items(old_spec, "ports"))
@@ -350,23 +365,25 @@ mod tests {
     use super::*;
 
     /// Allocates with `taken` already in use. Returns the resulting spec or the error message.
-    fn run(old: Option<&str>, new: &str, taken: &[Claim]) -> String {
+    fn run(old: Option<&str>, new: &str, taken: &[Allocation]) -> String {
         let service = |spec: &str| -> Map {
             let text = format!(r#"{{"spec":{spec}}}"#);
             parse(text.as_bytes()).expect(spec).as_object().expect("an object").clone()
         };
         let (old, mut new) = (old.map(service), service(new));
-        let pool = Stock { is_taken: &|claim| taken.contains(&claim), below: &|_| 0 };
+        let pool = AllocationPool { is_taken: &|allocation| taken.contains(&allocation), random_below: &|_| 0 };
         match allocate(old.as_ref(), &mut new, &pool) {
             Ok(()) => new.get("spec").map(ToString::to_string).unwrap_or_default(),
-            Err(Refusal::Invalid(errors)) => errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "),
-            Err(Refusal::Full(reason)) => reason,
+            Err(AllocationError::Invalid(errors)) => {
+                errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+            }
+            Err(AllocationError::Full(reason)) => reason,
         }
     }
 
     #[test]
     fn allocates_next_free_ip() {
-        let taken = [Claim::Address(Ipv4Addr::new(10, 0, 0, 2))];
+        let taken = [Allocation::ClusterIp(Ipv4Addr::new(10, 0, 0, 2))];
         assert_eq!(
             run(None, r#"{"type":"ClusterIP"}"#, &taken),
             r#"{"clusterIP":"10.0.0.3","clusterIPs":["10.0.0.3"],"ipFamilies":["IPv4"],"ipFamilyPolicy":"SingleStack","type":"ClusterIP"}"#
@@ -394,7 +411,7 @@ mod tests {
     #[test]
     fn allocates_shares_and_preserves_node_ports() {
         let spec = r#"{"type":"NodePort","clusterIP":"None","ports":[{"port":1,"protocol":"TCP"},{"port":1,"protocol":"UDP"},{"port":2,"protocol":"TCP"}]}"#;
-        let assigned = run(None, spec, &[Claim::Port(30_000)]);
+        let assigned = run(None, spec, &[Allocation::NodePort(30_000)]);
         assert_eq!(assigned.matches(r#""nodePort":30001"#).count(), 2, "{assigned}");
         assert_eq!(assigned.matches(r#""nodePort":30002"#).count(), 1, "{assigned}");
         let old = r#"{"type":"NodePort","clusterIP":"None","clusterIPs":["None"],"ports":[{"port":1,"protocol":"TCP","nodePort":30005}]}"#;
@@ -402,15 +419,15 @@ mod tests {
         assert!(run(Some(old), new, &[]).contains(r#""nodePort":30005"#), "an omitted node port is preserved");
         let with_node_port =
             |port: u16| format!(r#"{{"type":"NodePort","clusterIP":"None","ports":[{{"port":1,"nodePort":{port}}}]}}"#);
-        assert!(run(None, &with_node_port(30_000), &[Claim::Port(30_000)]).contains("already allocated"));
+        assert!(run(None, &with_node_port(30_000), &[Allocation::NodePort(30_000)]).contains("already allocated"));
         assert!(run(None, &with_node_port(80), &[]).contains("The range of valid ports is 30000-32767"));
     }
 
     #[test]
     fn reports_full_range() {
-        let pool = Stock { is_taken: &|_| true, below: &|_| 5 };
+        let pool = AllocationPool { is_taken: &|_| true, random_below: &|_| 5 };
         let mut service =
             parse(br#"{"spec":{"type":"ClusterIP"}}"#).expect("valid JSON").as_object().expect("an object").clone();
-        assert!(matches!(allocate(None, &mut service, &pool), Err(Refusal::Full(_))));
+        assert!(matches!(allocate(None, &mut service, &pool), Err(AllocationError::Full(_))));
     }
 }

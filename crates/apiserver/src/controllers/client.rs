@@ -1,4 +1,4 @@
-//! A tenant's objects as the loops read and write them.
+//! The controllers' client for one tenant's objects.
 
 use std::sync::Arc;
 
@@ -7,61 +7,58 @@ use allotment_machinery::object::{Encoded, metadata_mut, metadata_str};
 use allotment_machinery::time;
 use allotment_store::{Entry, Expect, Key, ListQuery, Resource, Scope, StoreError, Write};
 
-use super::graph::Place;
+use super::graph::ObjectKey;
 use crate::auth::{GROUP_MASTERS, UserInfo};
 use crate::endpoints::{Propagation, delete_entry};
-use crate::registry::{Kind, Row};
+use crate::registry::{Kind, RegisteredResource};
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, TenantState};
 use crate::status::ApiError;
 
-/// As whom the loops delete; admission sees it.
+/// The user that admission sees for the controllers' deletions.
 const USER: &str = "system:kube-controller-manager";
 
-/// Why a piece of work was not finished.
+/// The reason a reconcile failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
-    /// Nobody serves the tenant: not yet, or no longer.
+pub(super) enum ReconcileError {
+    /// The tenant is not registered yet, or was removed.
     #[error("the tenant is not served")]
     NotServed,
-    /// Somebody else changed an object meanwhile.
-    #[error("an object changed meanwhile")]
-    Changed,
-    /// The store failed.
-    #[error("the store failed: {0}")]
+    /// A concurrent write changed an object, or more work remains.
+    #[error("the object was modified concurrently")]
+    Conflict,
+    #[error("store error: {0}")]
     Store(StoreError),
-    /// The API refused.
-    #[error("refused: {0}")]
-    Refused(ApiError),
-    /// The work itself panicked.
-    #[error("the program itself failed; what it was is above")]
+    #[error("request rejected: {0}")]
+    Rejected(ApiError),
+    #[error("the controller panicked; see the panic message above")]
     Panicked,
 }
 
-impl Failure {
-    /// Whether an operator should see it.
-    pub(super) fn is_worth_telling(&self) -> bool {
-        matches!(self, Failure::Store(_) | Failure::Refused(_) | Failure::Panicked)
+impl ReconcileError {
+    /// Returns false for errors that are part of normal operation.
+    pub(super) fn should_log(&self) -> bool {
+        matches!(self, ReconcileError::Store(_) | ReconcileError::Rejected(_) | ReconcileError::Panicked)
     }
 }
 
-impl From<StoreError> for Failure {
+impl From<StoreError> for ReconcileError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::Conflict { .. } => Failure::Changed,
-            StoreError::NoTenant { .. } => Failure::NotServed,
-            other => Failure::Store(other),
+            StoreError::Conflict { .. } => ReconcileError::Conflict,
+            StoreError::NoTenant { .. } => ReconcileError::NotServed,
+            other => ReconcileError::Store(other),
         }
     }
 }
 
-impl From<ApiError> for Failure {
+impl From<ApiError> for ReconcileError {
     fn from(error: ApiError) -> Self {
-        if error.code == 409 { Failure::Changed } else { Failure::Refused(error) }
+        if error.code == 409 { ReconcileError::Conflict } else { ReconcileError::Rejected(error) }
     }
 }
 
-/// An object with the state of it that was read.
+/// A parsed object and the store entry it came from.
 #[derive(Debug)]
 pub(super) struct Object {
     pub(super) entry: Arc<Entry>,
@@ -89,90 +86,91 @@ impl Object {
     }
 }
 
-/// The objects of one tenant.
+/// A client for one tenant's objects.
 #[derive(Debug)]
-pub(super) struct Objects {
+pub(super) struct Client {
     cx: Context,
 }
 
-impl Objects {
+impl Client {
     pub(super) fn new(server: ApiServer, tenant: Arc<TenantState>) -> Self {
         let user = Arc::new(UserInfo::in_process(USER, &[GROUP_MASTERS]));
-        Objects { cx: Context::new(server, tenant, user, RequestInfo { verb: "delete", ..RequestInfo::default() }) }
+        Client { cx: Context::new(server, tenant, user, RequestInfo { verb: "delete", ..RequestInfo::default() }) }
     }
 
     pub(super) fn tenant(&self) -> &TenantState {
         &self.cx.tenant
     }
 
-    /// The time now, as objects carry it.
+    /// Returns the current time as a Kubernetes timestamp.
     pub(super) fn now(&self) -> String {
         time::format(self.cx.server.clock().now())
     }
 
-    fn key(&self, place: &Place) -> Key {
+    fn store_key(&self, key: &ObjectKey) -> Key {
         Key {
             tenant: self.cx.tenant.tenant.clone(),
-            resource: place.resource.clone(),
-            namespace: Arc::clone(&place.namespace),
-            name: Arc::clone(&place.name),
+            resource: key.resource.clone(),
+            namespace: Arc::clone(&key.namespace),
+            name: Arc::clone(&key.name),
         }
     }
 
-    /// The newest state of an object.
-    pub(super) async fn get(&self, place: &Place) -> Result<Option<Object>, Failure> {
-        Ok(self.entry(place).await?.and_then(Object::read))
+    /// Reads and parses the latest version of an object.
+    pub(super) async fn get(&self, key: &ObjectKey) -> Result<Option<Object>, ReconcileError> {
+        Ok(self.entry(key).await?.and_then(Object::read))
     }
 
-    /// The same as it is stored.
-    pub(super) async fn entry(&self, place: &Place) -> Result<Option<Arc<Entry>>, Failure> {
-        Ok(self.cx.server.store().get(&self.key(place)).await?)
+    /// Reads the latest version of an object without parsing it.
+    pub(super) async fn entry(&self, key: &ObjectKey) -> Result<Option<Arc<Entry>>, ReconcileError> {
+        Ok(self.cx.server.store().get(&self.store_key(key)).await?)
     }
 
-    /// Part of a collection, from the beginning; and how many objects come after it.
+    /// Returns the first `limit` objects of a resource and the number of remaining objects.
     pub(super) async fn list(
         &self,
         resource: &Resource,
         namespace: Option<&Arc<str>>,
         limit: usize,
-    ) -> Result<(Vec<Arc<Entry>>, usize), Failure> {
+    ) -> Result<(Vec<Arc<Entry>>, usize), ReconcileError> {
         let tenant = self.cx.tenant.tenant.clone();
         let scope = Scope { tenant, resource: resource.clone(), namespace: namespace.cloned() };
         let page = self.cx.server.store().list(ListQuery { scope, at: None, after: None, limit }).await?;
         Ok((page.entries, page.remaining))
     }
 
-    /// The collections that have objects.
-    pub(super) async fn resources(&self) -> Result<Vec<Resource>, Failure> {
+    /// Returns the resources that have objects.
+    pub(super) async fn resources(&self) -> Result<Vec<Resource>, ReconcileError> {
         let resources = self.cx.server.store().resources(&self.cx.tenant.tenant).await?;
         Ok(resources.into_iter().map(|(resource, _)| resource).collect())
     }
 
-    /// Creates an object; nothing if there is one of its name.
-    pub(super) async fn create(&self, place: &Place, mut content: Map) -> Result<(), Failure> {
+    /// Creates an object unless it already exists.
+    pub(super) async fn create(&self, key: &ObjectKey, mut content: Map) -> Result<(), ReconcileError> {
         let (uid, now) = (self.cx.server.entropy().uid(), self.now());
         if let Some(metadata) = metadata_mut(&mut content) {
             metadata.insert("uid", uid);
             metadata.insert("creationTimestamp", now);
-            metadata.insert("name", &*place.name);
-            metadata.insert("namespace", &*place.namespace);
+            metadata.insert("name", &*key.name);
+            metadata.insert("namespace", &*key.namespace);
         }
         let Some(body) = Encoded::of(&content) else { return Ok(()) };
-        match self.cx.server.store().commit(Write::Put { key: self.key(place), expect: Expect::Absent, body }).await {
+        match self.cx.server.store().commit(Write::Put { key: self.store_key(key), expect: Expect::Absent, body }).await
+        {
             Ok(_) | Err(StoreError::Conflict { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Replaces an object; takes it away if it was being deleted and nothing holds it any more.
-    pub(super) async fn update(&self, object: &Object, content: Map) -> Result<(), Failure> {
-        let key = self.key(&Place::of(&object.entry));
+    /// Updates an object. Deletes it instead if it is terminating and no finalizer remains.
+    pub(super) async fn update(&self, object: &Object, content: Map) -> Result<(), ReconcileError> {
+        let key = self.store_key(&ObjectKey::from_entry(&object.entry));
         let revision = object.entry.revision;
         let finalizers =
             content.get("metadata").and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-        let held = !finalizers.unwrap_or_default().is_empty()
+        let blocked = !finalizers.unwrap_or_default().is_empty()
             || self.kind(&object.entry.resource).is_some_and(|kind| kind.strategy.holds_deletion(&content));
-        let write = if object.is_deleting() && !held {
+        let write = if object.is_deleting() && !blocked {
             Write::Delete { key, expect: revision, last: None }
         } else {
             let Some(body) = Encoded::of(&content) else { return Ok(()) };
@@ -182,8 +180,7 @@ impl Objects {
         Ok(())
     }
 
-    /// Takes a finalizer off an object.
-    pub(super) async fn release(&self, object: &Object, finalizer: &str) -> Result<(), Failure> {
+    pub(super) async fn remove_finalizer(&self, object: &Object, finalizer: &str) -> Result<(), ReconcileError> {
         let mut content = object.content.clone();
         if let Some(metadata) = metadata_mut(&mut content) {
             retain(metadata, "finalizers", |value| value.as_str() != Some(finalizer));
@@ -191,29 +188,37 @@ impl Objects {
         self.update(object, content).await
     }
 
-    /// Deletes an object as a client would. Objects of kinds that are no longer known just go.
-    pub(super) async fn delete(&self, entry: &Arc<Entry>, propagation: Option<Propagation>) -> Result<(), Failure> {
-        match self.row(&entry.resource) {
-            Some(row) => match delete_entry(&self.cx, &row, Arc::clone(entry), propagation).await {
+    /// Deletes an object through the delete handler. Objects of unknown kinds are removed from the store directly.
+    pub(super) async fn delete(
+        &self,
+        entry: &Arc<Entry>,
+        propagation: Option<Propagation>,
+    ) -> Result<(), ReconcileError> {
+        match self.registered_resource(&entry.resource) {
+            Some(resource) => match delete_entry(&self.cx, &resource, Arc::clone(entry), propagation).await {
                 Ok(()) => Ok(()),
                 Err(error) if error.code == 404 => Ok(()),
                 Err(error) => Err(error.into()),
             },
             None => {
-                let write = Write::Delete { key: self.key(&Place::of(entry)), expect: entry.revision, last: None };
+                let write = Write::Delete {
+                    key: self.store_key(&ObjectKey::from_entry(entry)),
+                    expect: entry.revision,
+                    last: None,
+                };
                 self.cx.server.store().commit(write).await?;
                 Ok(())
             }
         }
     }
 
-    /// The kind whose objects lie in a collection.
+    /// Returns the kind that is stored under `resource`.
     fn kind(&self, resource: &Resource) -> Option<Arc<Kind>> {
         let registry = self.cx.tenant.registry();
         registry.kinds().find(|kind| kind.stored_as.is_none() && kind.resource() == *resource).cloned()
     }
 
-    fn row(&self, resource: &Resource) -> Option<Row> {
+    fn registered_resource(&self, resource: &Resource) -> Option<RegisteredResource> {
         let registry = self.cx.tenant.registry();
         let kind = self.kind(resource)?;
         let served = || kind.versions.iter().filter(|version| version.served);
@@ -222,7 +227,7 @@ impl Objects {
     }
 }
 
-/// Keeps the elements of a list for which `keep` holds; an empty list goes.
+/// Filters a list field with `keep`, and removes the field if it becomes empty.
 pub(super) fn retain(object: &mut Map, field: &str, keep: impl Fn(&Value) -> bool) {
     if let Some(Value::Array(items)) = object.get_mut(field) {
         items.retain(keep);
