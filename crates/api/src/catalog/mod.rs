@@ -6,11 +6,11 @@
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
 mod amount;
-mod bounds;
+mod cached;
 mod cloud_profile;
 mod date;
 mod digest;
-mod kept;
+mod limits;
 mod private_cloud_profile;
 mod schemas;
 mod shared;
@@ -20,6 +20,7 @@ mod stored;
 use std::collections::BTreeMap;
 
 pub use amount::Amount;
+pub use cached::{KeptProfile, KeptStatus};
 pub use cloud_profile::{
     AccessRestriction, Bastion, BastionImage, CloudProfile, CloudProfileSpec, CloudProfileStatus, ContainerRuntime,
     ImageVersion, Kubernetes, KubernetesVersion, Limits, MachineImage, MachineType, Named, Region, SeedSelector,
@@ -27,7 +28,6 @@ pub use cloud_profile::{
 };
 pub use date::Date;
 pub use digest::Digest;
-pub use kept::{KeptProfile, KeptStatus};
 pub use private_cloud_profile::{
     Conflict, ExpiredInUse, ParentRef, PrivateCloudProfile, PrivateCloudProfileSpec, PrivateCloudProfileStatus,
     RemovedVersion, RenderedMetadata, RenderedProfile,

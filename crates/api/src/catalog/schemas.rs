@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::json;
 
-use super::{ImageVersion, Kubernetes, KubernetesVersion, MachineImage, Shared, bounds};
+use super::{ImageVersion, Kubernetes, KubernetesVersion, MachineImage, Shared, limits};
 
 /// Of what of a version there are owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,15 +37,15 @@ pub(super) fn whole_machine_images(generator: &mut SchemaGenerator) -> Schema {
 }
 
 fn kubernetes_of(generator: &mut SchemaGenerator, owned: Owned) -> Schema {
-    let versions = by_key::<KubernetesVersion>(generator, "version", bounds::VERSIONS, owned);
+    let versions = by_key::<KubernetesVersion>(generator, "version", limits::VERSIONS, owned);
     let mut schema = with_versions(Kubernetes::json_schema(generator), versions);
     schema.insert("nullable".into(), true.into());
     schema
 }
 
 fn machine_images_of(generator: &mut SchemaGenerator, owned: Owned) -> Schema {
-    let versions = by_key::<ImageVersion>(generator, "version", bounds::VERSIONS, owned);
-    let mut schema = by_key::<MachineImage>(generator, "name", bounds::IMAGES, Owned::Fields);
+    let versions = by_key::<ImageVersion>(generator, "version", limits::VERSIONS, owned);
+    let mut schema = by_key::<MachineImage>(generator, "name", limits::IMAGES, Owned::Fields);
     if let Some(items) = schema.get("items").cloned().and_then(|items| Schema::try_from(items).ok()) {
         schema.insert("items".into(), with_versions(items, versions).into());
     }
@@ -82,8 +82,8 @@ pub(super) fn labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "nullable": true,
-        "maxProperties": bounds::FEW,
-        "additionalProperties": {"type": "string", "maxLength": bounds::TEXT},
+        "maxProperties": limits::FEW,
+        "additionalProperties": {"type": "string", "maxLength": limits::TEXT},
     })
 }
 
@@ -95,9 +95,9 @@ pub(super) fn requirements(generator: &mut SchemaGenerator) -> Schema {
             place.insert(name.to_owned(), most.into());
         }
     };
-    bound("/properties/key", "maxLength", 2 * bounds::TEXT);
-    bound("/properties/operator", "maxLength", bounds::TEXT);
-    bound("/properties/values", "maxItems", bounds::FEW);
-    bound("/properties/values/items", "maxLength", bounds::TEXT);
-    json_schema!({"type": "array", "nullable": true, "maxItems": bounds::FEW, "items": items})
+    bound("/properties/key", "maxLength", 2 * limits::TEXT);
+    bound("/properties/operator", "maxLength", limits::TEXT);
+    bound("/properties/values", "maxItems", limits::FEW);
+    bound("/properties/values/items", "maxLength", limits::TEXT);
+    json_schema!({"type": "array", "nullable": true, "maxItems": limits::FEW, "items": items})
 }

@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 
-use super::kept::KeptOrNothing;
+use super::cached::KeptOrNothing;
 use super::{
     CloudProfile, CloudProfileSpec, CloudProfileStatus, KeptProfile, KeptStatus, PrivateCloudProfileSpec, Shoot,
     ShootSpec,

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::parent::Parent;
 use super::parts::{Part, used_parts};
 use super::reference::{ProfileKind, Reference, used_profile};
-use super::unread::{Unclear, UnreadProfile, profile_of, shown};
+use super::undecodable::{Unclear, UnreadProfile, profile_of, shown};
 use super::usage::{used_images, used_kubernetes};
 use super::versions::VersionKey;
 use crate::requests::find_condition;

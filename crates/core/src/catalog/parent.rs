@@ -5,7 +5,7 @@ use allotment_api::catalog::{CloudProfileSpec, Date, ImageVersion, KubernetesVer
 use super::certificates::{self, Certificate};
 use super::dates::later;
 use super::keyed::Keyed;
-use super::room::bytes_of;
+use super::size_limit::bytes_of;
 use super::versions::{VersionKey, kubernetes_versions};
 
 /// A CloudProfile, prepared once for any number of private profiles.

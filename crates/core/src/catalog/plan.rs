@@ -15,14 +15,14 @@ use serde_json::{Value, json};
 
 use super::expiry::{Expiry, expire_cloud_profile, expire_private_profile, removed_within};
 use super::index::{Catalog, KeptShoot, Offer, ProfileKey, Uses};
-use super::listed::listed;
+use super::internal_refs::bastion_version;
+use super::name_list::listed;
 use super::status::{
     CloudView, ParentView, PrivateView, cloud_status, kept, private_status, recorded, unread_private_status,
 };
-use super::unread::UnreadProfile;
+use super::undecodable::UnreadProfile;
 use super::usage::last_meant;
 use super::versions::{VersionKey, dated};
-use super::within::bastion_version;
 use crate::requests::find_condition;
 use crate::write::ObjectKey;
 

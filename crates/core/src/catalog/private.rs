@@ -9,12 +9,12 @@ use k8s_openapi::jiff::Timestamp;
 use super::dates::{has_passed, later};
 use super::entries::{self, Found};
 use super::expiry::{has_settled, is_last_to_mean, removal};
+use super::internal_refs;
 use super::lineage::faults_of_reference;
 use super::parent::Parent;
 use super::profile;
 use super::render::render;
 use super::versions::{VersionKey, dated, once_each, without};
-use super::within;
 
 /// What a write of a private profile is judged by.
 #[derive(Clone, Copy)]
@@ -154,7 +154,7 @@ fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, found: &mut F
         .iter()
         .map(|entry| entry.version.as_str())
         .collect();
-    within::unavailable(&spec.regions, &rendered.spec, found);
+    internal_refs::unavailable(&spec.regions, &rendered.spec, found);
     profile::warn_of_newest(&rendered.spec, |version| own.contains(version), found);
 }
 

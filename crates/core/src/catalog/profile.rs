@@ -9,11 +9,11 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::dates::has_passed;
 use super::entries::{self, Found};
-use super::listed::listed;
+use super::internal_refs;
+use super::name_list::listed;
 use super::parent::Parent;
 use super::render::kubernetes_of;
 use super::versions::{VersionKey, dated};
-use super::within;
 
 /// The fields of a CloudProfile that a private one inherits and may not set.
 pub(super) const INHERITED: [&str; 4] = ["bastion", "providerConfig", "seedSelector", "type"];
@@ -50,8 +50,8 @@ fn check(spec: &CloudProfileSpec, old: Option<&CloudProfileSpec>, now: Timestamp
         found.other(&bastion.other, || path("bastion"));
     }
     found.other(&spec.other, || Path::new("spec"));
-    within::bastion(spec, found);
-    within::unavailable(&spec.regions, spec, found);
+    internal_refs::bastion(spec, found);
+    internal_refs::unavailable(&spec.regions, spec, found);
 
     let stored: BTreeMap<VersionKey<'_>, Option<&Date>> =
         old.map(|old| dated(old.kubernetes.as_ref(), &old.machine_images).collect()).unwrap_or_default();

@@ -12,11 +12,11 @@ use k8s_openapi::jiff::Timestamp;
 use super::expiry::expire_private_profile;
 use super::index::{KeptShoot, Offer};
 use super::lineage::{names_a_cloud_profile, said_of_reference};
-use super::listed::listed;
+use super::name_list::listed;
 use super::parent::Parent;
 use super::render::render;
-use super::room::{MOST_CONFLICTS, Size, bytes_of, has_room};
-use super::unread::UnreadProfile;
+use super::size_limit::{MOST_CONFLICTS, Size, bytes_of, has_room};
+use super::undecodable::UnreadProfile;
 use crate::requests::Said;
 
 /// Most names, or errors, that a condition lists. It tells how many more there are.
@@ -315,7 +315,7 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use serde_json::{Value, json};
 
-    use super::super::room::{MOST_BYTES, lacks_room};
+    use super::super::size_limit::{MOST_BYTES, lacks_room};
     use super::*;
 
     fn parent() -> Parent {

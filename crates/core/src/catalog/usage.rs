@@ -11,8 +11,8 @@ use allotment_machinery::version::{Version, VersionRequest};
 use k8s_openapi::jiff::Timestamp;
 
 use super::compare::DEFAULT_ARCHITECTURE;
+use super::compatibility;
 use super::dates::has_passed;
-use super::fitting;
 use super::reference::Reference;
 use super::render::kubernetes_of;
 use super::versions::{VersionKey, dated, once_each};
@@ -22,7 +22,7 @@ const MOST_LISTED: usize = 20;
 
 pub(super) fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let mut names = names.peekable();
-    if names.peek().is_none() { "none".to_owned() } else { super::listed::listed(names, MOST_LISTED) }
+    if names.peek().is_none() { "none".to_owned() } else { super::name_list::listed(names, MOST_LISTED) }
 }
 
 /// A Shoot's demands against one profile.
@@ -303,14 +303,14 @@ impl Check<'_> {
         let path = Path::new("spec").child("provider").child("workers").key(&pool.1.name);
         let kubelets = |(shoot, worker): (&ShootSpec, &Worker)| {
             let image = worker.machine.image.as_ref().map(|image| (image.name.clone(), image.version.clone()));
-            (fitting::kubelet_version(shoot, worker).map(str::to_owned), image)
+            (compatibility::kubelet_version(shoot, worker).map(str::to_owned), image)
         };
         let image = path.child("machine").child("image").child("version");
         let is_told = self.errors.iter().any(|error| error.path == image);
         if !is_told && before.map(kubelets) != Some(kubelets(pool)) {
             let usable = |entry: &KubernetesVersion| !self.has_expired(entry.expiration_date.as_ref());
             let offered = |entry: &ImageVersion| !self.has_expired(entry.expiration_date.as_ref());
-            if let Some((version, detail)) = fitting::kubelets(self.profile, pool, usable, offered) {
+            if let Some((version, detail)) = compatibility::kubelets(self.profile, pool, usable, offered) {
                 self.refuse(&image, &version, detail);
             }
         }
@@ -319,7 +319,7 @@ impl Check<'_> {
             (worker.machine.type_.clone(), volume)
         };
         if before.map(volumes) != Some(volumes(pool))
-            && let Some((size, detail)) = fitting::volume_size(self.profile, pool.1)
+            && let Some((size, detail)) = compatibility::volume_size(self.profile, pool.1)
         {
             self.refuse(&path.child("volume").child("size"), &size, detail);
         }

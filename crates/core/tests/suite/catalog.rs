@@ -1,17 +1,17 @@
 //! Private profiles: rendering, what is refused, what a Shoot may use, what expires. All pure; profiles are read from YAML
 //! as the command and admission read them.
 
-mod differing;
+mod diff;
 mod effects;
+mod examples;
 mod expiring;
 mod expiry;
-mod explaining;
-mod judging;
+mod explain;
+mod formats;
 mod properties;
 mod rendering;
 mod shoots;
-mod source;
-mod written;
+mod validation;
 mod zones;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec, ShootSpec};

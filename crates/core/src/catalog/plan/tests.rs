@@ -17,9 +17,9 @@ use super::super::versions::kubernetes_versions;
 use super::*;
 use crate::write::merge_apply;
 
-mod patched;
-mod told;
-mod unread;
+mod events;
+mod patches;
+mod undecodable;
 
 /// More writes than that for one change mean that it never ends.
 const MOST_WRITES: usize = 100;

@@ -7,7 +7,7 @@ use allotment_machinery::field::{FieldError, Path};
 
 use super::compare::DEFAULT_ARCHITECTURE;
 use super::entries::Found;
-use super::listed::listed;
+use super::name_list::listed;
 use super::usage::has_architecture;
 use super::versions::VersionKey;
 
