@@ -1,12 +1,15 @@
-//! Our kinds: Rust types, conditions and reasons as enums, and their CustomResourceDefinitions.
+//! Allotment's API types, condition types, reasons and CustomResourceDefinitions (CRDs).
 //!
-//! What the fields mean for a decision is left to `allotment-core`, what may be written to them to
-//! `allotment-admission`.
+//! Doc comments on the types become CRD descriptions and reference pages. For an optional enum field, the CRD shows the
+//! comment of the enum instead of the field. After a change, run `cargo run -p allotment-api --example generate`.
+//!
+//! Decision logic is in `allotment-core`, and admission rules are in `allotment-admission`.
 
 #![warn(missing_docs)]
 
 pub mod catalog;
 mod crds;
+mod deprecated;
 pub mod names;
 pub mod reasons;
 pub mod requests;

@@ -1,175 +1,174 @@
-//! Names that several parts of the platform must agree on: groups, namespaces, labels, annotations,
-//! finalizers. Nothing else spells them out.
+//! Well-known API groups, namespaces, labels, annotations and finalizers. Use these constants instead of literals.
 
-/// The group of the kinds around requests, and the prefix of the platform's labels and annotations.
+pub use crate::deprecated::names::*;
+
+/// API group of the request kinds, and the domain of the platform's labels and annotations.
 pub const GROUP: &str = "cluster.openmcp.cloud";
-/// The stored version of every kind in [`GROUP`].
+/// Storage version of every kind in [`GROUP`].
 pub const VERSION: &str = "v1alpha1";
-/// [`GROUP`] and [`VERSION`], as `apiVersion` has them.
+/// `apiVersion` of the kinds in [`GROUP`].
 pub const API_VERSION: &str = "cluster.openmcp.cloud/v1alpha1";
-/// The group of the ProviderConfigs that the built-in provider `local` reads.
+/// API group of the ProviderConfigs of the built-in provider `local`.
 pub const LOCAL_GROUP: &str = "local.cluster.openmcp.cloud";
-/// The group of the ProviderConfigs that the built-in provider `existing` reads.
+/// API group of the ProviderConfigs of the built-in provider `existing`.
 pub const EXISTING_GROUP: &str = "existing.cluster.openmcp.cloud";
-/// The group of the ProviderConfigs that the built-in provider `kind` reads.
+/// API group of the ProviderConfigs of the built-in provider `kind`.
 pub const KIND_GROUP: &str = "kind.cluster.openmcp.cloud";
 
-/// What the groups of providers end with; the name of the provider comes before it.
+/// Suffix that follows the provider name in a provider's API group.
 pub const SUBGROUP: &str = ".cluster.openmcp.cloud";
-/// The groups of the providers that the platform brings.
+/// API groups of the built-in providers.
 pub const BUILT_IN_GROUPS: [&str; 3] = [LOCAL_GROUP, EXISTING_GROUP, KIND_GROUP];
 
-/// Whether every write to kinds of that group is judged, whoever writes: it is the platform's own, or of a provider in its
-/// process.
-pub fn is_judged_group(group: &str) -> bool {
+/// Returns whether `group` is [`GROUP`] or belongs to a built-in provider. Admission validates writes to these groups
+/// from every user.
+pub fn is_platform_group(group: &str) -> bool {
     group == GROUP || BUILT_IN_GROUPS.contains(&group)
 }
 
 /// Namespace of Leases and of the Secrets that providers read.
 pub const SYSTEM_NAMESPACE: &str = "allot-system";
-/// Namespace of everything that is, or can mint, admin access; no role of a tenant reads it.
+/// Namespace of admin credentials and of the keys that can issue them. No tenant role can read it.
 pub const PLANES_NAMESPACE: &str = "allot-planes";
-/// Namespace of shared Clusters whose Purposes name none.
+/// Default namespace of shared Clusters.
 pub const CLUSTERS_NAMESPACE: &str = "allot-clusters";
-/// Namespace, inside a Cluster, of the ServiceAccounts of AccessRequests.
+/// Namespace in a target cluster that holds the ServiceAccounts of AccessRequests.
 pub const ACCESS_NAMESPACE: &str = "allot-access";
 
-/// Every label and annotation with this prefix is the platform's to write, but for [`FORCE_DELETE`].
+/// Prefix of the labels and annotations that only the platform can write. [`FORCE_DELETE`] is the exception.
 pub const PLATFORM_PREFIX: &str = "cluster.openmcp.cloud/";
 
-/// Annotation of a ClusterRequest: `namespace/name` of the Cluster that it is, or is about to be, bound
-/// to. Written before a Cluster is made for it, so that a crash between the two never makes a second one,
-/// and before its Grant, so that a Grant of a Cluster that is gone can be told from a forged one.
+/// ClusterRequest annotation: `namespace/name` of the Cluster that the request is bound to, or is about to be.
+///
+/// It is set before the Cluster is created, so a crash cannot lead to a second Cluster. It also precedes the Grant,
+/// which distinguishes the Grant of a deleted Cluster from a forged Grant.
 pub const CLUSTER_NAME: &str = "cluster.openmcp.cloud/cluster-name";
-/// Annotation of a ClusterRequest, beside [`CLUSTER_NAME`]: the same, where that name was made up for a Cluster that is
-/// about to be made. A Cluster that was there, and which the request was likely to join, is never made anew.
+/// ClusterRequest annotation that repeats [`CLUSTER_NAME`] if the name was generated for a new Cluster. Without it, the
+/// name refers to a Cluster that already existed, which is never recreated.
 pub const NEW_CLUSTER_NAME: &str = "cluster.openmcp.cloud/new-cluster-name";
-/// Annotation of anything that is being deleted: `"true"` drops the platform's finalizers after a
-/// local revocation. The one `cluster.openmcp.cloud/` annotation that users write.
+/// Annotation for a terminating object. If `"true"`, the platform revokes access locally and removes its finalizers.
+/// This is the only `cluster.openmcp.cloud/` annotation that users can set.
 pub const FORCE_DELETE: &str = "cluster.openmcp.cloud/force-delete";
-/// Annotation of an AccessRequest: when it was granted (RFC 3339); `spec.ttl` counts from here.
+/// AccessRequest annotation: the time (RFC 3339) at which access was granted and `spec.ttl` started.
 pub const GRANTED_AT: &str = "cluster.openmcp.cloud/granted-at";
-/// Annotation of an AccessRequest: UID of the Cluster in which its objects lie or may lie. It is
-/// written before the first of them and removed after the last: while it is there, the access is live.
+/// AccessRequest annotation: UID of the Cluster that may contain the request's objects. It is set before the first
+/// object is created and removed after the last is deleted. Access counts as live while it is set.
 pub const LIVE_IN: &str = "cluster.openmcp.cloud/live-in";
-/// Annotation of an AccessRequest, beside [`LIVE_IN`]: `namespace/name` of that Cluster.
+/// AccessRequest annotation: `namespace/name` of the Cluster in [`LIVE_IN`].
 pub const LIVE_IN_NAME: &str = "cluster.openmcp.cloud/live-in-name";
-/// Annotation of an AccessRequest whose `ttl` ran out: the generation it ran out for.
+/// AccessRequest annotation: the generation whose `spec.ttl` expired.
 pub const EXPIRED: &str = "cluster.openmcp.cloud/expired-generation";
-/// Annotation of a Cluster: since when nobody has used it (RFC 3339).
+/// Cluster annotation: the time (RFC 3339) at which the Cluster became idle.
 pub const IDLE_SINCE: &str = "cluster.openmcp.cloud/idle-since";
-/// Annotation of a Cluster that takes nothing new and goes next: since when (RFC 3339).
+/// Cluster annotation: the time (RFC 3339) at which the Cluster stopped accepting requests ahead of its deletion.
 pub const DRAINING: &str = "cluster.openmcp.cloud/draining";
-/// Annotation of a Cluster that was made for no request (`"true"`): a spare, until its first tenant takes room.
+/// Cluster annotation: `"true"` for a spare Cluster, until it gets its first tenant.
 pub const SPARE: &str = "cluster.openmcp.cloud/spare";
-/// Annotation of a Purpose: `namespace/name` of the spare Cluster that is about to be made for it. Written
-/// before the Cluster, so that a lost reply or a second process never makes another one instead.
+/// Purpose annotation: `namespace/name` of the next spare Cluster. It is set before the Cluster is created, so a lost
+/// response or a second process cannot cause a duplicate.
 pub const SPARE_NAME: &str = "cluster.openmcp.cloud/spare-name";
 
-/// Label, inside a Cluster, of everything that belongs to one AccessRequest: its UID.
+/// Label on objects in a target cluster: UID of the AccessRequest that owns them.
 pub const ACCESS_REQUEST: &str = "cluster.openmcp.cloud/access-request";
-/// Label, inside a Cluster that was there before, of what belongs to the Cluster as a whole: its UID.
+/// Label on objects in an imported cluster: UID of the Cluster that owns them.
 pub const CLUSTER_UID: &str = "cluster.openmcp.cloud/cluster-uid";
-/// Label, inside a shared Cluster, of an object of the whole cluster that is a tenant's though it was there before the tenant's first
-/// access: the UID of the ClusterRequest. Whoever operates the Cluster puts it on.
+/// Label on cluster-scoped objects in a shared cluster: UID of a ClusterRequest. Operators set it to assign an object
+/// to a tenant if the object predates the tenant's first access.
 pub const TENANT: &str = "cluster.openmcp.cloud/tenant";
-/// Annotation, inside a Cluster, of the policy that keeps tenants to their prefixes: which process wrote it.
+/// Annotation on the name prefix policy in a target cluster: the process that wrote the policy.
 pub const PREFIXES_BY: &str = "cluster.openmcp.cloud/prefixes-by";
-/// Annotation of a ClusterRequest whose Cluster is gone for good: that Cluster's UID. Written when the Cluster
-/// goes by force, so that nothing replaces it unasked even if the Grant goes as well.
+/// ClusterRequest annotation: UID of the request's force-deleted Cluster. It prevents a silent replacement of the
+/// Cluster, even if the Grant is deleted too.
 pub const LOST_CLUSTER: &str = "cluster.openmcp.cloud/lost-cluster";
-/// Label of an AccessRequest that a provider fulfils (`accessBy: Provider`): the ClusterProvider. Written by the
-/// platform before it approves, and taken away after the last of what the provider made is gone.
+/// AccessRequest label: the ClusterProvider that fulfills the request (`accessBy: Provider`). The platform sets it
+/// before approval and removes it after the provider has cleaned up.
 pub const ACCESS_BY: &str = "cluster.openmcp.cloud/access-by";
 
-/// Annotation of an AccessRequest that a provider fulfils: the name of the Secret in its namespace which the provider is to
-/// fill. The platform makes that Secret, empty, and lets the provider at this one alone.
+/// AccessRequest annotation: name of the Secret in the request's namespace that the provider must fill. The platform
+/// creates the empty Secret and gives the provider access to only that Secret.
 pub const ACCESS_SECRET: &str = "cluster.openmcp.cloud/access-secret";
 
-/// Annotation of the Secret of an AccessRequest: a digest of where the Cluster is reached and by what certificate authority it
-/// is checked.
+/// Annotation on an AccessRequest's Secret: a digest of the Cluster's address and CA.
 pub const ENDPOINT: &str = "cluster.openmcp.cloud/endpoint";
-/// Annotation of the Secret of an AccessRequest of type OIDC: the scopes that clients ask for beside `openid`, with blanks
-/// between them.
+/// Annotation on an OIDC AccessRequest's Secret: space-separated scopes to request in addition to `openid`.
 pub const OIDC_SCOPES: &str = "cluster.openmcp.cloud/oidc-scopes";
 
-/// Annotation of the Lease of those who act: the name of the data folder that they share.
-pub const HOLDINGS: &str = "cluster.openmcp.cloud/data-folder";
-/// Finalizer of a ClusterRequest: access, Grant and room go before it.
+/// Annotation on the leader election Lease: the ID of the data directory that the replicas share.
+pub const DATA_DIR_ID: &str = "cluster.openmcp.cloud/data-folder";
+/// ClusterRequest finalizer. It is removed once access is revoked, the Grant is deleted and capacity is released.
 pub const REQUEST_FINALIZER: &str = "cluster.openmcp.cloud/request";
-/// Finalizer of an AccessRequest: identity and Secret go before it.
+/// AccessRequest finalizer. It is removed once the identity and the Secret are deleted.
 pub const ACCESS_FINALIZER: &str = "cluster.openmcp.cloud/access";
-/// The platform's finalizer of a Cluster: tenants and live access go before it; a provider holds one
-/// of its own.
+/// Cluster finalizer. It is removed once no tenants or live access remain. The provider has a separate finalizer.
 pub const CLUSTER_FINALIZER: &str = "cluster.openmcp.cloud/cluster";
-/// Finalizer of a ClusterProvider: its Clusters go before it.
+/// ClusterProvider finalizer. It is removed once the provider has no Clusters.
 pub const PROVIDER_FINALIZER: &str = "cluster.openmcp.cloud/provider";
 
-/// Label of the Lease by which a provider of another process says that it lives.
+/// Label on the heartbeat Lease of an external provider.
 pub const HEARTBEAT: &str = "cluster.openmcp.cloud/heartbeat";
-/// Label of a Secret in [`SYSTEM_NAMESPACE`], which operators write: the ClusterProvider that may read it, if one of its
-/// ProviderConfigs names it.
+/// Label that operators set on a Secret in [`SYSTEM_NAMESPACE`]: the ClusterProvider that can read the Secret, if one
+/// of its ProviderConfigs also references it.
 pub const READ_BY: &str = "secrets.cluster.openmcp.cloud/read-by";
-/// Label of the Secret through which a provider of another process is asked for admin access.
-pub const ADMIN_DESK: &str = "cluster.openmcp.cloud/admin-desk";
-/// What annotations of the Secret `access-<ClusterProvider>` begin with: the UID of a Cluster follows, and the value is until
-/// when (RFC 3339) admin access to it is asked for.
+/// Label on the Secret through which an external provider supplies admin credentials.
+pub const ADMIN_CREDENTIALS: &str = "cluster.openmcp.cloud/admin-desk";
+/// Annotation prefix on the Secret `access-<ClusterProvider>`, followed by a Cluster's UID. The value is the time (RFC
+/// 3339) until which the platform needs admin access to that Cluster.
 pub const ADMIN_PREFIX: &str = "admin.cluster.openmcp.cloud/";
-/// What the finalizers of providers of other processes on Clusters begin with; the ClusterProvider's name follows.
-pub const OUTSIDE_FINALIZER_PREFIX: &str = "provider.cluster.openmcp.cloud/";
+/// Prefix of an external provider's Cluster finalizer, followed by the name of the ClusterProvider.
+pub const EXTERNAL_FINALIZER_PREFIX: &str = "provider.cluster.openmcp.cloud/";
 
-/// What is called after a ClusterProvider in [`SYSTEM_NAMESPACE`]: its ServiceAccount, its Lease, its Deployment.
+/// Returns the name of a ClusterProvider's ServiceAccount, Lease and Deployment in [`SYSTEM_NAMESPACE`].
 pub fn provider_object(provider: &str) -> String {
     format!("provider-{provider}")
 }
 
-/// The user name of a ClusterProvider's ServiceAccount.
+/// Returns the username of a ClusterProvider's ServiceAccount.
 pub fn provider_user(provider: &str) -> String {
     format!("{PROVIDER_USER_PREFIX}{provider}")
 }
 
-/// What user names of ClusterProviders' ServiceAccounts begin with.
+/// Username prefix of the ServiceAccounts of ClusterProviders.
 pub const PROVIDER_USER_PREFIX: &str = "system:serviceaccount:allot-system:provider-";
 
-/// The Secret in [`PLANES_NAMESPACE`] through which a ClusterProvider is asked for admin access to its Clusters.
-pub fn admin_desk(provider: &str) -> String {
+/// Returns the name of the Secret in [`PLANES_NAMESPACE`] through which a ClusterProvider supplies admin credentials.
+pub fn admin_credentials_secret(provider: &str) -> String {
     format!("access-{provider}")
 }
 
-/// What the finalizers begin with that providers hold on AccessRequests; the name of the ClusterProvider follows.
+/// Prefix of a provider's AccessRequest finalizer, followed by the name of the ClusterProvider.
 pub const PROVIDER_ACCESS_FINALIZER: &str = "access.cluster.openmcp.cloud/";
 
-/// The finalizer that a provider puts on an AccessRequest before it makes anything for it, and takes off after
-/// the last of that is gone.
+/// Returns the finalizer that a provider adds to an AccessRequest before it creates anything for the request, and
+/// removes after cleanup.
 pub fn provider_access_finalizer(provider: &str) -> String {
     format!("{PROVIDER_ACCESS_FINALIZER}{provider}")
 }
 
-/// Whether a finalizer is the platform's or one of its providers': nobody else puts it on or takes it off.
+/// Returns whether a finalizer belongs to the platform or a provider. Other users cannot add or remove it.
 pub fn is_platform_finalizer(finalizer: &str) -> bool {
     let domain = finalizer.split('/').next().unwrap_or_default();
     domain == GROUP || domain.ends_with(SUBGROUP)
 }
 
-/// The ClusterProvider whose ServiceAccount has this user name, if it is one's.
+/// Returns the name of the ClusterProvider whose ServiceAccount has this username, if any.
 pub fn provider_of_user(username: &str) -> Option<&str> {
     username.strip_prefix(PROVIDER_USER_PREFIX).filter(|name| !name.is_empty())
 }
 
-/// Keys of the Secret that an AccessRequest is answered with.
+/// Data keys of an AccessRequest's Secret.
 pub mod access_secret {
-    /// A whole kubeconfig.
+    /// A complete kubeconfig.
     pub const KUBECONFIG: &str = "kubeconfig";
     /// URL of the API server.
     pub const HOST: &str = "host";
-    /// CA bundle of the API server, PEM.
+    /// PEM-encoded CA bundle of the API server.
     pub const CA_CRT: &str = "ca.crt";
     /// Bearer token.
     pub const TOKEN: &str = "token";
-    /// URL of the OpenID Connect issuer, in place of a token.
+    /// URL of the OpenID Connect issuer. Replaces the token for OIDC access.
     pub const ISSUER: &str = "issuer";
-    /// Name by which the issuer knows the cluster, beside [`ISSUER`].
+    /// The cluster's client ID at the [`ISSUER`].
     pub const CLIENT_ID: &str = "clientID";
-    /// `exp` of the token, RFC 3339.
+    /// Expiration time of the token (RFC 3339).
     pub const EXPIRATION: &str = "expirationTimestamp";
 }

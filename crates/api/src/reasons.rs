@@ -1,7 +1,6 @@
-//! Conditions and reasons: every string that a machine may compare, each once.
+//! Condition types and machine-readable reasons. The doc comments become `docs/reference/reasons.md`.
 //!
-//! Status fields carry them as text, so that an older reader survives a newer writer's reason; code
-//! decides on the enums only.
+//! Status fields store reasons as strings, so older clients tolerate new reasons. Code matches only on the enums.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
@@ -15,15 +14,15 @@ macro_rules! spelled {
         pub enum $name { $($(#[$variant_meta])* $variant,)+ }
 
         impl $name {
-            /// Every value, in the order of declaration.
+            /// All values, in declaration order.
             pub const ALL: &'static [$name] = &[$($name::$variant,)+];
 
-            /// The text in the API.
+            /// Returns the string used in the API.
             pub const fn as_str(self) -> &'static str {
                 match self { $($name::$variant => stringify!($variant),)+ }
             }
 
-            /// The value with this text.
+            /// Parses the string used in the API. Returns `None` for an unknown value.
             pub fn from_text(text: &str) -> Option<Self> {
                 Self::ALL.iter().copied().find(|value| value.as_str() == text)
             }
@@ -38,47 +37,50 @@ macro_rules! spelled {
 }
 
 spelled! {
-    /// The answer to a ClusterRequest or AccessRequest.
+    /// The decision on a ClusterRequest or AccessRequest.
     Verdict {
-        /// Bound; stays so.
+        /// The request is bound to a Cluster.
         Granted,
-        /// Not as things are; decided anew when they change.
+        /// The request cannot be satisfied now. It is reevaluated when its inputs change.
         Denied,
-        /// Waiting for something that the platform expects to happen.
+        /// The request is waiting for a change that the platform expects.
         Pending,
     }
 }
 
 spelled! {
-    /// Why a ClusterRequest is Granted, Denied or Pending.
+    /// Values of `status.reason` in a ClusterRequest.
     RequestReason {
-        /// Granted: bound to a Cluster.
+        /// Granted: the request is bound to a Cluster. The `Ready` condition reports whether the Cluster is usable.
         Success,
-        /// Denied: a purpose that does not exist.
+        /// Denied: a requested Purpose does not exist. List the Purposes with `kubectl get purposes`.
         UnknownPurpose,
-        /// Denied: a Purpose's `allowedNamespaces` leaves the request's namespace out.
+        /// Denied: a Purpose's `allowedNamespaces` does not select the request's namespace. Ask an operator to label
+        /// the namespace.
         NamespaceNotAllowed,
-        /// Denied: by an equivalence, the request asks for a trait and for its absence.
+        /// Denied: with TraitEquivalences applied, the request both requires and excludes a trait. Fix `spec.traits`.
         ConflictingTraits,
-        /// Denied: by an equivalence, an expression can never hold.
+        /// Denied: with TraitEquivalences applied, a trait expression can never be true. Fix `spec.traits`.
         ImpossibleTraits,
-        /// Denied: no provider that is ready publishes a profile.
+        /// Denied: no ready provider publishes a profile. The request is reevaluated when one does.
         NoReadyProvider,
-        /// Denied: no profile has the traits required.
+        /// Denied: no profile has the required traits. Remove the traits listed in `status.findings` or make them
+        /// optional.
         NoProfileWithTrait,
-        /// Denied: no profile with the traits offers the version.
+        /// Denied: no profile with the required traits supports the version. The message lists the supported versions.
         VersionNotOffered,
-        /// Denied: every version that would match is deprecated.
+        /// Denied: all matching versions are deprecated. Request another version, or specify the full version.
         OnlyDeprecatedVersions,
-        /// Pending: not decided yet.
+        /// Pending: the scheduler has not processed the request yet.
         Scheduling,
-        /// Pending: as many Clusters of a purpose or of every profile that fits as its `maxClusters` allows, none with room.
+        /// Pending: no Cluster has capacity, and a Purpose or every matching profile has reached its `maxClusters`. The
+        /// request is granted when capacity becomes available.
         MaxClustersReached,
     }
 }
 
 impl RequestReason {
-    /// The answer that this is a reason for.
+    /// Returns the decision that this reason implies.
     pub const fn verdict(self) -> Verdict {
         match self {
             RequestReason::Success => Verdict::Granted,
@@ -96,83 +98,87 @@ impl RequestReason {
 }
 
 spelled! {
-    /// Why a candidate, a profile or a Cluster, does not serve a ClusterRequest.
+    /// Values of `status.findings[].reason` in a ClusterRequest. Each explains why a profile or Cluster was ruled out.
     FindingReason {
-        /// There is no Purpose of this name.
+        /// The Purpose does not exist.
         UnknownPurpose,
-        /// The Purpose is not for requests of this namespace.
+        /// The Purpose does not allow the request's namespace.
         NamespaceNotAllowed,
         /// The provider is not ready.
         NoReadyProvider,
-        /// A required trait is absent, or one that must be absent is present.
+        /// A required trait is missing, or an excluded trait is present.
         NoProfileWithTrait,
-        /// No version that fits the one asked for.
+        /// No version matches the requested version.
         VersionNotOffered,
-        /// A version fits, but each that does is deprecated.
+        /// All matching versions are deprecated.
         OnlyDeprecatedVersions,
-        /// The Cluster does not list every purpose asked for.
+        /// The Cluster does not list all requested Purposes.
         PurposesNotCovered,
-        /// The Cluster is, or was, somebody's own.
+        /// The Cluster is or was dedicated to another request.
         Dedicated,
-        /// Written by hand and not opened to requests by `spec.dedicated`.
+        /// The Cluster was created manually and accepts no requests because `spec.dedicated` is unset.
         NotOpened,
-        /// No room for another tenant.
+        /// The Cluster has no capacity for another tenant.
         Full,
-        /// The Cluster takes nothing new and goes soon.
+        /// The Cluster accepts no new requests and is about to be deleted.
         Draining,
         /// The Cluster is being deleted.
         Deleting,
         /// The Cluster is not healthy, or was not provisioned in time.
         Unhealthy,
-        /// Its provider does not publish its profile any more.
+        /// The provider no longer publishes the Cluster's profile.
         Withdrawn,
-        /// As many Clusters list a purpose, or are of the profile, as its `maxClusters` allows.
+        /// A Purpose or the profile has reached its `maxClusters`.
         MaxClustersReached,
     }
 }
 
 spelled! {
-    /// Why an AccessRequest is Granted, Denied or Pending.
+    /// Values of `status.reason` in an AccessRequest.
     AccessReason {
-        /// Granted: the Secret is there and works.
+        /// Granted: the Secret in `status.access.secretRef` contains working credentials.
         Success,
-        /// Denied: another namespace than the target's, and no AccessPolicy there covers every rule.
+        /// Denied: the target is in another namespace, and no AccessPolicy there covers all requested rules. Ask the
+        /// owner of that namespace for an AccessPolicy.
         NotAllowed,
-        /// Denied: a rule exceeds the ceiling of a Purpose of the Cluster.
+        /// Denied: a rule exceeds the permission ceiling of the Cluster's Purposes. The message names the rule.
         ExceedsCeiling,
-        /// Denied: the Cluster's profile does not support this type of access.
+        /// Denied: the Cluster's profile does not support `spec.type`. The message lists the supported types.
         AccessTypeNotSupported,
-        /// Denied: `spec.ttl` ran out; decided anew when the spec changes.
+        /// Denied: `spec.ttl` has elapsed. Change the spec or recreate the AccessRequest.
         Expired,
-        /// Pending: no ClusterRequest of that name.
+        /// Pending: the referenced ClusterRequest does not exist.
         RequestNotFound,
-        /// Pending: the ClusterRequest is not granted.
+        /// Pending: the referenced ClusterRequest has not been granted.
         RequestNotGranted,
-        /// Pending: no Cluster of that name.
+        /// Pending: the referenced Cluster does not exist.
         ClusterNotFound,
-        /// Pending: the Cluster was never ready.
+        /// Pending: the Cluster has not become ready yet.
         ClusterNotReady,
-        /// Pending: the Cluster of the Grant is gone.
+        /// Pending: the granted Cluster no longer exists. Recreate the ClusterRequest.
         ClusterLost,
-        /// Pending: a namespace that the permissions name does not exist and may not be made.
+        /// Pending: a namespace in `spec.permissions` does not exist and cannot be created. On a shared Cluster, the
+        /// platform creates only namespaces with the tenant's prefix.
         NamespaceNotFound,
-        /// Pending: the provider gave no admin access.
+        /// Pending: the provider has not supplied admin access to the Cluster. The platform retries.
         NoAdminAccess,
-        /// Pending: the Cluster is shared, and its API server does not keep tenants to their prefixes.
+        /// Pending: the API server of the shared Cluster does not enforce the name prefix policy. The platform retries.
         PrefixNotEnforced,
-        /// Pending: the Cluster is shared, and there is no room for another identity that is kept to a prefix.
+        /// Pending: the name prefix policy of the shared Cluster has reached its limit of identities, in total or for
+        /// this tenant. Delete unused AccessRequests.
         PrefixTableFull,
-        /// Pending: the Cluster is shared, and the names of its objects cannot be read.
+        /// Pending: the objects in the shared Cluster could not be listed to check the prefix. The platform retries.
         PrefixNotKnown,
-        /// Pending: the Cluster is shared, and objects that are not the tenant's have names with its prefix.
+        /// Pending: an object in the shared Cluster has the tenant's prefix but does not belong to the tenant. Recreate
+        /// the ClusterRequest to get another prefix, or ask an operator to delete the object.
         PrefixTaken,
-        /// Pending: the provider makes identities itself, and what was approved is not there yet.
+        /// Pending: the request is approved, but the provider has not created the identity yet.
         NotProvided,
     }
 }
 
 impl AccessReason {
-    /// The answer that this is a reason for.
+    /// Returns the decision that this reason implies.
     pub const fn verdict(self) -> Verdict {
         match self {
             AccessReason::Success => Verdict::Granted,
@@ -197,222 +203,226 @@ impl AccessReason {
 }
 
 spelled! {
-    /// Types of conditions.
+    /// Values of `status.conditions[].type`, each with the kinds that report it and its meaning when true.
     ConditionType {
-        /// Of every kind: usable now; computed from the others.
+        /// ClusterRequest, AccessRequest, Cluster: the object is usable now.
         Ready,
-        /// Of a ClusterRequest: whether the proposed prefix was given.
+        /// ClusterRequest: the requested prefix was assigned.
         PrefixHonored,
-        /// Of a ClusterRequest: the version asked for is deprecated. Only when true.
+        /// ClusterRequest: the requested version is deprecated. Present only when true.
         VersionDeprecated,
-        /// Of a ClusterRequest: a Purpose's requirement lost against the request. Only when true.
+        /// ClusterRequest: the request overrides a trait requirement of a Purpose. Present only when true.
         TraitsOverridden,
-        /// Of a ClusterProvider: it beats and is set up.
+        /// ClusterProvider: the provider is initialized and its heartbeat is current.
         ProviderReady,
-        /// Of a ClusterProvider: whether each of its ProviderConfigs can be used. Only once one could not.
+        /// ClusterProvider: all of its ProviderConfigs are usable. Present only after one has been unusable.
         ConfigsUsable,
-        /// Of a Cluster: the provider's word.
+        /// Cluster: the provider reports the Cluster as healthy.
         ClusterHealthy,
-        /// Of a Cluster: it was healthy once; latched.
+        /// Cluster: the Cluster has been healthy at least once. Never reverts to false.
         Provisioned,
-        /// Of a Cluster: its provider does not publish its profile.
+        /// Cluster: the provider does not publish the Cluster's profile.
         Withdrawn,
-        /// Of a Cluster: it is being deleted while in use.
+        /// Cluster: the Cluster is being deleted but is still in use.
         DeletionBlocked,
-        /// Of an AccessRequest that a provider fulfils: the platform's decision.
+        /// AccessRequest: the platform has approved a request that the provider fulfills.
         Approved,
-        /// Of an AccessRequest that a provider fulfils: the provider's word that what was approved is there.
+        /// AccessRequest: the provider has created the approved access.
         Provided,
-        /// Of a Purpose: it has as many spare Clusters as its `warm` asks for.
+        /// Purpose: the number of spare Clusters has reached `spec.warm`.
         SparesReady,
-        /// Of a PrivateCloudProfile: all of it went into what it is rendered to.
+        /// PrivateCloudProfile: the profile was rendered without omitting any entry.
         Rendered,
-        /// Of a PrivateCloudProfile: its CloudProfile is there.
+        /// PrivateCloudProfile: the parent CloudProfile exists.
         ParentFound,
-        /// Of profiles of both kinds: somebody uses it.
+        /// CloudProfile, PrivateCloudProfile: a Shoot or a private profile depends on the profile.
         InUse,
-        /// Of a CloudProfile: each private profile on it can be rendered whole.
+        /// CloudProfile: all of its private profiles can be rendered completely.
         ChildrenValid,
     }
 }
 
 spelled! {
-    /// Reasons of condition `Ready` of a ClusterRequest.
+    /// Reasons for the `Ready` condition of a ClusterRequest.
     RequestReadyReason {
         /// The Cluster is usable.
         ClusterReady,
-        /// The Cluster was never usable yet.
+        /// The Cluster has not become usable yet.
         ClusterCreating,
-        /// The Cluster was usable and is not now.
+        /// The Cluster was usable but is now unhealthy.
         ClusterUnhealthy,
-        /// The Cluster is being deleted once nobody uses it: what is granted goes on, nothing new does.
+        /// The Cluster will be deleted once it is unused. Existing grants keep working, but nothing new is granted.
         ClusterDeleting,
-        /// The Cluster is gone; delete and re-create the request to get another.
+        /// The Cluster no longer exists. Recreate the request to get another one.
         ClusterLost,
     }
 }
 
 spelled! {
-    /// Reasons of condition `PrefixHonored` of a ClusterRequest.
+    /// Reasons for the `PrefixHonored` condition of a ClusterRequest.
     PrefixReason {
-        /// The proposed prefix was given.
+        /// The requested prefix was assigned.
         Honored,
-        /// Fewer than three characters before the hyphen.
+        /// The prefix has fewer than three characters before the hyphen.
         TooShort,
-        /// Another tenant of the Cluster has it.
+        /// The prefix is reserved or belongs to another tenant of the Cluster.
         Taken,
-        /// A former tenant of the Cluster left objects whose names begin with it.
+        /// A former tenant of the Cluster left objects with this prefix.
         Quarantined,
-        /// A dedicated Cluster has no prefixes.
+        /// Dedicated Clusters do not use prefixes.
         Dedicated,
     }
 }
 
 impl ConditionType {
-    /// Whether the condition of this type is there, with status True.
+    /// Returns whether `conditions` contains this type with status `True`.
     pub fn is_true(self, conditions: &[Condition]) -> bool {
         conditions.iter().any(|condition| condition.type_ == self.as_str() && condition.status == "True")
     }
 }
 
 spelled! {
-    /// Reasons of a Cluster's conditions.
+    /// Reasons for the conditions of a Cluster.
     ClusterConditionReason {
-        /// All that the condition says holds.
+        /// The condition is satisfied.
         AllGood,
-        /// The provider has said nothing yet.
+        /// The provider has not reported the Cluster's health yet.
         NotReported,
-        /// The provider says it is not healthy.
+        /// The provider reports the Cluster as unhealthy.
         NotHealthy,
-        /// It was healthy at least once.
+        /// The Cluster has been healthy at least once.
         WasHealthy,
-        /// Its provider publishes its profile.
+        /// The provider publishes the Cluster's profile.
         Published,
-        /// Its provider does not publish its profile.
+        /// The provider does not publish the Cluster's profile.
         ProfileNotPublished,
-        /// There is no such ClusterProvider.
+        /// The ClusterProvider does not exist.
         ProviderNotFound,
-        /// Tenants or live access keep it from being deleted.
+        /// Tenants or live access block the deletion.
         InUse,
-        /// Nobody uses it any more.
+        /// The Cluster is no longer in use.
         NotInUse,
-        /// Nobody deletes it.
+        /// The Cluster is not being deleted.
         NotDeleting,
-        /// Its control plane is not served.
+        /// The Cluster's control plane is not being served.
         NotServed,
-        /// Its provider does not offer the version it asks for.
+        /// The provider does not support the Cluster's Kubernetes version.
         VersionNotOffered,
-        /// It is being deleted.
+        /// The Cluster is being deleted.
         Deleting,
-        /// Its ProviderConfig is gone, or what it refers to is missing or cannot be used.
+        /// The ProviderConfig, or an object that it references, is missing or unusable.
         ConfigNotUsable,
-        /// Its API server does not answer.
+        /// The Cluster's API server does not respond.
         Unreachable,
-        /// Its API server does not let the platform in, or not with all rights.
+        /// The Cluster's API server rejects the platform's credentials or does not grant them all permissions.
         AccessRefused,
-        /// What its ProviderConfig stands for is another Cluster already.
+        /// Another Cluster has already claimed the cluster that the ProviderConfig points to.
         Taken,
-        /// Its ProviderConfig leads to another cluster than before.
+        /// The ProviderConfig now points to a different cluster.
         AnotherCluster,
-        /// What makes it failed.
+        /// Provisioning failed.
         Failed,
     }
 }
 
 spelled! {
-    /// Reasons of condition `SparesReady` of a Purpose.
+    /// Reasons for the `SparesReady` condition of a Purpose.
     SparesReason {
-        /// As many as `warm` asks for.
+        /// The number of spare Clusters has reached `spec.warm`.
         AllGood,
-        /// Some are being made.
+        /// Spare Clusters are being created.
         Making,
-        /// No profile of a provider that is ready fits the Purpose.
+        /// No profile of a ready provider matches the Purpose.
         NoProfileFits,
-        /// As many Clusters list the Purpose as its `maxClusters` allows.
+        /// The Purpose has reached its `maxClusters`.
         MaxClustersReached,
-        /// Those that are there take nothing, and are too many for others to be made beside them.
+        /// Too many spare Clusters are unusable. No more are created until they are repaired or deleted.
         Unhealthy,
-        /// The namespace that the Purpose names does not exist.
+        /// The namespace in `spec.namespace` does not exist.
         NamespaceNotFound,
-        /// The Purpose contradicts itself, so that nothing can be made for it alone.
+        /// The Purpose's requirements contradict each other, so no Cluster can be created for it alone.
         Contradiction,
     }
 }
 
 spelled! {
-    /// Reasons of a ClusterProvider's status.
+    /// Reasons in the status and conditions of a ClusterProvider.
     ProviderReason {
-        /// Ready.
+        /// The provider is ready.
         AllGood,
-        /// Its heartbeat Lease is too old.
+        /// The provider has not renewed its heartbeat Lease in time.
         HeartbeatMissed,
-        /// Its package is an OCI image, and the platform does not run on Kubernetes.
+        /// The package is an OCI image, but the platform is not running on Kubernetes.
         PackageNeedsKubernetes,
-        /// Its package is not one that may run here.
+        /// The package is not allowed to run in this installation.
         PackageNotAllowed,
-        /// Its `init` did not exit with 0.
+        /// The provider's `init` command failed.
         InitFailed,
-        /// It has not reported yet.
+        /// The provider has not reported its status yet.
         Starting,
-        /// It is being deleted and waits for its Clusters.
+        /// The provider is terminating and waits for its Clusters to be deleted.
         Deleting,
-        /// A program that it runs is not there, or does not work.
+        /// A program that the provider needs is missing or does not work.
         ToolNotUsable,
-        /// Of condition `ConfigsUsable`: a ProviderConfig, or what it stands for, cannot be used.
+        /// `ConfigsUsable`: a ProviderConfig, or the cluster that it points to, is unusable.
         ConfigNotUsable,
     }
 }
 
 spelled! {
-    /// Reasons of the conditions of CloudProfiles and PrivateCloudProfiles.
+    /// Reasons for the conditions of a CloudProfile or PrivateCloudProfile.
     CatalogReason {
-        /// All that the condition says holds.
+        /// The condition is satisfied.
         AllGood,
-        /// Of `Rendered`: parent and private profile both have entries and mean them differently; the parent's hold.
+        /// `Rendered` is true, but the private profile and its parent define some entries differently. The parent's
+        /// definitions apply. See `status.conflicts`.
         Conflicts,
-        /// Of `Rendered` and `ChildrenValid`: entries are wrong under this parent, and left out.
+        /// `Rendered`: some entries are invalid for the current parent and were omitted. Fix or remove them.
+        /// `ChildrenValid`: some private profiles are invalid, undecodable or too large. List them with `kubectl get
+        /// pcp -A`.
         Invalid,
-        /// Of `Rendered`: what it comes to is more than an object may hold, and is not shown.
+        /// `Rendered`: `status.cloudProfile` is omitted because the object would exceed the size limit. Shoots can
+        /// still use the profile. Remove entries from the profile or its parent.
         TooLarge,
-        /// There is no CloudProfile of that name.
+        /// The parent CloudProfile does not exist. Create it, or delete the private profile.
         ParentNotFound,
-        /// The CloudProfile is being deleted once nobody uses it.
+        /// The parent CloudProfile will be deleted once it has no dependents.
         ParentDeleting,
-        /// The parent is said to be of another kind than CloudProfile.
+        /// `spec.parent` refers to a kind other than CloudProfile.
         ParentNotSupported,
-        /// The parent is there and cannot be read.
+        /// The parent CloudProfile exists but cannot be decoded. Ask an operator to fix it.
         ParentUnreadable,
-        /// The spec cannot be read: nothing follows from it until it is put right.
+        /// The spec cannot be decoded and is ignored. Fix the field that the message names.
         Unreadable,
-        /// Somebody uses the profile.
+        /// A Shoot or a private profile depends on the profile.
         InUse,
-        /// Somebody uses the profile, and its deletion waits for that to end.
+        /// The profile is being deleted but still has dependents.
         DeletionBlocked,
-        /// Nobody uses the profile.
+        /// The profile has no dependents.
         NotInUse,
     }
 }
 
 spelled! {
-    /// Reasons of the Events that the platform writes.
+    /// Reasons for the Events that the platform emits.
     EventReason {
-        /// What was made inside a Cluster could not be taken away.
+        /// Objects created in a target cluster could not be deleted.
         LeftBehind,
-        /// An object went by force although somebody used it.
+        /// An object was force-deleted while it was in use.
         DeletedByForce,
-        /// What the platform depends on was another, and was put right.
+        /// An object that the platform depends on had drifted and was restored.
         Repaired,
-        /// An object in a shared Cluster, which is not the tenant's, has a name with its prefix.
+        /// An object in a shared Cluster has a tenant's prefix but does not belong to the tenant.
         PrefixTaken,
-        /// A ProviderConfig names a Secret that does not say that the provider may read it.
+        /// A ProviderConfig references a Secret that is not labeled as readable by the provider.
         SecretNotShared,
-        /// Versions of a profile expired and were taken out of it.
+        /// Expired versions were removed from a profile.
         VersionsRemoved,
-        /// A profile's deletion waits for those who use it.
+        /// A profile is being deleted but still has dependents.
         DeletionBlocked,
-        /// The spec of a profile or a Shoot cannot be read: it is passed over until it is put right.
+        /// The spec of a profile or Shoot cannot be decoded. The object is skipped until it is fixed.
         Unreadable,
-        /// Entries of a private profile are wrong under what its CloudProfile became, and left out.
+        /// A change to a CloudProfile invalidated entries of a private profile. The rendered profile omits them.
         Invalid,
     }
 }

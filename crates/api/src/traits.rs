@@ -1,81 +1,80 @@
-//! Traits: entries as requests and Purposes write them, and the table of those that are known.
+//! Trait requirements and the list of well-known traits.
 //!
-//! An entry is a trait, or an expression over entries; such a schema is recursive, which structural
-//! schemas cannot say. So its schema lists the plain fields and keeps the rest, and admission checks
-//! the whole.
+//! Trait expressions are recursive, which a structural schema cannot describe. The schema therefore lists only the
+//! non-recursive fields and preserves the rest. Admission validates the complete expression.
 
 use std::borrow::Cow;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// One demand or wish: a trait, or `or`, `and`, `xor`, `not` over further entries.
+/// A requirement or preference: a trait, or an `or`, `and`, `xor` or `not` expression over other entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TraitEntry {
-    /// The trait. What is written.
+    /// Name of the trait.
     #[serde(rename = "trait", default, skip_serializing_if = "Option::is_none")]
     pub trait_: Option<String>,
-    /// The trait, under the key that some write; read as `trait`.
+    /// Alias for `trait`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// True where at least one of these holds.
+    /// Matches if at least one entry matches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub or: Option<Vec<TraitEntry>>,
-    /// True where all of these hold.
+    /// Matches if all entries match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub and: Option<Vec<TraitEntry>>,
-    /// True where exactly one of these holds.
+    /// Matches if exactly one entry matches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub xor: Option<Vec<TraitEntry>>,
-    /// True where this does not hold.
+    /// Matches if the entry does not match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not: Option<Box<TraitEntry>>,
-    /// A wish that ranks candidates, not a demand.
+    /// Whether the entry only ranks candidates instead of filtering them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub optional: Option<bool>,
-    /// The absence of the trait is meant.
+    /// Whether the entry asks for the absence of the trait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub negated: Option<bool>,
-    /// How much a wish counts in ranking, 1 to 100; 1 where unset.
+    /// Ranking weight of an optional entry, from 1 to 100. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<i32>,
 }
 
 impl TraitEntry {
-    /// The plain entry for one trait.
+    /// Creates an entry that requires a single trait.
     pub fn plain(key: impl Into<String>) -> Self {
         TraitEntry { trait_: Some(key.into()), ..TraitEntry::default() }
     }
 
-    /// The trait, under whichever of its two keys it was written.
+    /// Returns the name of the trait from `trait` or its alias `name`.
     pub fn key(&self) -> Option<&str> {
         self.trait_.as_deref().or(self.name.as_deref())
     }
 
-    /// `optional`, false where unset.
+    /// Returns `optional`, which defaults to false.
     pub fn is_optional(&self) -> bool {
         self.optional.unwrap_or(false)
     }
 
-    /// `negated`, false where unset.
+    /// Returns `negated`, which defaults to false.
     pub fn is_negated(&self) -> bool {
         self.negated.unwrap_or(false)
     }
 
-    /// Whether this is an operator over further entries.
+    /// Returns whether the entry is an expression.
     pub fn is_expression(&self) -> bool {
         self.or.is_some() || self.and.is_some() || self.xor.is_some() || self.not.is_some()
     }
 }
 
-/// Most bytes in the name of a trait.
+/// Maximum length of a trait name, in bytes.
 pub const MAX_TRAIT_BYTES: usize = 253;
-/// Most operators on the longest path of an entry: deeper ones are nobody's intention.
+/// Maximum nesting depth of operators. Deeper expressions are almost certainly mistakes.
 pub const MAX_DEPTH: usize = 6;
-/// Most leaves of one entry: whether it can hold is decided by trying assignments.
+/// Maximum number of leaves per entry. This limits the cost of the satisfiability check, which searches assignments.
 pub const MAX_LEAVES: usize = 32;
-/// Most entries in one list of traits.
+/// Maximum number of entries in a trait list.
 pub const MAX_ENTRIES: usize = 64;
 
 impl JsonSchema for TraitEntry {
@@ -90,30 +89,30 @@ impl JsonSchema for TraitEntry {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "object",
-            "description": "A trait, or an expression over traits: exactly one of trait, or, and, xor, not. \
-                Expressions (or, and, xor: a list of entries; not: one entry) nest up to 6 deep with up to 32 leaves; \
-                they are allowed in ClusterRequests.",
+            "description": "A trait or a trait expression. Exactly one of `trait`, `or`, `and`, `xor` and `not` must be set. \
+             `not` takes one entry, and the other operators take a list. Expressions are allowed only in \
+             ClusterRequests, with at most 6 levels and 32 leaves.",
             "x-kubernetes-preserve-unknown-fields": true,
             "properties": {
                 "trait": {
                     "type": "string", "maxLength": 253,
-                    "description": "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                    "description": "Name of the trait, such as `infrastructure/vendor/local`."
                 },
                 "name": {
                     "type": "string", "maxLength": 253,
-                    "description": "The same as trait; read, never written by the platform."
+                    "description": "Alias for `trait`. The platform never writes it."
                 },
                 "optional": {
                     "type": "boolean",
-                    "description": "A wish: it ranks candidates and never leads to a denial. False where unset."
+                    "description": "If true, the entry only ranks candidates and never causes a denial. Defaults to false."
                 },
                 "negated": {
                     "type": "boolean",
-                    "description": "The absence of the trait is meant. False where unset."
+                    "description": "If true, the entry asks for the absence of the trait. Defaults to false."
                 },
                 "weight": {
                     "type": "integer", "format": "int32", "minimum": 1, "maximum": 100,
-                    "description": "How much a wish counts when candidates are ranked. 1 where unset."
+                    "description": "Weight of an optional entry when candidates are ranked. Defaults to 1."
                 }
             }
         })
@@ -123,13 +122,13 @@ impl JsonSchema for TraitEntry {
 /// A trait with a fixed meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownTrait {
-    /// Its name; a last segment `<x>` stands for any one.
+    /// Name of the trait. A final `<x>` matches any single path segment.
     pub name: &'static str,
-    /// What it says of a cluster.
+    /// Description of the trait.
     pub meaning: &'static str,
 }
 
-/// The one table of traits whose meaning is fixed; `docs/traits.md` is made from it.
+/// The well-known traits. `docs/reference/traits.md` is generated from this list.
 pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait {
         name: "cluster.openmcp.cloud/workerless",
@@ -142,7 +141,7 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
     },
 ];
 
-/// Whether the meaning of a trait is fixed by [`KNOWN_TRAITS`].
+/// Returns whether `name` matches an entry of [`KNOWN_TRAITS`].
 pub fn is_known(name: &str) -> bool {
     KNOWN_TRAITS.iter().any(|known| match known.name.strip_suffix("<x>") {
         Some(prefix) => name.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty() && !rest.contains('/')),
@@ -150,7 +149,7 @@ pub fn is_known(name: &str) -> bool {
     })
 }
 
-/// `docs/traits.md`: the table of known traits as Markdown.
+/// Renders `docs/reference/traits.md`.
 pub fn known_traits_markdown() -> String {
     let mut out = String::from(
         "# Traits\n\n<!-- Made from the table in crates/api/src/traits.rs by \
@@ -170,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_placeholder_stands_for_one_segment() {
+    fn placeholder_matches_one_segment() {
         for (name, known) in [
             ("cluster.openmcp.cloud/workerless", true),
             ("infrastructure/vendor/local", true),

@@ -1,4 +1,4 @@
-//! Quantities as profiles write them: the text is kept, and compared by value.
+//! Quantities that preserve their original text and compare by value.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::limits;
 
-/// An amount: `4`, `8Gi`. A number is read as its text. What was written is kept, also where it is no quantity.
+/// A quantity such as `4` or `8Gi`, decoded from a string or a number. The text is preserved even if it is invalid.
 #[derive(Clone, Debug)]
 pub struct Amount {
     text: Box<str>,
@@ -18,31 +18,31 @@ pub struct Amount {
 }
 
 impl Amount {
-    /// What a text says.
+    /// Parses a quantity and keeps its text.
     pub fn new(text: impl Into<Box<str>>) -> Self {
         let text = text.into();
         let quantity = text.parse().ok();
         Amount { text, quantity }
     }
 
-    /// What was written.
+    /// Returns the original text.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The amount; `None` where the text is none.
+    /// Returns the parsed quantity, or `None` if the text is invalid.
     pub fn quantity(&self) -> Option<Quantity> {
         self.quantity
     }
 
-    /// Whether it is an amount of nothing.
+    /// Returns whether the quantity is valid and zero.
     pub fn is_zero(&self) -> bool {
         self.quantity.is_some_and(|quantity| quantity.nanos() == 0)
     }
 }
 
 impl PartialEq for Amount {
-    /// By value: `8Gi` is `8192Mi`; what is no quantity by its text.
+    /// Compares by value, so `8Gi` equals `8192Mi`. Invalid quantities are compared by text.
     fn eq(&self, other: &Self) -> bool {
         match (self.quantity, other.quantity) {
             (Some(left), Some(right)) => left == right,
@@ -66,14 +66,14 @@ impl Serialize for Amount {
 
 impl<'de> Deserialize<'de> for Amount {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Text)
+        deserializer.deserialize_any(AmountVisitor)
     }
 }
 
-/// Reads a string or a number.
-struct Text;
+/// Visitor that accepts a string or a number.
+struct AmountVisitor;
 
-impl Visitor<'_> for Text {
+impl Visitor<'_> for AmountVisitor {
     type Value = Amount;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -107,6 +107,6 @@ impl JsonSchema for Amount {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"x-kubernetes-int-or-string": true, "maxLength": limits::SHORT})
+        json_schema!({"x-kubernetes-int-or-string": true, "maxLength": limits::MAX_VALUE_LENGTH})
     }
 }

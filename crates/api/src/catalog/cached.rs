@@ -1,5 +1,6 @@
-//! What the platform keeps in memory of PrivateCloudProfiles: thousands of them share most of what they are rendered to, which
-//! can be made anew at any time.
+//! The compact form of a PrivateCloudProfile that controllers cache.
+//!
+//! It omits the rendered profile, which is large, nearly identical across thousands of profiles and cheap to recompute.
 
 use std::borrow::Cow;
 
@@ -12,96 +13,96 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::stored::lenient;
 use super::{Conflict, Digest, ExpiredInUse, PrivateCloudProfile, PrivateCloudProfileSpec, RemovedVersion};
 
-/// A PrivateCloudProfile without what it was rendered to. It is read by this type, and written by others.
+/// A PrivateCloudProfile with a digest in place of its rendered profile. Use this type only for reads.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct KeptProfile {
-    /// Its metadata.
+pub struct CachedProfile {
+    /// Standard object metadata.
     pub metadata: ObjectMeta,
-    /// What was written.
+    /// The complete spec.
     pub spec: PrivateCloudProfileSpec,
-    /// What the platform says of it.
-    #[serde(default, deserialize_with = "or_nothing")]
-    pub status: KeptStatus,
+    /// The status, without the rendered profile.
+    #[serde(default, deserialize_with = "status_or_default")]
+    pub status: CachedStatus,
 }
 
-/// A status; nothing where it is no object.
-pub(super) fn or_nothing<'de, D: Deserializer<'de>>(deserializer: D) -> Result<KeptStatus, D::Error> {
-    deserializer.deserialize_any(OrNothing)
+/// Decodes a status. Returns the default if the value is not an object.
+pub(super) fn status_or_default<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CachedStatus, D::Error> {
+    deserializer.deserialize_any(StatusVisitor)
 }
 
-/// Reads a status as it comes, since what it was rendered to is large.
-struct OrNothing;
+/// Visitor that streams a status, so that the large rendered profile is never buffered.
+struct StatusVisitor;
 
-impl<'de> Visitor<'de> for OrNothing {
-    type Value = KeptStatus;
+impl<'de> Visitor<'de> for StatusVisitor {
+    type Value = CachedStatus;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("a status")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, members: A) -> Result<KeptStatus, A::Error> {
-        KeptStatus::deserialize(MapAccessDeserializer::new(members))
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<CachedStatus, A::Error> {
+        CachedStatus::deserialize(MapAccessDeserializer::new(fields))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<KeptStatus, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<CachedStatus, A::Error> {
         while items.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(KeptStatus::default())
+        Ok(CachedStatus::default())
     }
 
-    fn visit_unit<E: Error>(self) -> Result<KeptStatus, E> {
-        Ok(KeptStatus::default())
+    fn visit_unit<E: Error>(self) -> Result<CachedStatus, E> {
+        Ok(CachedStatus::default())
     }
 
-    fn visit_bool<E: Error>(self, _: bool) -> Result<KeptStatus, E> {
-        Ok(KeptStatus::default())
+    fn visit_bool<E: Error>(self, _: bool) -> Result<CachedStatus, E> {
+        Ok(CachedStatus::default())
     }
 
-    fn visit_i64<E: Error>(self, _: i64) -> Result<KeptStatus, E> {
-        Ok(KeptStatus::default())
+    fn visit_i64<E: Error>(self, _: i64) -> Result<CachedStatus, E> {
+        Ok(CachedStatus::default())
     }
 
-    fn visit_u64<E: Error>(self, _: u64) -> Result<KeptStatus, E> {
-        Ok(KeptStatus::default())
+    fn visit_u64<E: Error>(self, _: u64) -> Result<CachedStatus, E> {
+        Ok(CachedStatus::default())
     }
 
-    fn visit_f64<E: Error>(self, _: f64) -> Result<KeptStatus, E> {
-        Ok(KeptStatus::default())
+    fn visit_f64<E: Error>(self, _: f64) -> Result<CachedStatus, E> {
+        Ok(CachedStatus::default())
     }
 
-    fn visit_str<E: Error>(self, _: &str) -> Result<KeptStatus, E> {
-        Ok(KeptStatus::default())
+    fn visit_str<E: Error>(self, _: &str) -> Result<CachedStatus, E> {
+        Ok(CachedStatus::default())
     }
 }
 
-/// A status that is none where it is no object.
+/// A status that decodes to its default if the value is not an object.
 #[derive(Debug, Deserialize)]
 #[serde(transparent)]
-pub struct KeptOrNothing(#[serde(deserialize_with = "or_nothing")] pub(super) KeptStatus);
+pub struct StatusOrDefault(#[serde(deserialize_with = "status_or_default")] pub(super) CachedStatus);
 
-/// The status of a private profile, of what it was rendered to the digest. What of it cannot be read counts as not written.
+/// The cached status of a private profile. Undecodable fields are treated as unset.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct KeptStatus {
-    /// The generation that it is about.
+pub struct CachedStatus {
+    /// The generation that this status is based on.
     #[serde(deserialize_with = "lenient")]
     pub observed_generation: Option<i64>,
-    /// What it was rendered to.
+    /// Digest of the rendered profile.
     pub cloud_profile: Option<Digest>,
     /// Conflicts with the parent.
     #[serde(deserialize_with = "lenient")]
     pub conflicts: Vec<Conflict>,
-    /// Versions that were taken out.
+    /// Expired versions that were removed from the spec.
     #[serde(deserialize_with = "lenient")]
     pub removed: Vec<RemovedVersion>,
-    /// Versions that expired and stay.
+    /// Expired versions that Shoots still use.
     #[serde(deserialize_with = "lenient")]
     pub expired_in_use: Vec<ExpiredInUse>,
-    /// Its conditions.
+    /// The profile's conditions.
     #[serde(deserialize_with = "lenient")]
     pub conditions: Vec<Condition>,
 }
 
-impl Resource for KeptProfile {
+impl Resource for CachedProfile {
     type DynamicType = ();
     type Scope = k8s_openapi::NamespaceResourceScope;
 

@@ -1,4 +1,4 @@
-//! CloudProfile: what a provider offers: versions, images, machine and volume types, regions.
+//! CloudProfile: the versions, images, machine types, volume types and regions of a cloud provider.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{Amount, Date, Other, Shared, limits, list, schemas};
 
-/// What a provider offers.
+/// The versions and infrastructure that Shoots can use.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "core.gardener.cloud",
@@ -22,68 +22,69 @@ use super::{Amount, Date, Other, Shared, limits, list, schemas};
     shortname = "cpfl",
     status = "CloudProfileStatus",
     derive = "PartialEq",
-    doc = "A CloudProfile says what a provider offers to Shoots: Kubernetes versions, machine images and types, volume types, regions.",
+    doc = "A CloudProfile lists the Kubernetes versions, machine images, machine types, volume types and regions that \
+     Shoots can use.",
     printcolumn(name = "Type", type_ = "string", json_path = ".spec.type"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CloudProfileSpec {
-    /// The kind of provider: `aws`, `azure`, `gcp`, ….
+    /// Type of the cloud provider, such as `aws`, `azure` or `gcp`.
     #[serde(rename = "type", default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub type_: String,
-    /// The Kubernetes versions on offer.
+    /// Available Kubernetes versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schemas::whole_kubernetes")]
+    #[schemars(schema_with = "schemas::atomic_kubernetes")]
     pub kubernetes: Option<Shared<Kubernetes>>,
-    /// The machine images on offer, by name.
+    /// Available machine images. Names must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "schemas::whole_machine_images")]
+    #[schemars(schema_with = "schemas::atomic_machine_images")]
     pub machine_images: Vec<Shared<MachineImage>>,
-    /// The machine types on offer, by name.
+    /// Available machine types. Names must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::MACHINE_TYPES))]
+    #[schemars(length(max = limits::MAX_MACHINE_TYPES))]
     pub machine_types: Vec<Shared<MachineType>>,
-    /// The volume types on offer, by name.
+    /// Available volume types. Names must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::VOLUME_TYPES))]
+    #[schemars(length(max = limits::MAX_VOLUME_TYPES))]
     pub volume_types: Vec<Shared<VolumeType>>,
-    /// The regions on offer, by name.
+    /// Available regions. Names must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::REGIONS))]
+    #[schemars(length(max = limits::MAX_REGIONS))]
     pub regions: Vec<Shared<Region>>,
-    /// Certificates, PEM, that are put on every machine.
+    /// PEM-encoded CA certificates to install on every machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::BUNDLE))]
+    #[schemars(length(max = limits::MAX_CA_BUNDLE_LENGTH))]
     pub ca_bundle: Option<Shared<String>>,
-    /// Which Seeds may run the control planes.
+    /// Selects the Seeds that can host control planes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed_selector: Option<Shared<SeedSelector>>,
-    /// Settings of the provider's own, kept as they are.
+    /// Provider-specific configuration, preserved unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "anything")]
+    #[schemars(schema_with = "any_value_schema")]
     pub provider_config: Option<Shared<Value>>,
-    /// The machine that bastions run on.
+    /// Machine settings for bastion hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bastion: Option<Shared<Bastion>>,
-    /// Limits of what a Shoot may have.
+    /// Limits that apply to each Shoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// Anything at all: objects and, in templates, texts.
-fn anything(_: &mut SchemaGenerator) -> Schema {
+/// Returns a schema that accepts any value. Templates put a string where an object is expected.
+fn any_value_schema(_: &mut SchemaGenerator) -> Schema {
     schemars::json_schema!({ "x-kubernetes-preserve-unknown-fields": true })
 }
 
-/// What became of a CloudProfile. It tells counts, never names: everybody may read it.
+/// Observed state of the CloudProfile. All users can read it, so it counts dependents instead of naming them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CloudProfileStatus {
-    /// The generation that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions: `InUse`, `ChildrenValid`.
@@ -96,11 +97,11 @@ pub struct CloudProfileStatus {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Kubernetes {
-    /// The versions, each once.
+    /// List of versions. Each version must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::VERSIONS))]
+    #[schemars(length(max = limits::MAX_VERSIONS))]
     pub versions: Vec<Shared<KubernetesVersion>>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -109,18 +110,18 @@ pub struct Kubernetes {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KubernetesVersion {
-    /// A full version, "1.30.2".
+    /// Full version, such as `1.30.2`.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub version: String,
-    /// From when on it is not given any more, RFC 3339; never where unset.
+    /// Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiration_date: Option<Date>,
-    /// `preview`, `supported` or `deprecated`.
+    /// Lifecycle stage: `preview`, `supported` or `deprecated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub classification: Option<String>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -131,17 +132,17 @@ pub struct KubernetesVersion {
 pub struct MachineImage {
     /// Name of the image.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Which newer version machines are moved to: `patch`, `minor` or `major`.
+    /// Largest version change allowed when machines are updated: `patch`, `minor` or `major`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub update_strategy: Option<String>,
-    /// The versions, each once.
+    /// Versions of the image. Each version must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::VERSIONS))]
+    #[schemars(length(max = limits::MAX_VERSIONS))]
     pub versions: Vec<Shared<ImageVersion>>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -150,43 +151,43 @@ pub struct MachineImage {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageVersion {
-    /// The version, "15.4".
+    /// Image version, such as `15.4`.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub version: String,
-    /// From when on it is not given any more, RFC 3339; never where unset.
+    /// Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiration_date: Option<Date>,
-    /// `preview`, `supported` or `deprecated`.
+    /// Lifecycle stage: `preview`, `supported` or `deprecated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub classification: Option<String>,
-    /// The container runtimes in it; `containerd` where unset.
+    /// Supported container runtimes. Defaults to `containerd`.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::FEW))]
+    #[schemars(length(max = limits::MAX_ITEMS))]
     pub cri: Vec<ContainerRuntime>,
-    /// The CPU architectures that there is an image for; `amd64` where unset.
+    /// Supported CPU architectures. Defaults to `amd64`.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::FEW), inner(length(max = limits::TEXT)))]
+    #[schemars(length(max = limits::MAX_ITEMS), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub architectures: Vec<String>,
-    /// The kubelets that it works with, as "< 1.26".
+    /// Constraint on compatible kubelet versions, such as `< 1.26`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub kubelet_version_constraint: Option<String>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// A container runtime interface of an image.
+/// A container runtime that an image supports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerRuntime {
-    /// `containerd` or another one.
+    /// Name of the runtime, such as `containerd`.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -195,53 +196,53 @@ pub struct ContainerRuntime {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineType {
-    /// Name of the type.
+    /// Name of the machine type.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// CPUs.
+    /// Number of CPUs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<Amount>,
-    /// GPUs; none where unset.
+    /// Number of GPUs. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpu: Option<Amount>,
-    /// Memory in bytes.
+    /// Amount of memory, such as `8Gi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<Amount>,
-    /// Whether new machines may be of it; true where unset.
+    /// Whether new machines can use this type. Defaults to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usable: Option<bool>,
-    /// CPU architecture; `amd64` where unset.
+    /// CPU architecture. Defaults to `amd64`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub architecture: Option<String>,
-    /// The volume that comes with it.
+    /// Root volume included with the machine type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// The volume that comes with a machine type.
+/// The root volume included with a machine type.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
     /// Class of the volume.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub class: String,
     /// Type of the volume.
     #[serde(rename = "type", default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub type_: String,
-    /// Size that it has.
+    /// Fixed size of the volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<Amount>,
-    /// Size that it has at least.
+    /// Minimum size of the volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_size: Option<Amount>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -250,21 +251,21 @@ pub struct Storage {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeType {
-    /// Name of the type.
+    /// Name of the volume type.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Class of the type.
+    /// Class of the volume type.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub class: String,
-    /// Whether new volumes may be of it; true where unset.
+    /// Whether new volumes can use this type. Defaults to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usable: Option<bool>,
-    /// Size of a volume at least.
+    /// Minimum size of a volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_size: Option<Amount>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -275,126 +276,126 @@ pub struct VolumeType {
 pub struct Region {
     /// Name of the region.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Its zones, by name.
+    /// Availability zones in the region. Names must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::ZONES))]
+    #[schemars(length(max = limits::MAX_ZONES))]
     pub zones: Vec<Zone>,
-    /// What else is to be known of it.
+    /// Labels that describe the region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schemas::labels")]
     pub labels: Option<BTreeMap<String, String>>,
-    /// Restrictions of access that hold there.
+    /// Access restrictions that apply in the region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::FEW))]
+    #[schemars(length(max = limits::MAX_ITEMS))]
     pub access_restrictions: Option<Vec<AccessRestriction>>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// A zone of a region.
+/// An availability zone.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Zone {
     /// Name of the zone.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Machine types that it lacks.
+    /// Machine types that are not available in this zone.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::MACHINE_TYPES), inner(length(max = limits::TEXT)))]
+    #[schemars(length(max = limits::MAX_MACHINE_TYPES), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub unavailable_machine_types: Vec<String>,
-    /// Volume types that it lacks.
+    /// Volume types that are not available in this zone.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::VOLUME_TYPES), inner(length(max = limits::TEXT)))]
+    #[schemars(length(max = limits::MAX_VOLUME_TYPES), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub unavailable_volume_types: Vec<String>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// A restriction of access.
+/// An access restriction of a region.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessRestriction {
     /// Name of the restriction.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// Which Seeds are meant.
+/// A selector for Seeds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SeedSelector {
-    /// Labels that they have.
+    /// Labels that a Seed must have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schemas::labels")]
     pub match_labels: Option<BTreeMap<String, String>>,
-    /// Rules that their labels keep.
+    /// Label selector requirements that a Seed must meet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schemas::requirements")]
     pub match_expressions: Option<Vec<LabelSelectorRequirement>>,
-    /// Providers that they are of; that of the profile where unset.
+    /// Allowed provider types of a Seed. Defaults to the type of this profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::FEW), inner(length(max = limits::TEXT)))]
+    #[schemars(length(max = limits::MAX_ITEMS), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub provider_types: Option<Vec<String>>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// The machine that bastions run on.
+/// Machine settings for bastion hosts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Bastion {
-    /// Its image.
+    /// Machine image of bastion hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_image: Option<BastionImage>,
-    /// Its machine type.
+    /// Machine type of bastion hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_type: Option<Named>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// The image of bastions.
+/// The machine image of bastion hosts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BastionImage {
     /// Name of the image.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
     /// Version of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub version: Option<String>,
 }
 
-/// Something by its name.
+/// A reference to a profile entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Named {
-    /// The name.
+    /// Name of the referenced entry.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
 }
 
-/// Limits of what a Shoot may have.
+/// Limits that apply to each Shoot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Limits {
-    /// Most nodes of all its worker pools together.
+    /// Maximum number of nodes across all worker pools of a Shoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_nodes_total: Option<i32>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }

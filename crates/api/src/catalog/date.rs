@@ -1,4 +1,4 @@
-//! Dates as profiles write them: the text is kept, and read once.
+//! Timestamps that preserve their original text and are parsed once.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::limits;
 
-/// A point in time, RFC 3339. What was written is kept, also where it is no time: that is refused by admission, with
-/// the text that would be right, and not by whoever reads the object.
+/// An RFC 3339 timestamp. Invalid text is preserved instead of failing to decode, so that admission can reject it and
+/// suggest a correction.
 #[derive(Clone, Debug)]
 pub struct Date {
     text: Box<str>,
@@ -19,48 +19,47 @@ pub struct Date {
 }
 
 impl Date {
-    /// What a text says.
+    /// Parses a timestamp and keeps its text.
     pub fn new(text: impl Into<Box<str>>) -> Self {
         let text = text.into();
-        let at = read(&text).or_else(|| end_of_time(&text));
+        let at = parse_strict(&text).or_else(|| parse_far_future(&text));
         Date { text, at }
     }
 
-    /// A point in time, written to the second.
+    /// Creates a date from a timestamp, with a precision of one second.
     pub fn of(at: Timestamp) -> Self {
         Date::new(time::format(at))
     }
 
-    /// What was written.
+    /// Returns the original text.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The time; `None` where the text is none.
+    /// Returns the parsed timestamp, or `None` if the text is invalid.
     pub fn at(&self) -> Option<Timestamp> {
         self.at
     }
 }
 
-/// A time of RFC 3339. Kubernetes takes a little more, which other readers of profiles do not: a comma, an hour of one digit, an
-/// offset of a whole day.
-fn read(text: &str) -> Option<Timestamp> {
+/// Parses strict RFC 3339. Kubernetes also accepts a decimal comma, a one-digit hour and a 24-hour offset, but other
+/// consumers of profiles do not.
+fn parse_strict(text: &str) -> Option<Timestamp> {
     let offset = text.len().checked_sub("+00:00".len()).and_then(|start| text.get(start..));
     let offset = offset.and_then(|offset| offset.strip_prefix(['+', '-']));
-    let is_right = offset.is_none_or(|offset| offset < "24:00" && !offset.ends_with("60"));
-    let has_hour = text.as_bytes().get("2006-01-02T15".len()) == Some(&b':');
-    if is_right && has_hour && !text.contains(',') { time::parse(text).ok() } else { None }
+    let is_valid_offset = offset.is_none_or(|offset| offset < "24:00" && !offset.ends_with("60"));
+    let has_two_digit_hour = text.as_bytes().get("2006-01-02T15".len()) == Some(&b':');
+    if is_valid_offset && has_two_digit_hour && !text.contains(',') { time::parse(text).ok() } else { None }
 }
 
-/// The last days of the year 9999, by which some say never, lie behind the last time that can be computed with; they stand
-/// for that.
-fn end_of_time(text: &str) -> Option<Timestamp> {
+/// Clamps the last days of the year 9999 to [`Timestamp::MAX`]. They are out of range, but commonly mean "never".
+fn parse_far_future(text: &str) -> Option<Timestamp> {
     let rest = text.strip_prefix("9999-12-3")?;
-    read(&format!("9998-12-3{rest}")).map(|_| Timestamp::MAX)
+    parse_strict(&format!("9998-12-3{rest}")).map(|_| Timestamp::MAX)
 }
 
 impl PartialEq for Date {
-    /// By time, however it is written; what is no time by its text.
+    /// Compares by instant, regardless of format. Invalid dates are compared by text.
     fn eq(&self, other: &Self) -> bool {
         match (self.at, other.at) {
             (Some(left), Some(right)) => left == right,
@@ -98,7 +97,7 @@ impl JsonSchema for Date {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"type": "string", "maxLength": limits::SHORT})
+        json_schema!({"type": "string", "maxLength": limits::MAX_VALUE_LENGTH})
     }
 }
 
@@ -107,8 +106,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_date_is_written_as_rfc_3339_has_it() {
-        for (text, is_time) in [
+    fn accepts_only_strict_rfc_3339() {
+        for (text, is_valid) in [
             ("2099-08-08T23:59:59Z", true),
             ("2099-08-08T23:59:59.5Z", true),
             ("2099-08-08T23:59:59+23:59", true),
@@ -121,13 +120,13 @@ mod tests {
             ("2099-08-08t23:59:59z", false),
             ("9999-12-31T23:59:59,5Z", false),
         ] {
-            assert_eq!(Date::new(text).at().is_some(), is_time, "{text}");
+            assert_eq!(Date::new(text).at().is_some(), is_valid, "{text}");
         }
     }
 
     #[test]
-    fn what_is_written_for_never_is_a_time_as_any_other() {
-        for (text, is_time) in [
+    fn accepts_end_of_year_9999() {
+        for (text, is_valid) in [
             ("9999-12-31T23:59:59Z", true),
             ("9999-12-31T23:59:59.999+02:00", true),
             ("9999-12-30T22:30:00Z", true),
@@ -137,8 +136,8 @@ mod tests {
             ("2026-12-31T23:59:60Z", false),
         ] {
             let date = Date::new(text);
-            assert_eq!((date.at().is_some(), date.text()), (is_time, text));
-            assert!(!is_time || date.at() > Date::new("9999-12-29T00:00:00Z").at(), "{text}");
+            assert_eq!((date.at().is_some(), date.text()), (is_valid, text));
+            assert!(!is_valid || date.at() > Date::new("9999-12-29T00:00:00Z").at(), "{text}");
         }
     }
 }

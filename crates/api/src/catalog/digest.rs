@@ -1,4 +1,4 @@
-//! A value's digest in place of the value: what is large and only ever asked whether it is still the same is not kept.
+//! Digests of JSON values, used to detect changes to large values without keeping them in memory.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
@@ -6,16 +6,17 @@ use foldhash::quality::{FixedState, FoldHasher};
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The digest of a JSON value, whatever the order of its members and the way in which numbers are written. It tells values
-/// apart within one process; it is never stored, and no defence against whoever looks for two values of one digest.
+/// A digest of a JSON value that is independent of field order and number formatting.
+///
+/// It is valid only within one process and is never stored. It does not resist deliberate collisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest(u64);
 
 impl Digest {
-    /// The digest of what a JSON text says.
+    /// Computes the digest of a JSON document.
     ///
     /// # Errors
-    /// The text is no JSON.
+    /// Fails if `text` is not valid JSON.
     pub fn of_json(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(text)
     }
@@ -23,54 +24,54 @@ impl Digest {
 
 impl<'de> Deserialize<'de> for Digest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Fold.deserialize(deserializer).map(Digest)
+        DigestVisitor.deserialize(deserializer).map(Digest)
     }
 }
 
 impl Serialize for Digest {
-    /// As nothing: what was not kept cannot be written.
+    /// Serializes as `null`, because the original value is no longer available.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_unit()
     }
 }
 
-/// What a value is, so that `"1"`, `1` and `[1]` differ.
+/// Type tag that gives `"1"`, `1` and `[1]` different digests.
 #[derive(Hash)]
-enum Sort {
+enum Tag {
     Null,
     Bool,
-    Whole,
-    Fraction,
-    Text,
+    Integer,
+    Float,
+    String,
     List,
     Object,
 }
 
-/// A hasher of its own for each value. It takes a hundred kilobytes of short texts in a tenth of the time that the standard
-/// library's takes, which withstands those who choose what is hashed.
+/// Returns a fresh hasher. On 100 KB of short strings, foldhash is ten times faster than the standard library's
+/// DoS-resistant hasher.
 fn hasher() -> FoldHasher<'static> {
     FixedState::with_seed(0).build_hasher()
 }
 
-fn hash(sort: Sort, value: impl Hash) -> u64 {
+fn hash(tag: Tag, value: impl Hash) -> u64 {
     let mut hasher = hasher();
-    sort.hash(&mut hasher);
+    tag.hash(&mut hasher);
     value.hash(&mut hasher);
     hasher.finish()
 }
 
-/// Reads a value and gives its digest; nothing of it is held.
-struct Fold;
+/// Visitor that hashes a value without buffering it.
+struct DigestVisitor;
 
-impl<'de> DeserializeSeed<'de> for Fold {
+impl<'de> DeserializeSeed<'de> for DigestVisitor {
     type Value = u64;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<u64, D::Error> {
-        deserializer.deserialize_any(Fold)
+        deserializer.deserialize_any(DigestVisitor)
     }
 }
 
-impl<'de> Visitor<'de> for Fold {
+impl<'de> Visitor<'de> for DigestVisitor {
     type Value = u64;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -78,47 +79,47 @@ impl<'de> Visitor<'de> for Fold {
     }
 
     fn visit_unit<E: Error>(self) -> Result<u64, E> {
-        Ok(hash(Sort::Null, ()))
+        Ok(hash(Tag::Null, ()))
     }
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<u64, E> {
-        Ok(hash(Sort::Bool, value))
+        Ok(hash(Tag::Bool, value))
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<u64, E> {
-        Ok(hash(Sort::Whole, i128::from(value)))
+        Ok(hash(Tag::Integer, i128::from(value)))
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<u64, E> {
-        Ok(hash(Sort::Whole, i128::from(value)))
+        Ok(hash(Tag::Integer, i128::from(value)))
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<u64, E> {
-        // Servers write `1.0` as `1`.
-        let is_whole = value.fract() == 0.0 && value.abs() < 2f64.powi(63);
-        Ok(if is_whole { hash(Sort::Whole, value as i128) } else { hash(Sort::Fraction, value.to_bits()) })
+        // API servers normalize `1.0` to `1`.
+        let is_integer = value.fract() == 0.0 && value.abs() < 2f64.powi(63);
+        Ok(if is_integer { hash(Tag::Integer, value as i128) } else { hash(Tag::Float, value.to_bits()) })
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<u64, E> {
-        Ok(hash(Sort::Text, text))
+        Ok(hash(Tag::String, text))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<u64, A::Error> {
         let mut hasher = hasher();
-        Sort::List.hash(&mut hasher);
-        while let Some(item) = items.next_element_seed(Fold)? {
+        Tag::List.hash(&mut hasher);
+        while let Some(item) = items.next_element_seed(DigestVisitor)? {
             item.hash(&mut hasher);
         }
         Ok(hasher.finish())
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<u64, A::Error> {
-        // A sum, so that the order of members is of no account.
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<u64, A::Error> {
+        // Addition is commutative, so field order does not affect the digest.
         let mut sum = 0_u64;
-        while let Some(name) = members.next_key_seed(Fold)? {
-            sum = sum.wrapping_add(hash(Sort::Object, (name, members.next_value_seed(Fold)?)));
+        while let Some(name) = fields.next_key_seed(DigestVisitor)? {
+            sum = sum.wrapping_add(hash(Tag::Object, (name, fields.next_value_seed(DigestVisitor)?)));
         }
-        Ok(hash(Sort::Object, sum))
+        Ok(hash(Tag::Object, sum))
     }
 }
 
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_value_has_one_digest_however_it_is_written() {
+    fn ignores_field_order_and_formatting() {
         for (left, right) in [
             (r#"{"a": 1, "b": [true, null]}"#, r#"{"b":[true,null],"a":1.0}"#),
             (r#""caf\u00e9""#, r#""café""#),
@@ -171,8 +172,8 @@ mod tests {
             r#"["a",1]"#,
             "18446744073709551615",
         ];
-        for (at, left) in texts.iter().enumerate() {
-            for right in &texts[at + 1..] {
+        for (index, left) in texts.iter().enumerate() {
+            for right in &texts[index + 1..] {
                 assert_ne!(digest(left), digest(right), "{left} {right}");
             }
         }

@@ -1,26 +1,25 @@
-//! How much may stand in a profile or a Shoot. Landscapes have some 1,500 machine types, 300 volume types and regions, 100 versions
-//! of an image; the bounds leave room for several times that, and end what no landscape has: each entry costs every private
-//! profile, Shoot and reader of it. An object as a whole is bounded by its API server.
+//! Schema limits for profiles and Shoots.
+//!
+//! Real landscapes have about 1,500 machine types, 300 volume types and regions, and 100 versions per image. The limits
+//! allow several times that, but no more: every entry adds work for each private profile, Shoot and client. The API
+//! server limits the total object size.
 
-/// Characters of a name, a version and other words: what names of objects may have.
-pub(super) const TEXT: u32 = 253;
-/// Characters of a date or a quantity.
-pub(super) const SHORT: u32 = 64;
-/// Characters of certificates: twice what operating systems trust (some 140, 220 KB).
-pub(super) const BUNDLE: u32 = 512 * 1024;
-/// Kubernetes versions, or versions of one image.
-pub(super) const VERSIONS: u32 = 1_000;
-/// Machine images.
-pub(super) const IMAGES: u32 = 500;
-/// Machine types, on offer or missing in a zone.
-pub(super) const MACHINE_TYPES: u32 = 5_000;
-/// Volume types, on offer or missing in a zone.
-pub(super) const VOLUME_TYPES: u32 = 1_000;
-/// Regions.
-pub(super) const REGIONS: u32 = 1_000;
-/// Zones of a region or a worker pool, or volumes of a machine.
-pub(super) const ZONES: u32 = 100;
-/// Worker pools of a Shoot.
-pub(super) const WORKERS: u32 = 1_000;
-/// What there is a handful of: architectures, container runtimes, labels, restrictions, types of providers.
-pub(super) const FEW: u32 = 100;
+/// Maximum length of names, versions and similar strings. Matches the limit for object names.
+pub(super) const MAX_NAME_LENGTH: u32 = 253;
+/// Maximum length of a date or a quantity.
+pub(super) const MAX_VALUE_LENGTH: u32 = 64;
+/// Maximum length of a CA bundle: twice a typical system trust store (about 140 certificates, 220 KB).
+pub(super) const MAX_CA_BUNDLE_LENGTH: u32 = 512 * 1024;
+/// Maximum number of Kubernetes versions, or of versions per image.
+pub(super) const MAX_VERSIONS: u32 = 1_000;
+pub(super) const MAX_IMAGES: u32 = 500;
+/// Also limits a zone's unavailable machine types.
+pub(super) const MAX_MACHINE_TYPES: u32 = 5_000;
+/// Also limits a zone's unavailable volume types.
+pub(super) const MAX_VOLUME_TYPES: u32 = 1_000;
+pub(super) const MAX_REGIONS: u32 = 1_000;
+/// Maximum number of zones per region or worker pool, and of data volumes per machine.
+pub(super) const MAX_ZONES: u32 = 100;
+pub(super) const MAX_WORKERS: u32 = 1_000;
+/// Maximum size of short lists: architectures, container runtimes, labels, access restrictions and provider types.
+pub(super) const MAX_ITEMS: u32 = 100;

@@ -1,7 +1,7 @@
-//! The kinds of the catalog, group `core.gardener.cloud`: one file per kind.
+//! The catalog kinds in the API group `core.gardener.cloud`, one file per kind.
 //!
-//! Large lists hold [`Shared`] entries, so that what is made of a profile shares them with it. Fields that are not
-//! listed are kept in `other`. What a profile means is left to `allotment-core`.
+//! Large lists hold [`Shared`] entries, so a rendered profile shares memory with its parent. Unknown fields are
+//! preserved in `other`. Rendering and validation are in `allotment-core`.
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
@@ -20,7 +20,7 @@ mod stored;
 use std::collections::BTreeMap;
 
 pub use amount::Amount;
-pub use cached::{KeptProfile, KeptStatus};
+pub use cached::{CachedProfile, CachedStatus};
 pub use cloud_profile::{
     AccessRestriction, Bastion, BastionImage, CloudProfile, CloudProfileSpec, CloudProfileStatus, ContainerRuntime,
     ImageVersion, Kubernetes, KubernetesVersion, Limits, MachineImage, MachineType, Named, Region, SeedSelector,
@@ -36,29 +36,32 @@ pub use shared::Shared;
 pub use shoot::{
     CloudProfileReference, Machine, Shoot, ShootImage, ShootKubernetes, ShootProvider, ShootSpec, Volume, Worker,
 };
-pub use stored::{Lenient, Parts, Stored, Unread};
+pub use stored::{Lenient, Parts, Stored, Undecodable};
 
-/// The group of the catalog's kinds.
+pub use crate::deprecated::catalog::*;
+
+/// API group of the catalog kinds.
 pub const GROUP: &str = "core.gardener.cloud";
-/// [`GROUP`] and the one version of its kinds, as `apiVersion` has them.
+/// `apiVersion` of the catalog kinds.
 pub const API_VERSION: &str = "core.gardener.cloud/v1beta1";
 
-/// Annotation of a PrivateCloudProfile: what `status.removed` shows, as JSON, kept where a wiped status cannot lose it.
+/// PrivateCloudProfile annotation that stores `status.removed` as JSON, so that it survives the loss of the status.
 pub const REMOVED_VERSIONS: &str = "allotment.dev/removed-versions";
-/// Annotation of a CloudProfile: `"true"` lets the platform take versions out after their date.
+/// CloudProfile annotation. If `"true"`, the platform removes expired versions.
 pub const REMOVE_EXPIRED_VERSIONS: &str = "allotment.dev/remove-expired-versions";
-/// Annotation of a CloudProfile: `"true"` accepts a write that makes private profiles invalid.
+/// CloudProfile annotation. If `"true"`, admission accepts updates that invalidate private profiles.
 pub const ACCEPT_CHILD_ERRORS: &str = "allotment.dev/accept-child-errors";
-/// Finalizer of both kinds of profiles: what uses them goes before it. Every profile has it, since only a deletion that has
-/// begun keeps new users away.
+/// Finalizer that blocks the deletion of a profile while it has dependents. Every profile has it from creation, because
+/// admission rejects new dependents only once deletion has started.
 pub const FINALIZER: &str = "allotment.dev/catalog";
-/// The ClusterRole that holds the verbs which guard `spec.kubernetes` and `spec.machineImages` of PrivateCloudProfiles.
+/// ClusterRole with the custom verbs required to change `spec.kubernetes` and `spec.machineImages` of a
+/// PrivateCloudProfile.
 pub const SPECIAL_FIELDS_ROLE: &str = "privatecloudprofile-modify-special-fields";
 
-/// Fields that are kept and not known.
+/// Unknown fields, preserved unchanged.
 pub type Other = BTreeMap<String, serde_json::Value>;
 
-/// A list that may be written as `null`.
+/// Decodes a list, treating `null` as empty.
 fn list<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     D: serde::Deserializer<'de>,

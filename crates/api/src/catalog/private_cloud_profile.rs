@@ -1,4 +1,4 @@
-//! PrivateCloudProfile: what the Shoots of one namespace are offered beyond a CloudProfile.
+//! PrivateCloudProfile: additions to a CloudProfile for the Shoots in one namespace.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use super::{
     VolumeType, limits, list, schemas,
 };
 
-/// A CloudProfile, and what is added to it.
+/// The parent CloudProfile and the additions to it.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "core.gardener.cloud",
@@ -25,61 +25,61 @@ use super::{
     namespaced,
     status = "PrivateCloudProfileStatus",
     derive = "PartialEq",
-    doc = "A PrivateCloudProfile adds to a CloudProfile what the Shoots of its namespace alone may use.",
+    doc = "A PrivateCloudProfile extends a CloudProfile for the Shoots in its namespace.",
     printcolumn(name = "Parent", type_ = "string", json_path = ".spec.parent"),
     printcolumn(name = "Rendered", type_ = "string", json_path = ".status.conditions[?(@.type==\"Rendered\")].status"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct PrivateCloudProfileSpec {
-    /// Name of the CloudProfile that this adds to, or `{kind: CloudProfile, name: …}`. It cannot be changed.
+    /// The CloudProfile to extend, as a name or as `{kind: CloudProfile, name: <name>}`. Immutable.
     #[serde(default)]
     pub parent: ParentRef,
-    /// Later dates for Kubernetes versions of the parent.
+    /// Extended expiration dates for the parent's Kubernetes versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schemas::kubernetes")]
     pub kubernetes: Option<Shared<Kubernetes>>,
-    /// Further machine images and versions, and later dates for those of the parent.
+    /// Additional machine images and versions, and extended expiration dates for the parent's image versions.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schemas::machine_images")]
     pub machine_images: Vec<Shared<MachineImage>>,
-    /// Further machine types.
+    /// Additional machine types.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::MACHINE_TYPES))]
+    #[schemars(length(max = limits::MAX_MACHINE_TYPES))]
     pub machine_types: Vec<Shared<MachineType>>,
-    /// Further volume types.
+    /// Additional volume types.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::VOLUME_TYPES))]
+    #[schemars(length(max = limits::MAX_VOLUME_TYPES))]
     pub volume_types: Vec<Shared<VolumeType>>,
-    /// Further regions, and further zones of those of the parent.
+    /// Additional regions, and additional zones for the parent's regions.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::REGIONS))]
+    #[schemars(length(max = limits::MAX_REGIONS))]
     pub regions: Vec<Shared<Region>>,
-    /// Further certificates, PEM.
+    /// Additional PEM-encoded CA certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::BUNDLE))]
+    #[schemars(length(max = limits::MAX_CA_BUNDLE_LENGTH))]
     pub ca_bundle: Option<Shared<String>>,
-    /// Lower limits.
+    /// Limits that apply to each Shoot. They can only lower the parent's limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// The CloudProfile that a private one adds to: written as its name, or as an object, and kept as it was written.
+/// A reference to the parent CloudProfile. It is either a name or an object, and is serialized in its original form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ParentRef {
-    /// `kind`, where it is an object that says one.
+    /// The `kind` field of the object form, if set.
     pub kind: Option<String>,
     /// Name of the profile.
     pub name: String,
-    /// Whether it is written as an object.
+    /// Whether the reference uses the object form.
     pub is_object: bool,
 }
 
 impl ParentRef {
-    /// A parent written as its name.
+    /// Creates a reference in the name form.
     pub fn named(name: impl Into<String>) -> Self {
         ParentRef { kind: None, name: name.into(), is_object: false }
     }
@@ -102,14 +102,14 @@ impl Serialize for ParentRef {
 
 impl<'de> Deserialize<'de> for ParentRef {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(NameOrObject)
+        deserializer.deserialize_any(ParentRefVisitor)
     }
 }
 
-/// Reads either form.
-struct NameOrObject;
+/// Visitor that accepts both forms of a [`ParentRef`].
+struct ParentRefVisitor;
 
-impl<'de> Visitor<'de> for NameOrObject {
+impl<'de> Visitor<'de> for ParentRefVisitor {
     type Value = ParentRef;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -147,24 +147,24 @@ impl JsonSchema for ParentRef {
     }
 }
 
-/// What came of a private profile.
+/// Observed state of the PrivateCloudProfile.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PrivateCloudProfileStatus {
-    /// The generation that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The parent with what is added to it.
+    /// The rendered profile: the parent CloudProfile merged with this spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "whole")]
+    #[schemars(schema_with = "rendered_profile_schema")]
     pub cloud_profile: Option<RenderedProfile>,
-    /// What parent and private profile both have and mean differently: the parent's holds.
+    /// Entries that this profile and its parent define differently. The parent's definition takes precedence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<Conflict>,
-    /// Versions that were taken out since they expired.
+    /// Expired versions that were removed from the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<RemovedVersion>,
-    /// Versions that expired and stay until the Shoots that use them are gone.
+    /// Expired versions that remain in the spec until no Shoot uses them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expired_in_use: Vec<ExpiredInUse>,
     /// Conditions: `Rendered`, `ParentFound`, `InUse`.
@@ -173,9 +173,9 @@ pub struct PrivateCloudProfileStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// An object that is written and owned as a whole: its schema is that of CloudProfiles, and thousands of owned fields would
-/// take more room than what they are of.
-fn whole(_: &mut SchemaGenerator) -> Schema {
+/// Returns an atomic, untyped schema for the rendered CloudProfile. Tracking the owners of its thousands of fields
+/// would make `managedFields` larger than the profile itself.
+fn rendered_profile_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "nullable": true,
@@ -184,79 +184,79 @@ fn whole(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// A CloudProfile that stands in no store.
+/// A CloudProfile that exists only in the status of a PrivateCloudProfile.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RenderedProfile {
-    /// `core.gardener.cloud/v1beta1`.
+    /// Always `core.gardener.cloud/v1beta1`.
     pub api_version: String,
-    /// `CloudProfile`.
+    /// Always `CloudProfile`.
     pub kind: String,
     /// The private profile's name.
     pub metadata: RenderedMetadata,
-    /// What is offered.
+    /// The merged spec.
     pub spec: CloudProfileSpec,
 }
 
 impl RenderedProfile {
-    /// A profile of that name.
+    /// Creates a rendered profile with the given name.
     pub fn new(name: impl Into<String>, spec: CloudProfileSpec) -> Self {
         let metadata = RenderedMetadata { name: name.into() };
         RenderedProfile { api_version: API_VERSION.to_owned(), kind: "CloudProfile".to_owned(), metadata, spec }
     }
 }
 
-/// What a rendered profile is called.
+/// Metadata of a rendered profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RenderedMetadata {
-    /// The name.
+    /// Name of the private profile.
     pub name: String,
 }
 
-/// One thing that parent and private profile both have and mean differently.
+/// An entry that a private profile and its parent define differently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Conflict {
-    /// Which entry, by keys: `spec.machineImages[custom].versions[5.0.0]`.
+    /// Path of the entry, such as `spec.machineImages[custom].versions[5.0.0]`.
     pub path: String,
-    /// Those of the parent's fields that differ, as JSON. They hold.
+    /// The parent's values of the conflicting fields, as JSON. These values apply.
     pub parent_value: String,
-    /// The same fields of the private profile, as JSON.
+    /// The private profile's values of the conflicting fields, as JSON.
     pub child_value: String,
-    /// Why it is a conflict.
+    /// Reason for the conflict.
     pub reason: String,
 }
 
-/// A version that was taken out since it expired.
+/// An expired version that was removed from the spec.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RemovedVersion {
-    /// Which entry it was: `spec.kubernetes.versions[1.28.6]`.
+    /// Path of the removed entry, such as `spec.kubernetes.versions[1.28.6]`.
     pub path: String,
-    /// The version.
+    /// The removed version.
     pub version: String,
-    /// The date by which it went: the later of its own and its parent's.
+    /// Effective expiration date: the later of the dates in the private profile and its parent.
     pub expired_at: Date,
-    /// The date that it had itself, where that was another one.
+    /// Expiration date in the private profile, if it differed from `expiredAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_date: Option<Date>,
-    /// When it was taken out.
+    /// Time of the removal.
     pub removed_at: Date,
 }
 
-/// A version that expired and stays until the Shoots that use it are gone.
+/// An expired version that remains in the spec until no Shoot uses it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExpiredInUse {
-    /// Which entry: `spec.machineImages[custom].versions[5.0.0]`.
+    /// Path of the entry, such as `spec.machineImages[custom].versions[5.0.0]`.
     pub path: String,
-    /// The version.
+    /// The expired version.
     pub version: String,
-    /// The date that it has.
+    /// Expiration date of the version.
     pub expired_at: Date,
-    /// The first Shoots of the namespace that use it.
+    /// Names of the Shoots in this namespace that use the version. Long lists are truncated.
     pub shoots: Vec<String>,
-    /// How many more do.
+    /// Number of Shoots omitted from `shoots`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub more_shoots: Option<i32>,
 }

@@ -1,5 +1,7 @@
-//! Schemas that the types alone do not say. Lists of versions are owned entry by entry in server-side apply: of an entry that the
-//! platform takes out nobody is the owner then, and whoever applies the old manifest again has no conflict with it.
+//! Schemas that cannot be derived from the types.
+//!
+//! Version lists are map lists, so server-side apply tracks ownership per entry. An entry that the platform removes has
+//! no owner afterwards, and reapplying the old manifest does not cause a conflict.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -7,97 +9,97 @@ use serde_json::json;
 
 use super::{ImageVersion, Kubernetes, KubernetesVersion, MachineImage, Shared, limits};
 
-/// Of what of a version there are owners.
+/// Granularity at which server-side apply tracks the owners of a list entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Owned {
-    /// Of each of its fields.
-    Fields,
-    /// Of the version as a whole: owners of each field of hundreds of them would cost more than they say.
-    Whole,
+enum Ownership {
+    /// Each field has its own owners.
+    Granular,
+    /// The entry is owned as a unit. This keeps `managedFields` small for hundreds of versions.
+    Atomic,
 }
 
-/// `spec.kubernetes` of a PrivateCloudProfile.
+/// Returns the schema of a PrivateCloudProfile's `spec.kubernetes`.
 pub(super) fn kubernetes(generator: &mut SchemaGenerator) -> Schema {
-    kubernetes_of(generator, Owned::Fields)
+    kubernetes_schema(generator, Ownership::Granular)
 }
 
-/// `spec.machineImages` of a PrivateCloudProfile.
+/// Returns the schema of a PrivateCloudProfile's `spec.machineImages`.
 pub(super) fn machine_images(generator: &mut SchemaGenerator) -> Schema {
-    machine_images_of(generator, Owned::Fields)
+    machine_images_schema(generator, Ownership::Granular)
 }
 
-/// `spec.kubernetes` of a CloudProfile.
-pub(super) fn whole_kubernetes(generator: &mut SchemaGenerator) -> Schema {
-    kubernetes_of(generator, Owned::Whole)
+/// Returns the schema of a CloudProfile's `spec.kubernetes`.
+pub(super) fn atomic_kubernetes(generator: &mut SchemaGenerator) -> Schema {
+    kubernetes_schema(generator, Ownership::Atomic)
 }
 
-/// `spec.machineImages` of a CloudProfile.
-pub(super) fn whole_machine_images(generator: &mut SchemaGenerator) -> Schema {
-    machine_images_of(generator, Owned::Whole)
+/// Returns the schema of a CloudProfile's `spec.machineImages`.
+pub(super) fn atomic_machine_images(generator: &mut SchemaGenerator) -> Schema {
+    machine_images_schema(generator, Ownership::Atomic)
 }
 
-fn kubernetes_of(generator: &mut SchemaGenerator, owned: Owned) -> Schema {
-    let versions = by_key::<KubernetesVersion>(generator, "version", limits::VERSIONS, owned);
+fn kubernetes_schema(generator: &mut SchemaGenerator, ownership: Ownership) -> Schema {
+    let versions = map_list::<KubernetesVersion>(generator, "version", limits::MAX_VERSIONS, ownership);
     let mut schema = with_versions(Kubernetes::json_schema(generator), versions);
     schema.insert("nullable".into(), true.into());
     schema
 }
 
-fn machine_images_of(generator: &mut SchemaGenerator, owned: Owned) -> Schema {
-    let versions = by_key::<ImageVersion>(generator, "version", limits::VERSIONS, owned);
-    let mut schema = by_key::<MachineImage>(generator, "name", limits::IMAGES, Owned::Fields);
+fn machine_images_schema(generator: &mut SchemaGenerator, ownership: Ownership) -> Schema {
+    let versions = map_list::<ImageVersion>(generator, "version", limits::MAX_VERSIONS, ownership);
+    let mut schema = map_list::<MachineImage>(generator, "name", limits::MAX_IMAGES, Ownership::Granular);
     if let Some(items) = schema.get("items").cloned().and_then(|items| Schema::try_from(items).ok()) {
         schema.insert("items".into(), with_versions(items, versions).into());
     }
     schema
 }
 
-/// A list whose entries are told apart by one of their fields.
-fn by_key<T: JsonSchema>(generator: &mut SchemaGenerator, key: &str, most: u32, owned: Owned) -> Schema {
+/// Returns the schema of a list whose entries are identified by the field `key`.
+fn map_list<T: JsonSchema>(generator: &mut SchemaGenerator, key: &str, max: u32, ownership: Ownership) -> Schema {
     let mut schema = Vec::<Shared<T>>::json_schema(generator);
     let mut items = T::json_schema(generator);
     items.insert("required".into(), json!([key]));
-    if owned == Owned::Whole {
+    if ownership == Ownership::Atomic {
         items.insert("x-kubernetes-map-type".into(), "atomic".into());
     }
     schema.insert("items".into(), items.into());
-    schema.insert("maxItems".into(), most.into());
+    schema.insert("maxItems".into(), max.into());
     schema.insert("x-kubernetes-list-type".into(), "map".into());
     schema.insert("x-kubernetes-list-map-keys".into(), json!([key]));
     schema
 }
 
 fn with_versions(mut schema: Schema, versions: Schema) -> Schema {
-    let place = schema.get_mut("properties").and_then(|properties| properties.get_mut("versions"));
-    if let Some(place) = place {
-        let description = place.get("description").cloned().unwrap_or_default();
-        *place = versions.into();
-        place["description"] = description;
+    let property = schema.get_mut("properties").and_then(|properties| properties.get_mut("versions"));
+    if let Some(property) = property {
+        let description = property.get("description").cloned().unwrap_or_default();
+        *property = versions.into();
+        property["description"] = description;
     }
     schema
 }
 
-/// Labels, or what of them is selected.
+/// Returns the schema of a size-limited label map.
 pub(super) fn labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "nullable": true,
-        "maxProperties": limits::FEW,
-        "additionalProperties": {"type": "string", "maxLength": limits::TEXT},
+        "maxProperties": limits::MAX_ITEMS,
+        "additionalProperties": {"type": "string", "maxLength": limits::MAX_NAME_LENGTH},
     })
 }
 
-/// Rules of a selector of labels.
+/// Returns the schema of a size-limited list of label selector requirements.
 pub(super) fn requirements(generator: &mut SchemaGenerator) -> Schema {
     let mut items = LabelSelectorRequirement::json_schema(generator);
-    let mut bound = |path: &str, name: &str, most: u32| {
-        if let Some(place) = items.pointer_mut(path).and_then(serde_json::Value::as_object_mut) {
-            place.insert(name.to_owned(), most.into());
+    let mut set_limit = |path: &str, name: &str, max: u32| {
+        if let Some(property) = items.pointer_mut(path).and_then(serde_json::Value::as_object_mut) {
+            property.insert(name.to_owned(), max.into());
         }
     };
-    bound("/properties/key", "maxLength", 2 * limits::TEXT);
-    bound("/properties/operator", "maxLength", limits::TEXT);
-    bound("/properties/values", "maxItems", limits::FEW);
-    bound("/properties/values/items", "maxLength", limits::TEXT);
-    json_schema!({"type": "array", "nullable": true, "maxItems": limits::FEW, "items": items})
+    set_limit("/properties/key", "maxLength", 2 * limits::MAX_NAME_LENGTH);
+    set_limit("/properties/operator", "maxLength", limits::MAX_NAME_LENGTH);
+    set_limit("/properties/values", "maxItems", limits::MAX_ITEMS);
+    set_limit("/properties/values/items", "maxLength", limits::MAX_NAME_LENGTH);
+    json_schema!({"type": "array", "nullable": true, "maxItems": limits::MAX_ITEMS, "items": items})
 }

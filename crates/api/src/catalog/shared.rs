@@ -1,4 +1,4 @@
-//! A value that many hold. `serde` itself reads and writes no `Arc`; this does, and compares by address first.
+//! A serializable `Arc` wrapper that compares by address before it compares by value.
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -7,17 +7,17 @@ use std::sync::Arc;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A value that is never changed, only replaced: copies cost a reference.
+/// An immutable, reference-counted value that is cheap to clone.
 #[derive(Debug, Default)]
 pub struct Shared<T>(Arc<T>);
 
 impl<T> Shared<T> {
-    /// Shares a value.
+    /// Wraps a value.
     pub fn new(value: T) -> Self {
         Shared(Arc::new(value))
     }
 
-    /// Whether both are one and the same in memory. Equal values need not be.
+    /// Returns whether both values point to the same allocation.
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }

@@ -1,4 +1,4 @@
-//! Shoot: as much of it as says which profile it uses, and what of it. The rest is kept.
+//! Shoot: the fields that refer to a profile and its entries. All other fields are preserved unchanged.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amount, Other, limits, list};
 
-/// A cluster that is to be, in the words of a profile.
+/// Desired state of the Shoot.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "core.gardener.cloud",
@@ -16,74 +16,74 @@ use super::{Amount, Other, limits, list};
     singular = "shoot",
     namespaced,
     derive = "PartialEq",
-    doc = "A Shoot is a cluster that is to be, of what its CloudProfile offers.",
+    doc = "A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or PrivateCloudProfile.",
     printcolumn(name = "CloudProfile", type_ = "string", json_path = ".spec.cloudProfile.name"),
     printcolumn(name = "Region", type_ = "string", json_path = ".spec.region"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ShootSpec {
-    /// The profile that it uses.
+    /// Reference to the profile that the Shoot uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cloud_profile: Option<CloudProfileReference>,
-    /// The CloudProfile that it uses, as Shoots said it before there were private ones.
+    /// Name of the CloudProfile that the Shoot uses. Older alternative to `cloudProfile`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub cloud_profile_name: Option<String>,
-    /// Region of the profile.
+    /// Name of a region in the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub region: Option<String>,
-    /// The control plane's version.
+    /// Kubernetes settings of the control plane.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<ShootKubernetes>,
-    /// What it consists of.
+    /// Cloud provider and worker pools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<ShootProvider>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// A profile by kind and name.
+/// A reference to a CloudProfile or PrivateCloudProfile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CloudProfileReference {
-    /// `CloudProfile` or `PrivateCloudProfile`; the former where unset.
+    /// `CloudProfile` (the default) or `PrivateCloudProfile`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub kind: Option<String>,
     /// Name of the profile.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
 }
 
-/// A Kubernetes version, and settings.
+/// Kubernetes settings of a Shoot or a worker pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ShootKubernetes {
-    /// A version of the profile.
+    /// A Kubernetes version from the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub version: Option<String>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// What a Shoot consists of.
+/// The cloud provider and worker pools of a Shoot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ShootProvider {
-    /// The kind of provider: that of the profile.
+    /// Type of the cloud provider. Must match the type of the profile.
     #[serde(rename = "type", default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub type_: String,
-    /// Its worker pools, by name.
+    /// Worker pools. Names must be unique.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::WORKERS))]
+    #[schemars(length(max = limits::MAX_WORKERS))]
     pub workers: Vec<Worker>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -94,63 +94,63 @@ pub struct ShootProvider {
 pub struct Worker {
     /// Name of the pool.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// What its machines are.
+    /// Machine settings of the pool.
     #[serde(default)]
     pub machine: Machine,
-    /// Their root volume.
+    /// Root volume of each machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<Volume>,
-    /// Their further volumes.
+    /// Additional volumes of each machine.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::ZONES))]
+    #[schemars(length(max = limits::MAX_ZONES))]
     pub data_volumes: Vec<Volume>,
-    /// The zones that they are in.
+    /// Availability zones of the pool.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = limits::ZONES), inner(length(max = limits::TEXT)))]
+    #[schemars(length(max = limits::MAX_ZONES), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub zones: Vec<String>,
-    /// The kubelets' version; that of the Shoot where unset.
+    /// Kubernetes settings of the kubelets. The version defaults to the Shoot's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<ShootKubernetes>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// What a machine is.
+/// Machine settings of a worker pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Machine {
-    /// Its machine type.
+    /// Name of a machine type in the profile.
     #[serde(rename = "type", default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub type_: String,
-    /// Its image.
+    /// A machine image from the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ShootImage>,
-    /// Its CPU architecture; `amd64` where unset.
+    /// CPU architecture. Defaults to `amd64`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub architecture: Option<String>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
 
-/// An image by name and version.
+/// A reference to a machine image.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ShootImage {
     /// Name of the image.
     #[serde(default)]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
     /// Version of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub version: Option<String>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -159,14 +159,14 @@ pub struct ShootImage {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Volume {
-    /// Its volume type.
+    /// Name of a volume type in the profile.
     #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TEXT))]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub type_: Option<String>,
-    /// Its size.
+    /// Size of the volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<Amount>,
-    /// Further fields, kept as they are.
+    /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
 }

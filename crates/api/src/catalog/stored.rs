@@ -1,5 +1,7 @@
-//! An object as it is stored, whether its spec can be read or not: what was written while nobody judged it keeps nobody from
-//! the other objects of its kind.
+//! Tolerant decoding of stored objects.
+//!
+//! An object that was stored without admission may have an undecodable spec. It must not cause a whole list or watch to
+//! fail.
 
 use std::borrow::Cow;
 
@@ -9,44 +11,44 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 
-use super::cached::KeptOrNothing;
+use super::cached::StatusOrDefault;
 use super::{
-    CloudProfile, CloudProfileSpec, CloudProfileStatus, KeptProfile, KeptStatus, PrivateCloudProfileSpec, Shoot,
+    CachedProfile, CachedStatus, CloudProfile, CloudProfileSpec, CloudProfileStatus, PrivateCloudProfileSpec, Shoot,
     ShootSpec,
 };
 
-/// An object that was read, or what is known of it in spite of its spec.
+/// A stored object whose spec may be undecodable.
 #[derive(Clone, Debug)]
 pub enum Stored<K> {
-    /// All of it.
+    /// The decoded object.
     Read(K),
-    /// Its spec cannot be read.
-    Unread(Box<Unread>),
+    /// An object whose spec failed to decode.
+    Unread(Box<Undecodable>),
 }
 
-/// What is known of an object of which the spec cannot be read.
+/// The parts of an object that remain available when its spec fails to decode.
 #[derive(Clone, Debug)]
-pub struct Unread {
-    /// Its metadata.
+pub struct Undecodable {
+    /// Standard object metadata.
     pub metadata: ObjectMeta,
-    /// Its spec, as it is.
+    /// The raw spec.
     pub spec: Value,
-    /// What the platform said of it; of a CloudProfile generation and conditions.
-    pub status: KeptStatus,
-    /// The first field that cannot be read, and why.
+    /// The stored status. For a CloudProfile, only the observed generation and the conditions are set.
+    pub status: CachedStatus,
+    /// The first undecodable field and its error.
     pub why: String,
 }
 
-/// A kind that may be stored in a form that cannot be read.
+/// A kind whose metadata, spec and status can be decoded separately.
 pub trait Parts: Sized {
-    /// Its spec.
+    /// The spec type.
     type Spec: DeserializeOwned;
-    /// Its status. One that cannot be read is none.
+    /// The status type. It must treat an undecodable status as absent.
     type Status: DeserializeOwned;
-    /// An object of these parts.
+    /// Assembles an object from its parts.
     fn of(metadata: ObjectMeta, spec: Self::Spec, status: Option<Self::Status>) -> Self;
-    /// What is kept of a status.
-    fn kept(status: Self::Status) -> KeptStatus;
+    /// Converts a status to its cached form.
+    fn kept(status: Self::Status) -> CachedStatus;
 }
 
 impl Parts for CloudProfile {
@@ -57,25 +59,25 @@ impl Parts for CloudProfile {
         CloudProfile { metadata, spec, status: status.and_then(|status| status.0) }
     }
 
-    fn kept(status: Self::Status) -> KeptStatus {
+    fn kept(status: Self::Status) -> CachedStatus {
         let status = status.0.unwrap_or_default();
-        KeptStatus {
+        CachedStatus {
             observed_generation: status.observed_generation,
             conditions: status.conditions,
-            ..KeptStatus::default()
+            ..CachedStatus::default()
         }
     }
 }
 
-impl Parts for KeptProfile {
+impl Parts for CachedProfile {
     type Spec = PrivateCloudProfileSpec;
-    type Status = KeptOrNothing;
+    type Status = StatusOrDefault;
 
-    fn of(metadata: ObjectMeta, spec: PrivateCloudProfileSpec, status: Option<KeptOrNothing>) -> Self {
-        KeptProfile { metadata, spec, status: status.map(|status| status.0).unwrap_or_default() }
+    fn of(metadata: ObjectMeta, spec: PrivateCloudProfileSpec, status: Option<StatusOrDefault>) -> Self {
+        CachedProfile { metadata, spec, status: status.map(|status| status.0).unwrap_or_default() }
     }
 
-    fn kept(status: KeptOrNothing) -> KeptStatus {
+    fn kept(status: StatusOrDefault) -> CachedStatus {
         status.0
     }
 }
@@ -88,12 +90,12 @@ impl Parts for Shoot {
         Shoot { metadata, spec }
     }
 
-    fn kept(_status: IgnoredAny) -> KeptStatus {
-        KeptStatus::default()
+    fn kept(_status: IgnoredAny) -> CachedStatus {
+        CachedStatus::default()
     }
 }
 
-/// A value, or nothing where it cannot be read.
+/// A value that is `None` if it fails to decode.
 #[derive(Clone, Debug)]
 pub struct Lenient<T>(pub Option<T>);
 
@@ -103,7 +105,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
     }
 }
 
-/// A member that is its default where it cannot be read.
+/// Decodes a field, falling back to its default on failure.
 pub(super) fn lenient<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -112,9 +114,9 @@ where
     Lenient::<T>::deserialize(deserializer).map(|value| value.0.unwrap_or_default())
 }
 
-/// An object by its parts, of which the spec is not looked at.
+/// An object whose spec has not been decoded yet.
 #[derive(Deserialize)]
-struct InParts<S> {
+struct RawObject<S> {
     metadata: ObjectMeta,
     #[serde(default)]
     spec: Value,
@@ -124,24 +126,24 @@ struct InParts<S> {
 
 impl<'de, K: Parts> Deserialize<'de> for Stored<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let InParts { metadata, spec, status } = InParts::<K::Status>::deserialize(deserializer)?;
+        let RawObject { metadata, spec, status } = RawObject::<K::Status>::deserialize(deserializer)?;
         let spec = if spec.is_null() { Value::Object(Map::new()) } else { spec };
         Ok(match K::Spec::deserialize(&spec) {
-            Ok(read) => Stored::Read(K::of(metadata, read, status)),
+            Ok(decoded) => Stored::Read(K::of(metadata, decoded, status)),
             Err(error) => {
-                let why = first_fault::<K::Spec>(&spec).unwrap_or_else(|| format!("spec: {error}"));
+                let why = first_decode_error::<K::Spec>(&spec).unwrap_or_else(|| format!("spec: {error}"));
                 let status = status.map(K::kept).unwrap_or_default();
-                Stored::Unread(Box::new(Unread { metadata, spec, status, why }))
+                Stored::Unread(Box::new(Undecodable { metadata, spec, status, why }))
             }
         })
     }
 }
 
-/// The first member that alone cannot be read; none of them is required.
-fn first_fault<S: DeserializeOwned>(spec: &Value) -> Option<String> {
+/// Finds the first undecodable field by decoding each field on its own. This works because no field is required.
+fn first_decode_error<S: DeserializeOwned>(spec: &Value) -> Option<String> {
     spec.as_object()?.iter().find_map(|(name, value)| {
-        let alone = Value::Object(Map::from_iter([(name.clone(), value.clone())]));
-        S::deserialize(&alone).err().map(|error| format!("spec.{name}: {error}"))
+        let single = Value::Object(Map::from_iter([(name.clone(), value.clone())]));
+        S::deserialize(&single).err().map(|error| format!("spec.{name}: {error}"))
     })
 }
 
@@ -186,7 +188,7 @@ mod tests {
 
     use super::*;
 
-    /// What a list of objects of those specs and that status is read as: of each its name, and why it cannot be read.
+    /// Decodes `objects` as a list. Asserts that each item has a name and the expected decoding error.
     fn check<K: Parts + Resource<DynamicType = ()>>(objects: &[Value], expect: &[Option<&str>]) -> Vec<Stored<K>> {
         let items: Vec<Value> = objects.to_vec();
         let text = json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": items}).to_string();
@@ -196,75 +198,82 @@ mod tests {
             items: Vec<Stored<K>>,
         }
         let list: List<K> = serde_json::from_str(&text).expect("a list");
-        let why: Vec<Option<&str>> = list
+        let errors: Vec<Option<&str>> = list
             .items
             .iter()
-            .map(|one| match one {
+            .map(|item| match item {
                 Stored::Read(_) => None,
-                Stored::Unread(unread) => Some(unread.why.as_str()),
+                Stored::Unread(undecodable) => Some(undecodable.why.as_str()),
             })
             .collect();
-        assert_eq!(why, expect);
-        assert!(list.items.iter().all(|one| one.meta().name.is_some()));
+        assert_eq!(errors, expect);
+        assert!(list.items.iter().all(|item| item.meta().name.is_some()));
         list.items
     }
 
-    fn named(spec: Value) -> Value {
+    fn with_spec(spec: Value) -> Value {
         json!({"apiVersion": "core.gardener.cloud/v1beta1", "metadata": {"name": "a"}, "spec": spec})
     }
 
     #[test]
-    fn one_that_cannot_be_read_leaves_the_others_be() {
-        let of_parent = "spec.parent: invalid type: integer `5`, expected the name of a CloudProfile, or an object with kind and name";
-        check::<KeptProfile>(
-            &[named(json!({"parent": "central"})), named(json!({"parent": 5})), named(Value::Null)],
-            &[None, Some(of_parent), None],
+    fn undecodable_spec_does_not_fail_list() {
+        let parent_error = "spec.parent: invalid type: integer `5`, expected the name of a CloudProfile, or an object with kind and name";
+        check::<CachedProfile>(
+            &[with_spec(json!({"parent": "central"})), with_spec(json!({"parent": 5})), with_spec(Value::Null)],
+            &[None, Some(parent_error), None],
         );
         let list = "spec.machineTypes: invalid type: string \"x\", expected a sequence";
-        check::<CloudProfile>(&[named(json!({"machineTypes": "x"})), named(json!({"type": "t"}))], &[Some(list), None]);
+        check::<CloudProfile>(
+            &[with_spec(json!({"machineTypes": "x"})), with_spec(json!({"type": "t"}))],
+            &[Some(list), None],
+        );
         check::<Shoot>(
-            &[named(json!({"region": "r"})), named(json!("text"))],
+            &[with_spec(json!({"region": "r"})), with_spec(json!("text"))],
             &[None, Some("spec: invalid type: string \"text\", expected struct ShootSpec")],
         );
     }
 
     #[test]
-    fn a_status_that_cannot_be_read_is_none_and_the_rest_of_it_stays() {
-        let mut profile = named(json!({"parent": "central"}));
+    fn ignores_undecodable_status_fields() {
+        let mut profile = with_spec(json!({"parent": "central"}));
         profile["status"] = json!({"observedGeneration": 3, "conflicts": 5, "cloudProfile": {"spec": 7}, "more": []});
-        let read = check::<KeptProfile>(&[profile], &[None]).remove(0);
-        let Stored::Read(read) = read else { unreachable!() };
-        assert_eq!((read.status.observed_generation, read.status.conflicts.len()), (Some(3), 0));
-        assert!(read.status.cloud_profile.is_some());
-        let mut cloud = named(json!({"type": "t"}));
+        let decoded = check::<CachedProfile>(&[profile], &[None]).remove(0);
+        let Stored::Read(decoded) = decoded else { unreachable!() };
+        assert_eq!((decoded.status.observed_generation, decoded.status.conflicts.len()), (Some(3), 0));
+        assert!(decoded.status.cloud_profile.is_some());
+        let mut cloud = with_spec(json!({"type": "t"}));
         cloud["status"] = json!({"conditions": 5});
-        let Stored::Read(read) = check::<CloudProfile>(&[cloud], &[None]).remove(0) else { unreachable!() };
-        assert_eq!(read.status, None);
+        let Stored::Read(decoded) = check::<CloudProfile>(&[cloud], &[None]).remove(0) else { unreachable!() };
+        assert_eq!(decoded.status, None);
     }
 
     #[test]
-    fn a_status_that_is_no_object_keeps_nobody_from_the_list() {
+    fn non_object_status_does_not_fail_list() {
         for status in
             [json!(5), json!("x"), json!(true), json!(-1.5), json!([{"a": [1]}]), json!(i64::MIN), Value::Null]
         {
-            for (spec, why) in [(json!({"parent": "central"}), None), (json!("x"), Some("spec: "))] {
-                let (mut odd, mut other) = (named(spec), named(json!({"parent": "central"})));
-                odd["status"] = status.clone();
+            for (spec, error) in [(json!({"parent": "central"}), None), (json!("x"), Some("spec: "))] {
+                let (mut malformed, mut other) = (with_spec(spec), with_spec(json!({"parent": "central"})));
+                malformed["status"] = status.clone();
                 other["status"] = json!({"observedGeneration": 3});
-                let text = json!([odd, other]).to_string();
-                let all: Vec<Stored<KeptProfile>> = serde_json::from_str(&text).expect("a list");
-                match (&all[0], why) {
-                    (Stored::Read(odd), None) => assert_eq!(odd.status, KeptStatus::default(), "{status}"),
-                    (Stored::Unread(odd), Some(why)) => assert!(odd.why.starts_with(why), "{}", odd.why),
-                    (odd, _) => panic!("{status}: {odd:?}"),
+                let text = json!([malformed, other]).to_string();
+                let all: Vec<Stored<CachedProfile>> = serde_json::from_str(&text).expect("a list");
+                match (&all[0], error) {
+                    (Stored::Read(malformed), None) => {
+                        assert_eq!(malformed.status, CachedStatus::default(), "{status}")
+                    }
+                    (Stored::Unread(malformed), Some(prefix)) => {
+                        assert!(malformed.why.starts_with(prefix), "{}", malformed.why)
+                    }
+                    (malformed, _) => panic!("{status}: {malformed:?}"),
                 }
                 let Stored::Read(other) = &all[1] else { panic!("{:?}", all[1]) };
                 assert_eq!(other.status.observed_generation, Some(3));
             }
-            let mut alone = named(json!({"parent": "central"}));
-            alone["status"] = status;
-            let alone: KeptProfile = serde_json::from_value(alone).expect("a profile");
-            assert_eq!(alone.status, KeptStatus::default());
+            let mut single = with_spec(json!({"parent": "central"}));
+            single["status"] = status;
+            let single: CachedProfile = serde_json::from_value(single).expect("a profile");
+            assert_eq!(single.status, CachedStatus::default());
         }
     }
 }

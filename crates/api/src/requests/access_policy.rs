@@ -1,4 +1,4 @@
-//! AccessPolicy: opens Clusters or ClusterRequests of its namespace to AccessRequests of others.
+//! AccessPolicy: allows cross-namespace access to Clusters and ClusterRequests.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::CustomResource;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Permission;
 
-/// To whom what is opened, and how far.
+/// The namespaces, targets and permissions that the policy allows.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -19,33 +19,35 @@ use super::Permission;
     category = "openmcp",
     namespaced,
     derive = "PartialEq",
-    doc = "An AccessPolicy lets AccessRequests of other namespaces have access to Clusters or ClusterRequests beside it, up to the permissions it lists.",
+    doc = "An AccessPolicy allows AccessRequests from other namespaces to access Clusters or ClusterRequests in its \
+     namespace, up to the listed permissions.",
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 pub struct AccessPolicySpec {
-    /// The namespaces whose AccessRequests are let in; any one entry suffices.
+    /// Namespaces whose AccessRequests are allowed. A namespace must match at least one entry.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub from: Vec<PolicyPeer>,
-    /// What they may be granted; without namespace, everywhere.
+    /// Maximum permissions that those AccessRequests can receive. An entry without a namespace applies cluster-wide.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub permissions: Vec<Permission>,
-    /// Names of the Clusters or ClusterRequests in this namespace that are opened; all where unset.
+    /// Names of the Clusters or ClusterRequests that the policy applies to. If unset, it applies to all in its
+    /// namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub names: Option<Vec<String>>,
 }
 
-/// Namespaces: one by name, or some by their labels.
+/// A set of namespaces, selected by name or by labels.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyPeer {
-    /// Name of a namespace; either this or namespaceSelector.
+    /// Name of a namespace. Mutually exclusive with `namespaceSelector`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
-    /// Labels of namespaces; either this or namespace.
+    /// Selects namespaces by label. Mutually exclusive with `namespace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_selector: Option<LabelSelector>,
 }

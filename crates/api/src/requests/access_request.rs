@@ -1,4 +1,4 @@
-//! AccessRequest: somebody wants a kubeconfig with these permissions, and no more.
+//! AccessRequest: a request for a kubeconfig with specific permissions.
 
 use k8s_openapi::api::rbac::v1::PolicyRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::ObjectRef;
 use crate::reasons::Verdict;
 
-/// Which cluster, and which permissions on it.
+/// The target cluster and the requested permissions.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -22,66 +22,68 @@ use crate::reasons::Verdict;
     namespaced,
     status = "AccessRequestStatus",
     derive = "PartialEq",
-    doc = "An AccessRequest asks for access to a Cluster with exactly the permissions it lists. It is answered by a Secret with a kubeconfig in its namespace.",
+    doc = "An AccessRequest requests specific permissions on a Cluster. When it is granted, a Secret in its namespace \
+     contains a kubeconfig.",
     printcolumn(name = "Request", type_ = "string", json_path = ".spec.requestRef.name"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
     printcolumn(name = "Secret", type_ = "string", json_path = ".status.access.secretRef.name"),
-    // A date is shown as its age, and the age of what is to come as invalid.
+    // A `date` column prints an age, which is `<invalid>` for a time in the future.
     printcolumn(name = "Not-After", type_ = "string", json_path = ".status.access.notAfter", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct AccessRequestSpec {
-    /// The Cluster; either this or requestRef.
+    /// The Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ObjectRef>,
-    /// The ClusterRequest whose Cluster is meant; either this or clusterRef.
+    /// The ClusterRequest whose Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_ref: Option<ObjectRef>,
-    /// The permissions; the access has these and no others.
+    /// Requested permissions. The identity receives exactly these.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub permissions: Vec<Permission>,
-    /// The type of credential. Token where unset.
+    /// Type of credential. Defaults to `Token`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     pub type_: Option<AccessType>,
-    /// How long the access lasts from when it is granted, a Go duration; without end where unset.
+    /// Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not
+    /// expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub ttl: Option<String>,
-    /// Who created this. Stamped by the platform, whatever was sent.
+    /// The user who created the request. Admission sets this field and overwrites any submitted value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<RequestedBy>,
 }
 
-/// Rules in one namespace, or in the whole cluster.
+/// RBAC rules for one namespace or for the entire cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Permission {
-    /// The namespace: rules become a Role there. Where unset they become a ClusterRole.
+    /// Namespace in which the rules apply, as a Role. If unset, they apply cluster-wide, as a ClusterRole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
-    /// RBAC rules, as in Roles and ClusterRoles; passed through.
+    /// RBAC rules, in the format of a Role or ClusterRole.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub rules: Vec<PolicyRule>,
 }
 
-/// Types of credentials.
+/// Type of credential: a ServiceAccount token (`Token`, the default) or an OpenID Connect login (`OIDC`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum AccessType {
-    /// A bearer token of a ServiceAccount in the Cluster, renewed before it ends.
+    /// A bearer token for a ServiceAccount in the target cluster. It is renewed before it expires.
     #[default]
     Token,
-    /// An identity of an OpenID Connect issuer that the Cluster trusts.
+    /// A user of an OpenID Connect issuer that the target cluster trusts.
     #[serde(rename = "OIDC")]
     Oidc,
 }
 
 impl AccessType {
-    /// The text in the API.
+    /// Returns the string used in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             AccessType::Token => "Token",
@@ -93,69 +95,70 @@ impl AccessType {
 /// The identity that created an AccessRequest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RequestedBy {
-    /// User name.
+    /// Name of the user.
     #[serde(default)]
     #[schemars(length(max = 1024))]
     pub username: String,
-    /// UID of the user, where authentication gives one.
+    /// UID of the user, if the authenticator provides one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 1024))]
     pub uid: String,
-    /// Groups.
+    /// Groups that the user belongs to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024))]
     pub groups: Vec<String>,
 }
 
-/// The answer.
+/// Observed state of the AccessRequest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessRequestStatus {
-    /// The generation that this status is about; written once the Cluster acknowledged every change.
+    /// The `metadata.generation` that this status is based on. Updated after the target cluster has accepted all
+    /// changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// When this status was last written.
+    /// Time of the last status update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reconcile_time: Option<Time>,
     /// Granted, Denied or Pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<Verdict>,
-    /// Why, for machines.
+    /// Machine-readable reason for the decision.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// Why, for people.
+    /// Human-readable explanation of the decision.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
-    /// Conditions; `Ready` says whether the access works now.
+    /// Conditions. `Ready` reports whether the access currently works.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
-    /// Where the credentials are, and how long they last.
+    /// Location and lifetime of the credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessInfo>,
 }
 
-/// Where credentials are, and how long they last.
+/// The location and lifetime of credentials.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessInfo {
     /// The type of credential.
     #[serde(rename = "type")]
     pub type_: AccessType,
-    /// The Secret, in the AccessRequest's namespace.
+    /// The Secret in this namespace that contains the credentials.
     pub secret_ref: SecretRef,
     /// UID of the Cluster.
     #[serde(rename = "clusterUID")]
     pub cluster_uid: String,
-    /// When the access ends as it stands: with the token, or with the ttl if that is earlier.
+    /// Time at which the current token or `spec.ttl` expires, whichever is earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after: Option<Time>,
-    /// When the token is renewed.
+    /// Time after which the token is renewed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renew_after: Option<Time>,
 }
 
-/// A Secret in the same namespace.
+/// A reference to a Secret in the same namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretRef {
     /// Name of the Secret.

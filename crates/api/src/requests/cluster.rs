@@ -1,4 +1,4 @@
-//! Cluster: a Kubernetes cluster, and the record of who has room on it.
+//! Cluster: a Kubernetes cluster and the record of its tenants.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CeilingRule, DeletionPolicy, KubernetesVersion};
 
-/// What the cluster is, and who has room on it.
+/// Desired state of the Cluster, including its tenants.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -19,7 +19,7 @@ use super::{CeilingRule, DeletionPolicy, KubernetesVersion};
     namespaced,
     status = "ClusterStatus",
     derive = "PartialEq",
-    doc = "A Cluster is a Kubernetes cluster that a ClusterProvider makes from one of its profiles.",
+    doc = "A Cluster is a Kubernetes cluster that a ClusterProvider provisions from one of its profiles.",
     printcolumn(name = "Purposes", type_ = "string", json_path = ".spec.purposes"),
     printcolumn(name = "Provider", type_ = "string", json_path = ".spec.clusterProviderRef.name"),
     printcolumn(name = "Profile", type_ = "string", json_path = ".spec.clusterProviderRef.profile"),
@@ -31,66 +31,67 @@ use super::{CeilingRule, DeletionPolicy, KubernetesVersion};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSpec {
-    /// The provider that makes it, and from which of its profiles.
+    /// The provider and profile that provision the Cluster.
     pub cluster_provider_ref: ClusterProviderRef,
-    /// Provider-specific settings beyond the profile.
+    /// Reference to provider-specific settings for this Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_config_ref: Option<ClusterConfigRef>,
     /// The Kubernetes version to run.
     #[serde(default)]
     pub kubernetes: KubernetesVersion,
-    /// What it is for: the purposes of the request that it was made for, in its order. Never grows.
+    /// Names of the Purposes that the Cluster serves, in the order of the request that created it. Purposes are never
+    /// added later.
     #[serde(default)]
     #[schemars(length(max = 16))]
     pub purposes: Vec<String>,
-    /// Whether it is for one tenant only. On a Cluster written by hand, unset keeps it closed to requests.
+    /// Whether the Cluster serves a single tenant. A manually created Cluster accepts no requests while this is unset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dedicated: Option<bool>,
-    /// Who has room on it. Written by the platform only; this record decides, Grants follow.
+    /// ClusterRequests placed on the Cluster. Grants are derived from this list. Only the platform can set it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]
     pub tenants: Vec<Tenant>,
-    /// What happens when nobody uses it. Written by the platform only; unset on one written by hand,
-    /// which is never deleted for being idle.
+    /// Whether the Cluster is deleted when idle. Only the platform can set it. It is unset on manually created
+    /// Clusters, which are never deleted for being idle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// How long it is kept unused, a Go duration. Written by the platform only.
+    /// How long the Cluster is kept while idle, as a Go duration. Only the platform can set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub idle_grace: Option<String>,
-    /// The most that access to it may include, one entry per Purpose that sets one. Written by the platform only.
+    /// Permission ceilings, one for each Purpose that defines one. Only the platform can set them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub ceilings: Vec<ClusterCeiling>,
 }
 
-/// A provider and one of its profiles.
+/// A reference to a provider profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterProviderRef {
     /// Name of the ClusterProvider.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Name of one of its profiles.
+    /// Name of a profile that the provider publishes.
     #[schemars(length(min = 1, max = 253))]
     pub profile: String,
 }
 
-/// A provider-specific object with settings for one Cluster, in the Cluster's namespace.
+/// A reference to an object with provider-specific settings in the Cluster's namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterConfigRef {
-    /// Its API group.
+    /// API group of the object.
     #[schemars(length(max = 253))]
     pub api_group: String,
-    /// Its kind.
+    /// Kind of the object.
     #[schemars(length(max = 63))]
     pub kind: String,
-    /// Its name.
+    /// Name of the object.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }
 
-/// One ClusterRequest that has, or had, room on a Cluster.
+/// A ClusterRequest that is or was placed on a Cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Tenant {
     /// UID of the ClusterRequest.
@@ -103,71 +104,71 @@ pub struct Tenant {
     /// Name of the ClusterRequest.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its prefix for cluster-scoped names; empty on a dedicated Cluster.
+    /// The tenant's prefix for the names of cluster-scoped objects. Empty on a dedicated Cluster.
     #[serde(default)]
     #[schemars(length(max = 20))]
     pub prefix: String,
-    /// The room is free again; the entry stays while names with the prefix may be left.
+    /// Whether the tenant has released its capacity. The entry remains while objects with its prefix may exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub released: bool,
-    /// Nobody looked yet whether names in the cluster begin with the prefix that are not the tenant's, or some do: no access
-    /// is given to it until none does.
+    /// True until the platform has verified that only the tenant's objects have the prefix. The tenant receives no
+    /// access until then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unseen: bool,
 }
 
-/// The ceiling of one Purpose, as last seen.
+/// The last observed permission ceiling of a Purpose.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterCeiling {
     /// Name of the Purpose.
     #[schemars(length(min = 1, max = 253))]
     pub purpose: String,
-    /// The most that access may include.
+    /// Maximum permissions that an AccessRequest can receive.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub rules: Vec<CeilingRule>,
 }
 
-/// What is known of the cluster.
+/// Observed state of the Cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
-    /// The generation that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// When this status was last written.
+    /// Time of the last status update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reconcile_time: Option<Time>,
-    /// A word for people; decides nothing.
+    /// Informational summary of the Cluster's state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ClusterPhase>,
-    /// Conditions: `ClusterHealthy` (the provider's word), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`.
+    /// Conditions: `ClusterHealthy` (set by the provider), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
-    /// What runs, not what was asked for.
+    /// The Kubernetes version that the Cluster currently runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<KubernetesVersion>,
-    /// Identities that could not be removed when their access ended, for want of a connection.
+    /// Revoked identities that could not be deleted because the cluster was unreachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]
     pub leftovers: Vec<Leftover>,
-    /// The provider's own notes; anything in here can be recovered if lost.
+    /// Provider-specific state. The provider must be able to rebuild it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::anything_schema")]
+    #[schemars(schema_with = "super::any_object_schema")]
     pub provider_status: Option<serde_json::Map<String, serde_json::Value>>,
 }
 
-/// How far a Cluster is, for people.
+/// Informational summary of the Cluster's state. Use the conditions for automation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum ClusterPhase {
-    /// Being made or changed.
+    /// The Cluster is being created or updated.
     Progressing,
-    /// Usable.
+    /// The Cluster is usable.
     Succeeded,
-    /// Not to be had without somebody's help.
+    /// The Cluster needs manual intervention.
     Failed,
-    /// Being removed.
+    /// The Cluster is being deleted.
     Deleting,
 }
 
@@ -181,7 +182,7 @@ pub struct Leftover {
     /// UID of the AccessRequest.
     #[schemars(length(max = 64))]
     pub uid: String,
-    /// When its last token ends.
+    /// Expiration time of the identity's last token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after: Option<Time>,
 }

@@ -1,4 +1,4 @@
-//! ClusterProvider: an instance of something that makes clusters, and the profiles it publishes.
+//! ClusterProvider: a provisioner of clusters and the profiles that it publishes.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AccessType, NameRef};
 
-/// What runs as the provider. Profiles and readiness are in the status.
+/// The package that implements the provider.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -19,7 +19,7 @@ use super::{AccessType, NameRef};
     category = "openmcp",
     status = "ClusterProviderStatus",
     derive = "PartialEq",
-    doc = "A ClusterProvider makes and removes clusters. It publishes profiles: kinds of clusters it can make, with their versions and traits.",
+    doc = "A ClusterProvider creates and deletes clusters. It publishes profiles that describe their versions and traits.",
     printcolumn(name = "Package", type_ = "string", json_path = ".spec.package"),
     printcolumn(name = "Ready", type_ = "boolean", json_path = ".status.ready"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
@@ -27,100 +27,99 @@ use super::{AccessType, NameRef};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterProviderSpec {
-    /// What runs: `builtin:<name>` for one inside the platform, an OCI image, or the path of an
-    /// executable below the provider directory.
+    /// The provider to run: `builtin:<name>`, an OCI image, or the path of an executable in the provider directory.
     #[schemars(length(min = 1, max = 1024))]
     pub package: String,
-    /// Secrets in the platform's system namespace with which the image is pulled.
+    /// Image pull Secrets in the `allot-system` namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub package_pull_secret: Vec<NameRef>,
 }
 
-/// What the provider can do, and whether it is there to do it.
+/// Readiness and profiles of the provider.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterProviderStatus {
-    /// The generation that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// When this status was last written.
+    /// Time of the last status update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reconcile_time: Option<Time>,
-    /// Whether the provider takes new Clusters. Always written.
+    /// Whether the provider accepts new Clusters. Always present.
     #[serde(default)]
     pub ready: bool,
-    /// Why it is ready or not, for machines: `AllGood`, `HeartbeatMissed`, ….
+    /// Machine-readable reason for `ready`, such as `AllGood` or `HeartbeatMissed`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// The same for people.
+    /// Human-readable explanation of `ready`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
-    /// Conditions, among them `ProviderReady`.
+    /// Conditions, including `ProviderReady`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
-    /// The kinds of clusters that it makes.
+    /// Types of cluster that the provider can create.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub profiles: Vec<Profile>,
 }
 
-/// One kind of cluster that a provider makes; known by provider and name.
+/// A type of cluster that a provider can create, identified as `provider/profile`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Profile {
     /// Name of the profile, unique within the provider.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// The ProviderConfig that it comes from.
+    /// The ProviderConfig that defines the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider_config_ref: Option<NameRef>,
-    /// Kubernetes versions that it can make.
+    /// Supported Kubernetes versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 512))]
     pub supported_versions: Vec<SupportedVersion>,
-    /// Traits that its clusters have.
+    /// Traits of the profile's clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub supported_traits: Vec<SupportedTrait>,
-    /// Types of access that its clusters support; `Token` where unset.
+    /// Supported credential types. Defaults to `Token`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access_types: Vec<AccessType>,
-    /// Who makes identities in its clusters; `Platform` where unset.
+    /// The component that creates identities in the profile's clusters. Defaults to `Platform`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_by: Option<AccessBy>,
-    /// Most Clusters at a time, those being deleted included; unlimited where unset. Beyond it requests
-    /// wait.
+    /// Maximum number of Clusters, including terminating ones. Requests that need another Cluster stay pending. If
+    /// unset, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_clusters: Option<i32>,
-    /// The issuer that its clusters trust; needed for `OIDC` where the platform makes identities.
+    /// The issuer that the profile's clusters trust. Required for `OIDC` access if the platform creates the identities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcIssuer>,
 }
 
-/// An OpenID Connect issuer that clusters trust, and how they name its users.
+/// An OpenID Connect issuer that clusters trust, with its username mapping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OidcIssuer {
-    /// URL of the issuer: `--oidc-issuer-url` of the clusters' API servers.
+    /// Issuer URL. Must match `--oidc-issuer-url` of the target API server.
     #[schemars(length(min = 1, max = 1024))]
     pub issuer: String,
-    /// `--oidc-client-id` of the clusters' API servers.
+    /// Client ID. Must match `--oidc-client-id` of the target API server.
     #[serde(rename = "clientID")]
     #[schemars(length(min = 1, max = 253))]
     pub client_id: String,
-    /// `--oidc-username-prefix` of the clusters' API servers: what they put before the names of the issuer's users.
+    /// Username prefix in the target cluster. Must match `--oidc-username-prefix` of its API server.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 253))]
     pub username_prefix: String,
-    /// What the platform's own API server puts before them: only users with it are the issuer's, and have it cut
-    /// off. Every user that is no `system:` one where unset.
+    /// Username prefix of this issuer on the platform's API server. Only users with the prefix are eligible, and it is
+    /// stripped from their names. If unset, all users except `system:` users are eligible.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 253))]
     pub requester_prefix: String,
-    /// Scopes that clients ask for beside `openid`.
+    /// Scopes that clients request in addition to `openid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub extra_scopes: Vec<String>,
@@ -129,10 +128,10 @@ pub struct OidcIssuer {
 /// A Kubernetes version of a profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SupportedVersion {
-    /// A full version, "1.30.2".
+    /// Full version, such as `1.30.2`.
     #[schemars(length(min = 1, max = 64))]
     pub version: String,
-    /// Given only to those who ask for exactly this version.
+    /// If true, the version is selected only for requests that specify it exactly.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deprecated: bool,
 }
@@ -140,29 +139,29 @@ pub struct SupportedVersion {
 /// A trait of a profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SupportedTrait {
-    /// The trait. What is written.
+    /// Name of the trait.
     #[serde(rename = "trait", default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub trait_: Option<String>,
-    /// The trait, under the key that some write; read as `trait`.
+    /// Alias for `trait`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub name: Option<String>,
 }
 
 impl SupportedTrait {
-    /// The trait, under whichever of its two keys it was written.
+    /// Returns the name of the trait from `trait` or its alias `name`.
     pub fn key(&self) -> Option<&str> {
         self.trait_.as_deref().or(self.name.as_deref())
     }
 }
 
-/// Who makes the identities of AccessRequests in a profile's clusters.
+/// The component that creates identities for AccessRequests. Defaults to `Platform`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum AccessBy {
-    /// The platform, with admin access that the provider mints for it.
+    /// The platform creates identities, using admin credentials from the provider.
     #[default]
     Platform,
-    /// The provider itself; the platform decides only.
+    /// The provider creates identities. The platform only approves requests.
     Provider,
 }

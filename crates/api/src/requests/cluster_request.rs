@@ -1,4 +1,4 @@
-//! ClusterRequest: somebody wants a cluster.
+//! ClusterRequest: a request for a shared or dedicated cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -9,7 +9,7 @@ use super::{KubernetesVersion, ObjectRef};
 use crate::reasons::Verdict;
 use crate::traits::TraitEntry;
 
-/// What is asked for.
+/// Requirements for the cluster.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -22,7 +22,8 @@ use crate::traits::TraitEntry;
     namespaced,
     status = "ClusterRequestStatus",
     derive = "PartialEq",
-    doc = "A ClusterRequest asks for a cluster, shared or dedicated. It is answered by a ClusterRequestGrant of the same name, or Denied with findings.",
+    doc = "A ClusterRequest requests a shared or dedicated cluster. A granted request has a ClusterRequestGrant with \
+     the same name. A denied request lists the unmet requirements in its status.",
     printcolumn(name = "Purposes", type_ = "string", json_path = ".spec.purposes"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
@@ -33,65 +34,66 @@ use crate::traits::TraitEntry;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRequestSpec {
-    /// The Kubernetes version: none, partial or full.
+    /// The requested Kubernetes version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<KubernetesVersion>,
-    /// A cluster of one's own. Where unset, true if a purpose says so.
+    /// Whether the request needs its own Cluster. Defaults to true if any of its Purposes is dedicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dedicated: Option<bool>,
-    /// What the cluster is for: names of Purposes, in order of precedence, each once.
+    /// Names of Purposes, in order of precedence. Each name must be unique.
     #[schemars(length(min = 1, max = 16))]
     pub purposes: Vec<String>,
-    /// Traits that the cluster needs or should have, beside those of the purposes.
+    /// Required or preferred traits, in addition to those of the Purposes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub traits: Vec<TraitEntry>,
-    /// The prefix that one would like for one's cluster-scoped names on a shared cluster: a letter,
-    /// letters and digits, one hyphen at the end.
+    /// Preferred prefix for the names of cluster-scoped objects on a shared Cluster. It consists of letters and digits,
+    /// starts with a letter and ends with one hyphen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub prefix: Option<String>,
-    /// Higher ones are decided first; a waiting request gains one per minute. 0 where unset.
+    /// Requests with a higher priority are scheduled first. A waiting request gains one point per minute. Defaults to
+    /// 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
 }
 
-/// The answer.
+/// Observed state of the ClusterRequest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRequestStatus {
-    /// The generation that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// When this status was last written.
+    /// Time of the last status update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reconcile_time: Option<Time>,
     /// Granted, Denied or Pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<Verdict>,
-    /// Why, for machines.
+    /// Machine-readable reason for the decision.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// Why, for people.
+    /// Human-readable explanation of the decision.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
-    /// The Cluster it is bound to; the Grant is what counts.
+    /// The Cluster that the request is bound to. The ClusterRequestGrant is authoritative.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ObjectRef>,
-    /// Conditions: `Ready` once granted; `PrefixHonored`, `VersionDeprecated`, `TraitsOverridden` where they apply.
+    /// Conditions: `Ready` once granted, and `PrefixHonored`, `VersionDeprecated` and `TraitsOverridden` if applicable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
-    /// Per candidate, what it lacks; fewest unmet first.
+    /// Unmet requirements of each candidate profile or Cluster, closest match first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub findings: Vec<Finding>,
-    /// How many findings there are beyond those listed.
+    /// Number of findings omitted from `findings`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub findings_omitted: Option<i64>,
 }
 
-/// One requirement that one candidate does not meet.
+/// A requirement that a candidate does not meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
     /// The ClusterProvider of the candidate.
@@ -100,12 +102,12 @@ pub struct Finding {
     /// The profile of the candidate.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub profile: String,
-    /// `namespace/name` of the candidate, where it is a Cluster.
+    /// `namespace/name` of the candidate, if it is a Cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub cluster: String,
-    /// What is unmet, for machines.
+    /// Machine-readable reason why the candidate was ruled out.
     pub reason: String,
-    /// The trait as the request wrote it, the version, or the purpose.
+    /// The trait (as spelled in the request), version or Purpose that the reason refers to.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
 }

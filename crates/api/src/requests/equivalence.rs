@@ -1,10 +1,10 @@
-//! TraitEquivalence: traits of different names that mean the same.
+//! TraitEquivalence: a set of interchangeable trait names.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Traits that mean the same.
+/// A set of equivalent traits.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
     shortname = "teq",
     category = "openmcp",
     derive = "PartialEq",
-    doc = "A TraitEquivalence says that traits of different names mean the same, for providers, Purposes and requests alike.",
+    doc = "A TraitEquivalence makes trait names interchangeable in profiles, Purposes and ClusterRequests.",
     printcolumn(name = "Traits", type_ = "string", json_path = ".spec.traits"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 pub struct TraitEquivalenceSpec {
-    /// Traits that mean the same; classes that share a trait are one.
+    /// Names of the equivalent traits. TraitEquivalences that share a trait are merged.
     #[schemars(length(min = 2, max = 64))]
     pub traits: Vec<String>,
 }

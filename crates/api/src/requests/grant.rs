@@ -1,4 +1,4 @@
-//! ClusterRequestGrant: the lasting answer to a ClusterRequest.
+//! ClusterRequestGrant: the binding of a ClusterRequest to a Cluster.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{ClusterRequestSpec, DeletionPolicy};
 use crate::traits::TraitEntry;
 
-/// What was granted. Written once, whole; never changed.
+/// The binding of the request to a Cluster. Immutable.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -20,7 +20,8 @@ use crate::traits::TraitEntry;
     namespaced,
     status = "ClusterRequestGrantStatus",
     derive = "PartialEq",
-    doc = "A ClusterRequestGrant binds the ClusterRequest of the same name to a Cluster. The Cluster's spec.tenants is what it rests on.",
+    doc = "A ClusterRequestGrant binds the ClusterRequest with the same name to a Cluster. It is valid only while the \
+     Cluster lists the request in spec.tenants.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Cluster-Namespace", type_ = "string", json_path = ".spec.clusterRef.namespace"),
     printcolumn(name = "Prefix", type_ = "string", json_path = ".spec.prefix"),
@@ -29,9 +30,10 @@ use crate::traits::TraitEntry;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRequestGrantSpec {
-    /// The Cluster.
+    /// The Cluster that the request is bound to.
     pub cluster_ref: BoundClusterRef,
-    /// The prefix for one's cluster-scoped names, unique on the Cluster; empty on a dedicated one.
+    /// The tenant's prefix for the names of cluster-scoped objects. Unique within the Cluster, and empty on a dedicated
+    /// Cluster.
     #[serde(default)]
     #[schemars(length(max = 20))]
     pub prefix: String,
@@ -39,11 +41,11 @@ pub struct ClusterRequestGrantSpec {
     #[serde(rename = "requestUID")]
     #[schemars(length(min = 1, max = 64))]
     pub request_uid: String,
-    /// The request with everything that its Purposes added, as it was when granted.
+    /// The request merged with its Purposes at the time it was granted.
     pub resolved: ResolvedRequest,
 }
 
-/// A Cluster, by name and by what it is.
+/// A reference to a Cluster by name and UID.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BoundClusterRef {
     /// Name of the Cluster.
@@ -57,27 +59,27 @@ pub struct BoundClusterRef {
     pub uid: String,
 }
 
-/// A request with everything that its Purposes added.
+/// A request merged with its Purposes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResolvedRequest {
-    /// The purposes, in the request's order.
+    /// Names of the Purposes, in the request's order.
     #[schemars(length(max = 16))]
     pub purposes: Vec<String>,
-    /// Whether the Cluster is one's own.
+    /// Whether the Cluster is dedicated to the request.
     pub dedicated: bool,
-    /// Every trait once, and the expressions.
+    /// Deduplicated traits and trait expressions.
     #[serde(default)]
     #[schemars(length(max = 1100))]
     pub traits: Vec<ResolvedTrait>,
-    /// The version asked for; empty for none.
+    /// The requested Kubernetes version. Empty if none was specified.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub version: String,
-    /// What happens to the Cluster when nobody uses it.
+    /// Whether the Cluster is deleted when idle.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// How long it is kept unused, a Go duration.
+    /// How long the Cluster is kept while idle, as a Go duration.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub idle_grace: String,
@@ -86,42 +88,42 @@ pub struct ResolvedRequest {
 /// A trait or an expression after aggregation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct ResolvedTrait {
-    /// The trait, under its canonical name.
+    /// Canonical name of the trait.
     #[serde(rename = "trait", default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub trait_: Option<String>,
-    /// The expression, where this is one.
+    /// The trait expression, if the entry is not a single trait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expression: Option<Box<TraitEntry>>,
-    /// A wish, not a demand.
+    /// Whether the entry is preferred instead of required.
     pub optional: bool,
-    /// The absence of the trait is meant.
+    /// Whether the entry asks for the absence of the trait.
     pub negated: bool,
-    /// How much the wish counts.
+    /// Weight of an optional entry when candidates are ranked.
     pub weight: i32,
 }
 
-/// A view of the request; may be lost.
+/// Observed state of the Grant. It is informational and can be rebuilt.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterRequestGrantStatus {
-    /// Bound, or Lost once the Cluster is gone.
+    /// Whether the Cluster still exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<GrantPhase>,
-    /// The request as it was granted.
+    /// Copy of the granted request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<MirroredRequest>,
 }
 
-/// Whether the Cluster of a Grant is there.
+/// `Bound` while the Cluster exists, and `Lost` afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum GrantPhase {
     /// The Cluster exists.
     Bound,
-    /// The Cluster is gone.
+    /// The Cluster no longer exists.
     Lost,
 }
 
-/// A ClusterRequest, mirrored.
+/// A copy of a ClusterRequest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MirroredRequest {
     /// Name and namespace of the request.
@@ -130,7 +132,7 @@ pub struct MirroredRequest {
     pub spec: ClusterRequestSpec,
 }
 
-/// Name and namespace of a mirrored request.
+/// Name and namespace of a copied ClusterRequest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MirroredMetadata {
     /// Name of the request.

@@ -14,13 +14,14 @@ use serde::{Deserialize, Serialize};
     singular = "providerconfig",
     category = "openmcp",
     derive = "PartialEq",
-    doc = "A ProviderConfig makes one profile, of its name, of a ClusterProvider that runs the package builtin:local.",
+    doc = "A ProviderConfig configures logical clusters. A ClusterProvider with the package builtin:local publishes it \
+     as a profile with the same name.",
     printcolumn(name = "Provider", type_ = "string", json_path = ".spec.providerRef"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ProviderConfigSpec {
-    /// Name of the ClusterProvider that this belongs to.
+    /// Name of the ClusterProvider that uses this ProviderConfig.
     #[schemars(length(min = 1, max = 253))]
     pub provider_ref: String,
 }

@@ -1,4 +1,4 @@
-//! The kinds of clusters on request, group `cluster.openmcp.cloud`: one file per kind.
+//! The kinds for requesting clusters and access in the API group `cluster.openmcp.cloud`, one file per kind.
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
@@ -41,7 +41,7 @@ pub use kind_config::{KindConfig, KindConfigSpec, KindVersion};
 pub use local_config::{ProviderConfig, ProviderConfigSpec};
 pub use purpose::{CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy};
 
-/// The name of an object without a namespace, or of one in a namespace that is clear from the place.
+/// A reference to an object that is cluster-scoped or whose namespace is implied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct NameRef {
     /// Name of the object.
@@ -49,13 +49,13 @@ pub struct NameRef {
     pub name: String,
 }
 
-/// The name of an object, in this namespace or another one.
+/// A reference to a namespaced object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectRef {
     /// Name of the object.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Namespace of the object; the one of the referring object where unset.
+    /// Namespace of the object. Defaults to the namespace of the referring object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub namespace: Option<String>,
@@ -64,13 +64,13 @@ pub struct ObjectRef {
 /// The Kubernetes version of a request or a Cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KubernetesVersion {
-    /// A version: none, partial ("1.30") or full ("1.30.2"); compared by numeric components.
+    /// Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub version: Option<String>,
 }
 
-/// Conditions are a map by type for server-side apply: several writers, each its own.
+/// Returns the schema of a condition list. It is keyed by type, so several field managers can own one condition each.
 pub(crate) fn conditions_schema(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = Vec::<Condition>::json_schema(generator);
     schema.insert("x-kubernetes-list-type".into(), "map".into());
@@ -78,7 +78,7 @@ pub(crate) fn conditions_schema(generator: &mut SchemaGenerator) -> Schema {
     schema
 }
 
-/// An object of any shape, kept whole.
-fn anything_schema(_: &mut SchemaGenerator) -> Schema {
+/// Returns the schema of an object with arbitrary fields.
+fn any_object_schema(_: &mut SchemaGenerator) -> Schema {
     schemars::json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }

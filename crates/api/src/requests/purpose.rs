@@ -1,4 +1,4 @@
-//! Purpose: what clusters are for, and what follows from that for scheduling and access.
+//! Purpose: the scheduling and access rules for a class of clusters.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::CustomResource;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::traits::TraitEntry;
 
-/// What a cluster for this purpose has to be like.
+/// Scheduling and access rules for Clusters with this Purpose.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "cluster.openmcp.cloud",
@@ -18,7 +18,8 @@ use crate::traits::TraitEntry;
     category = "openmcp",
     status = "PurposeStatus",
     derive = "PartialEq",
-    doc = "A Purpose says what clusters are for: whether they are shared, which traits they have, how many tenants and how much access they take.",
+    doc = "A Purpose defines a class of clusters that teams can request: whether they are shared, their traits, their \
+     capacity and the maximum permissions on them.",
     printcolumn(name = "Dedicated", type_ = "boolean", json_path = ".spec.dedicated"),
     printcolumn(name = "Max-Tenants", type_ = "integer", json_path = ".spec.maxTenants"),
     printcolumn(name = "Max-Clusters", type_ = "integer", json_path = ".spec.maxClusters"),
@@ -28,124 +29,130 @@ use crate::traits::TraitEntry;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct PurposeSpec {
-    /// Whether each request gets a cluster of its own. False where unset.
+    /// Whether each request gets its own Cluster. Defaults to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dedicated: Option<bool>,
-    /// Traits that its clusters need or should have; plain ones only.
+    /// Required or preferred traits. Expressions are not allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub traits: Vec<TraitEntry>,
-    /// Most tenants of one shared Cluster; unlimited where unset. Lowering it evicts nobody.
+    /// Maximum number of tenants per shared Cluster. Defaults to 1,000, which is also the upper limit. Lowering it does
+    /// not evict tenants.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub max_tenants: Option<i32>,
-    /// Most Clusters that list this purpose; unlimited where unset.
+    /// Maximum number of Clusters with this Purpose, including spare and terminating ones. If unset, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_clusters: Option<i32>,
-    /// Namespaces from which it may be asked for; all where unset.
+    /// Selects the namespaces that can request this Purpose. If unset, all namespaces can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed_namespaces: Option<LabelSelector>,
-    /// Profiles in order of preference, `profile` or `provider/profile`; others come after them.
+    /// Preferred profiles in order, as `profile` or `provider/profile`. Unlisted profiles rank last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub profiles: Vec<String>,
-    /// Which of several Clusters or profiles that fit alike is taken. Balanced where unset.
+    /// Tie-breaker between equally suitable Clusters or profiles. Defaults to `Balanced`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strategy: Option<Strategy>,
-    /// Namespace of new Clusters. Where unset, the request's for dedicated ones, `allot-clusters` for shared ones.
+    /// Namespace of new Clusters. Defaults to the request's namespace for dedicated Clusters and to `allot-clusters`
+    /// for shared Clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
-    /// What happens to a Cluster that nobody uses. WhenIdle where unset.
+    /// Whether idle Clusters are deleted. Defaults to `WhenIdle`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// How long an unused Cluster is kept, a Go duration. 5m where unset.
+    /// How long an idle Cluster is kept, as a Go duration. Defaults to `5m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub idle_grace: Option<String>,
-    /// Clusters kept ready for requests to come: a request for this Purpose alone that fits gets one at once. They
-    /// count against `maxClusters`.
+    /// Number of spare Clusters to keep ready. A matching request for only this Purpose gets one immediately. Spares
+    /// count toward `maxClusters`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]
     pub warm: Option<i32>,
-    /// The most that AccessRequests to its Clusters may be granted; what they ask for where unset.
+    /// Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose
+    /// imposes no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub permission_ceiling: Option<Vec<CeilingRule>>,
 }
 
-/// What there is for a Purpose.
+/// Observed state of the Purpose.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PurposeStatus {
-    /// The generation that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// When this status was last written.
+    /// Time of the last status update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reconcile_time: Option<Time>,
-    /// Clusters that count against `maxClusters`; lags behind by some seconds where it alone changes.
+    /// Number of Clusters that count toward `maxClusters`. May lag by a few seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clusters: Option<i64>,
-    /// Spare Clusters that the next request for this Purpose alone may get; lags in the same way.
+    /// Number of available spare Clusters. May lag by a few seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spares: Option<i64>,
-    /// Conditions: `SparesReady`, where `warm` asks for any.
+    /// Conditions: `SparesReady`, if `spec.warm` is greater than 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
 }
 
-/// Which of several Clusters that fit alike is taken.
+/// Tie-breaker between equally suitable Clusters or profiles. `Balanced` (the default) prefers the fewest tenants, and
+/// `Pack` prefers the most.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum Strategy {
-    /// The one with the fewest tenants.
+    /// Prefers the candidate with the fewest tenants.
     #[default]
     Balanced,
-    /// The one with the most tenants.
+    /// Prefers the candidate with the most tenants.
     Pack,
 }
 
-/// What happens to a Cluster that nobody uses.
+/// Whether an idle Cluster is deleted after `idleGrace` (`WhenIdle`) or kept (`Retain`). A Purpose defaults to
+/// `WhenIdle`. Only the platform can set it on a Cluster, and a Cluster without it is kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum DeletionPolicy {
-    /// It is deleted once its grace is over.
+    /// Deletes the Cluster after the idle grace period.
     #[default]
     WhenIdle,
-    /// It is kept.
+    /// Keeps the Cluster.
     Retain,
 }
 
-/// An RBAC rule that bounds what may be granted.
+/// An RBAC rule that limits the permissions of AccessRequests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CeilingRule {
-    /// API groups; `*` for all.
+    /// Allowed API groups. `*` matches all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub api_groups: Vec<String>,
-    /// Resources; `*` for all.
+    /// Allowed resources. `*` matches all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub resources: Vec<String>,
-    /// Names of objects; all where empty.
+    /// Allowed object names. An empty list matches all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub resource_names: Vec<String>,
-    /// Paths that are no resources; only for permissions without namespace.
+    /// Allowed non-resource URLs. Applies only to permissions without a namespace.
     #[serde(default, rename = "nonResourceURLs", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub non_resource_urls: Vec<String>,
-    /// Verbs; `*` for all.
+    /// Allowed verbs. `*` matches all.
     #[schemars(length(min = 1, max = 256))]
     pub verbs: Vec<String>,
-    /// Where it counts. Any where unset.
+    /// Scope of the rule. Defaults to `Any`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<CeilingScope>,
 }
 
-/// Where a rule of a ceiling counts.
+/// Scope of the rule. `Any` (the default) applies everywhere. `PrefixedNamespaces` applies only in namespaces with the
+/// tenant's prefix, or everywhere on a dedicated Cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum CeilingScope {
     /// Everywhere.
