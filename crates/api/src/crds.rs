@@ -1,82 +1,61 @@
-//! The CustomResourceDefinitions of our kinds, as they are installed and committed.
+//! Collects the CustomResourceDefinitions of all areas, and provides helpers that adjust derived CRDs.
 
+use allotment_machinery::{json, yaml};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
-use kube::CustomResourceExt;
+use kube::{CustomResourceExt, ResourceExt};
+use serde::Serialize;
 
-use crate::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
-use crate::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
-    KindConfig, ProviderConfig, Purpose, TraitEquivalence,
-};
-
-/// Every definition, in the order in which they are installed.
+/// Returns the CRDs of all areas, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    [request_crds(), catalog_crds()].concat()
+    [crate::requests::crds(), crate::catalog::crds()].concat()
 }
 
-/// The definitions of the catalog's kinds, which another system may have there before us.
-pub fn catalog_crds() -> Vec<CustomResourceDefinition> {
-    let mut crds = tidied(vec![CloudProfile::crd(), PrivateCloudProfile::crd(), Shoot::crd()]);
-    schemas(&mut crds).for_each(without_defaults);
-    crds
+/// Returns the file name and YAML manifest of each CRD.
+pub fn crds_yaml() -> Vec<(String, String)> {
+    crds().iter().map(|crd| (format!("{}.yaml", crd.name_any()), to_yaml(crd))).collect()
 }
 
-/// All other definitions.
-pub fn request_crds() -> Vec<CustomResourceDefinition> {
-    tidied(vec![
-        ClusterProvider::crd(),
-        ProviderConfig::crd(),
-        ExistingConfig::crd(),
-        KindConfig::crd(),
-        Purpose::crd(),
-        TraitEquivalence::crd(),
-        Cluster::crd(),
-        ClusterRequest::crd(),
-        also_served_as_v1(ClusterRequestGrant::crd()),
-        also_served_as_v1(AccessRequest::crd()),
-        AccessPolicy::crd(),
-    ])
+/// Returns the CRD of `K`, without the Rust type names and comment line breaks that the derive macro includes.
+pub(crate) fn crd<K: CustomResourceExt>() -> CustomResourceDefinition {
+    map_schemas(K::crd(), |schema| {
+        schema.title = None;
+        if let Some(description) = &mut schema.description {
+            *description = description.replace('\n', " ");
+        }
+    })
 }
 
-fn tidied(mut crds: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
-    schemas(&mut crds).for_each(tidy);
-    crds
-}
-
-fn schemas(crds: &mut [CustomResourceDefinition]) -> impl Iterator<Item = &mut JSONSchemaProps> {
-    let versions = crds.iter_mut().flat_map(|crd| &mut crd.spec.versions);
-    versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
-}
-
-/// Serves the schema as v1 too, beside the stored v1alpha1. Objects convert without change.
-fn also_served_as_v1(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let mut again = crd.spec.versions.clone();
-    for version in &mut again {
+/// Serves the schema as `v1` in addition to the storage version. Objects need no conversion.
+pub(crate) fn also_served_as_v1(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    let mut versions = crd.spec.versions.clone();
+    for version in &mut versions {
         version.name = "v1".to_owned();
         version.storage = false;
     }
-    crd.spec.versions.extend(again);
+    crd.spec.versions.extend(versions);
     crd
 }
 
-/// Takes Rust's names out of a schema and the line breaks of source code out of its descriptions.
-fn tidy(schema: &mut JSONSchemaProps) {
-    schema.title = None;
-    if let Some(description) = &mut schema.description {
-        *description = description.replace('\n', " ");
+/// Removes schema defaults, so that objects are stored as submitted and admission can report missing fields.
+pub(crate) fn without_defaults(crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    map_schemas(crd, |schema| schema.default = None)
+}
+
+/// Applies `update` to every schema node of every version.
+fn map_schemas(mut crd: CustomResourceDefinition, update: fn(&mut JSONSchemaProps)) -> CustomResourceDefinition {
+    let versions = crd.spec.versions.iter_mut();
+    let mut stack: Vec<_> =
+        versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut()).collect();
+    while let Some(schema) = stack.pop() {
+        update(schema);
+        stack.extend(children(schema));
     }
-    below(schema).for_each(tidy);
+    crd
 }
 
-/// What nobody wrote is not stored: a profile reads as it was written, and what lacks is told by admission.
-fn without_defaults(schema: &mut JSONSchemaProps) {
-    schema.default = None;
-    below(schema).for_each(without_defaults);
-}
-
-fn below(schema: &mut JSONSchemaProps) -> impl Iterator<Item = &mut JSONSchemaProps> {
+fn children(schema: &mut JSONSchemaProps) -> impl Iterator<Item = &mut JSONSchemaProps> {
     let items = match &mut schema.items {
         Some(JSONSchemaPropsOrArray::Schema(items)) => Some(&mut **items),
         Some(JSONSchemaPropsOrArray::Schemas(_)) | None => None,
@@ -88,14 +67,21 @@ fn below(schema: &mut JSONSchemaProps) -> impl Iterator<Item = &mut JSONSchemaPr
     schema.properties.iter_mut().flat_map(|properties| properties.values_mut()).chain(items).chain(values)
 }
 
-/// Each definition with the name of its file, as YAML.
-pub fn crds_yaml() -> Vec<(String, String)> {
-    crds()
-        .iter()
-        .map(|crd| {
-            let name = crd.metadata.name.clone().unwrap_or_default();
-            let value = serde_json::to_value(crd).unwrap_or_default();
-            (format!("{name}.yaml"), crate::yaml::to_yaml(&value))
-        })
-        .collect()
+fn to_yaml(value: &impl Serialize) -> String {
+    let encoded = serde_json::to_vec(value).expect("API types serialize to JSON");
+    yaml::to_string(&json::parse(&encoded).expect("serde_json produces valid JSON"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::to_yaml;
+
+    #[test]
+    fn formats_yaml_like_kubectl() {
+        let value = json!({"a": {"b": [{"c": 1, "d": []}, "x"], "e": "true"}, "f": {}, "g": "1.30", "h": null});
+        let expected = "a:\n  b:\n  - c: 1\n    d: []\n  - x\n  e: \"true\"\nf: {}\ng: \"1.30\"\nh: null\n";
+        assert_eq!(to_yaml(&value), expected);
+    }
 }

@@ -14,6 +14,7 @@ pub mod names;
 pub mod reasons;
 pub mod requests;
 pub mod traits;
-mod yaml;
 
-pub use crds::{catalog_crds, crds, crds_yaml, request_crds};
+pub use crds::{crds, crds_yaml};
+#[doc(hidden)]
+pub use {catalog::crds as catalog_crds, requests::crds as request_crds};

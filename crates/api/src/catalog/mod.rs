@@ -19,6 +19,10 @@ mod stored;
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+
+use crate::crds::{crd, without_defaults};
+
 pub use amount::Amount;
 pub use cached::{CachedProfile, CachedStatus};
 pub use cloud_profile::{
@@ -60,6 +64,11 @@ pub const SPECIAL_FIELDS_ROLE: &str = "privatecloudprofile-modify-special-fields
 
 /// Unknown fields, preserved unchanged.
 pub type Other = BTreeMap<String, serde_json::Value>;
+
+/// Returns the CRDs of this area, in installation order. An external API server may already serve these kinds.
+pub fn crds() -> Vec<CustomResourceDefinition> {
+    [crd::<CloudProfile>(), crd::<PrivateCloudProfile>(), crd::<Shoot>()].map(without_defaults).into()
+}
 
 /// Decodes a list, treating `null` as empty.
 fn list<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>

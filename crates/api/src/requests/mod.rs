@@ -14,9 +14,12 @@ mod kind_config;
 mod local_config;
 mod purpose;
 
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
+
+use crate::crds::{also_served_as_v1, crd};
 
 pub use access_policy::{AccessPolicy, AccessPolicySpec, PolicyPeer};
 pub use access_request::{
@@ -40,6 +43,23 @@ pub use grant::{
 pub use kind_config::{KindConfig, KindConfigSpec, KindVersion};
 pub use local_config::{ProviderConfig, ProviderConfigSpec};
 pub use purpose::{CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy};
+
+/// Returns the CRDs of this area, in installation order.
+pub fn crds() -> Vec<CustomResourceDefinition> {
+    vec![
+        crd::<ClusterProvider>(),
+        crd::<ProviderConfig>(),
+        crd::<ExistingConfig>(),
+        crd::<KindConfig>(),
+        crd::<Purpose>(),
+        crd::<TraitEquivalence>(),
+        crd::<Cluster>(),
+        crd::<ClusterRequest>(),
+        also_served_as_v1(crd::<ClusterRequestGrant>()),
+        also_served_as_v1(crd::<AccessRequest>()),
+        crd::<AccessPolicy>(),
+    ]
+}
 
 /// A reference to an object that is cluster-scoped or whose namespace is implied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
