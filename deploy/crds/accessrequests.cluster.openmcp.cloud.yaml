@@ -15,47 +15,47 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.requestRef.name"
+    - jsonPath: .spec.requestRef.name
       name: Request
       type: string
-    - jsonPath: ".spec.clusterRef.name"
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: ".status.status"
+    - jsonPath: .status.status
       name: Status
       type: string
-    - jsonPath: ".status.reason"
+    - jsonPath: .status.reason
       name: Reason
       type: string
-    - jsonPath: ".status.access.secretRef.name"
+    - jsonPath: .status.access.secretRef.name
       name: Secret
       type: string
-    - jsonPath: ".status.access.notAfter"
+    - jsonPath: .status.access.notAfter
       name: Not-After
       priority: 1
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "An AccessRequest asks for access to a Cluster with exactly the permissions it lists. It is answered by a Secret with a kubeconfig in its namespace."
+        description: An AccessRequest requests specific permissions on a Cluster. When it is granted, a Secret in its namespace contains a kubeconfig.
         properties:
           spec:
-            description: "Which cluster, and which permissions on it."
+            description: The target cluster and the requested permissions.
             properties:
               clusterRef:
-                description: "The Cluster; either this or requestRef."
+                description: The Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
                 nullable: true
                 properties:
                   name:
-                    description: "Name of the object."
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the object; the one of the referring object where unset."
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
                     maxLength: 63
                     nullable: true
                     type: string
@@ -64,44 +64,44 @@ spec:
                 type: object
               permissions:
                 default: []
-                description: "The permissions; the access has these and no others."
+                description: Requested permissions. The identity receives exactly these.
                 items:
-                  description: "Rules in one namespace, or in the whole cluster."
+                  description: RBAC rules for one namespace or for the entire cluster.
                   properties:
                     namespace:
-                      description: "The namespace: rules become a Role there. Where unset they become a ClusterRole."
+                      description: Namespace in which the rules apply, as a Role. If unset, they apply cluster-wide, as a ClusterRole.
                       maxLength: 63
                       minLength: 1
                       nullable: true
                       type: string
                     rules:
                       default: []
-                      description: "RBAC rules, as in Roles and ClusterRoles; passed through."
+                      description: RBAC rules, in the format of a Role or ClusterRole.
                       items:
-                        description: "PolicyRule holds information that describes a policy rule, but does not contain information about who the rule applies to or which namespace the rule applies to."
+                        description: PolicyRule holds information that describes a policy rule, but does not contain information about who the rule applies to or which namespace the rule applies to.
                         properties:
                           apiGroups:
-                            description: "APIGroups is the name of the APIGroup that contains the resources.  If multiple API groups are specified, any action requested against one of the enumerated resources in any API group will be allowed. \"\" represents the core API group and \"*\" represents all API groups."
+                            description: APIGroups is the name of the APIGroup that contains the resources.  If multiple API groups are specified, any action requested against one of the enumerated resources in any API group will be allowed. "" represents the core API group and "*" represents all API groups.
                             items:
                               type: string
                             type: array
                           nonResourceURLs:
-                            description: "NonResourceURLs is a set of partial urls that a user should have access to.  *s are allowed, but only as the full, final step in the path Since non-resource URLs are not namespaced, this field is only applicable for ClusterRoles referenced from a ClusterRoleBinding. Rules can either apply to API resources (such as \"pods\" or \"secrets\") or non-resource URL paths (such as \"/api\"),  but not both."
+                            description: NonResourceURLs is a set of partial urls that a user should have access to.  *s are allowed, but only as the full, final step in the path Since non-resource URLs are not namespaced, this field is only applicable for ClusterRoles referenced from a ClusterRoleBinding. Rules can either apply to API resources (such as "pods" or "secrets") or non-resource URL paths (such as "/api"),  but not both.
                             items:
                               type: string
                             type: array
                           resourceNames:
-                            description: "ResourceNames is an optional white list of names that the rule applies to.  An empty set means that everything is allowed."
+                            description: ResourceNames is an optional white list of names that the rule applies to.  An empty set means that everything is allowed.
                             items:
                               type: string
                             type: array
                           resources:
-                            description: "Resources is a list of resources this rule applies to. '*' represents all resources."
+                            description: Resources is a list of resources this rule applies to. '*' represents all resources.
                             items:
                               type: string
                             type: array
                           verbs:
-                            description: "Verbs is a list of Verbs that apply to ALL the ResourceKinds contained in this rule. '*' represents all verbs."
+                            description: Verbs is a list of Verbs that apply to ALL the ResourceKinds contained in this rule. '*' represents all verbs.
                             items:
                               type: string
                             type: array
@@ -114,16 +114,16 @@ spec:
                 maxItems: 64
                 type: array
               requestRef:
-                description: "The ClusterRequest whose Cluster is meant; either this or clusterRef."
+                description: The ClusterRequest whose Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
                 nullable: true
                 properties:
                   name:
-                    description: "Name of the object."
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the object; the one of the referring object where unset."
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
                     maxLength: 63
                     nullable: true
                     type: string
@@ -131,32 +131,32 @@ spec:
                 - name
                 type: object
               requestedBy:
-                description: "Who created this. Stamped by the platform, whatever was sent."
+                description: The user who created the request. Admission sets this field and overwrites any submitted value.
                 nullable: true
                 properties:
                   groups:
-                    description: Groups.
+                    description: Groups that the user belongs to.
                     items:
                       type: string
                     maxItems: 1024
                     type: array
                   uid:
-                    description: "UID of the user, where authentication gives one."
+                    description: UID of the user, if the authenticator provides one.
                     maxLength: 1024
                     type: string
                   username:
                     default: ""
-                    description: "User name."
+                    description: Name of the user.
                     maxLength: 1024
                     type: string
                 type: object
               ttl:
-                description: "How long the access lasts from when it is granted, a Go duration; without end where unset."
+                description: Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not expire.
                 maxLength: 64
                 nullable: true
                 type: string
               type:
-                description: "Types of credentials."
+                description: 'Type of credential: a ServiceAccount token (`Token`, the default) or an OpenID Connect login (`OIDC`).'
                 enum:
                 - Token
                 - OIDC
@@ -164,37 +164,37 @@ spec:
                 type: string
             type: object
           status:
-            description: "The answer."
+            description: Observed state of the AccessRequest.
             nullable: true
             properties:
               access:
-                description: "Where the credentials are, and how long they last."
+                description: Location and lifetime of the credentials.
                 nullable: true
                 properties:
                   clusterUID:
-                    description: "UID of the Cluster."
+                    description: UID of the Cluster.
                     type: string
                   notAfter:
-                    description: "When the access ends as it stands: with the token, or with the ttl if that is earlier."
+                    description: Time at which the current token or `spec.ttl` expires, whichever is earlier.
                     format: date-time
                     nullable: true
                     type: string
                   renewAfter:
-                    description: "When the token is renewed."
+                    description: Time after which the token is renewed.
                     format: date-time
                     nullable: true
                     type: string
                   secretRef:
-                    description: "The Secret, in the AccessRequest's namespace."
+                    description: The Secret in this namespace that contains the credentials.
                     properties:
                       name:
-                        description: "Name of the Secret."
+                        description: Name of the Secret.
                         type: string
                     required:
                     - name
                     type: object
                   type:
-                    description: "The type of credential."
+                    description: The type of credential.
                     enum:
                     - Token
                     - OIDC
@@ -205,29 +205,29 @@ spec:
                 - type
                 type: object
               conditions:
-                description: "Conditions; `Ready` says whether the access works now."
+                description: Conditions. `Ready` reports whether the access currently works.
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -241,23 +241,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastReconcileTime:
-                description: "When this status was last written."
+                description: Time of the last status update.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: "Why, for people."
+                description: Human-readable explanation of the decision.
                 type: string
               observedGeneration:
-                description: "The generation that this status is about; written once the Cluster acknowledged every change."
+                description: The `metadata.generation` that this status is based on. Updated after the target cluster has accepted all changes.
                 format: int64
                 nullable: true
                 type: integer
               reason:
-                description: "Why, for machines."
+                description: Machine-readable reason for the decision.
                 type: string
               status:
-                description: "The answer to a ClusterRequest or AccessRequest."
+                description: The decision on a ClusterRequest or AccessRequest.
                 enum:
                 - Granted
                 - Denied
@@ -273,47 +273,47 @@ spec:
     subresources:
       status: {}
   - additionalPrinterColumns:
-    - jsonPath: ".spec.requestRef.name"
+    - jsonPath: .spec.requestRef.name
       name: Request
       type: string
-    - jsonPath: ".spec.clusterRef.name"
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: ".status.status"
+    - jsonPath: .status.status
       name: Status
       type: string
-    - jsonPath: ".status.reason"
+    - jsonPath: .status.reason
       name: Reason
       type: string
-    - jsonPath: ".status.access.secretRef.name"
+    - jsonPath: .status.access.secretRef.name
       name: Secret
       type: string
-    - jsonPath: ".status.access.notAfter"
+    - jsonPath: .status.access.notAfter
       name: Not-After
       priority: 1
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1
     schema:
       openAPIV3Schema:
-        description: "An AccessRequest asks for access to a Cluster with exactly the permissions it lists. It is answered by a Secret with a kubeconfig in its namespace."
+        description: An AccessRequest requests specific permissions on a Cluster. When it is granted, a Secret in its namespace contains a kubeconfig.
         properties:
           spec:
-            description: "Which cluster, and which permissions on it."
+            description: The target cluster and the requested permissions.
             properties:
               clusterRef:
-                description: "The Cluster; either this or requestRef."
+                description: The Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
                 nullable: true
                 properties:
                   name:
-                    description: "Name of the object."
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the object; the one of the referring object where unset."
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
                     maxLength: 63
                     nullable: true
                     type: string
@@ -322,44 +322,44 @@ spec:
                 type: object
               permissions:
                 default: []
-                description: "The permissions; the access has these and no others."
+                description: Requested permissions. The identity receives exactly these.
                 items:
-                  description: "Rules in one namespace, or in the whole cluster."
+                  description: RBAC rules for one namespace or for the entire cluster.
                   properties:
                     namespace:
-                      description: "The namespace: rules become a Role there. Where unset they become a ClusterRole."
+                      description: Namespace in which the rules apply, as a Role. If unset, they apply cluster-wide, as a ClusterRole.
                       maxLength: 63
                       minLength: 1
                       nullable: true
                       type: string
                     rules:
                       default: []
-                      description: "RBAC rules, as in Roles and ClusterRoles; passed through."
+                      description: RBAC rules, in the format of a Role or ClusterRole.
                       items:
-                        description: "PolicyRule holds information that describes a policy rule, but does not contain information about who the rule applies to or which namespace the rule applies to."
+                        description: PolicyRule holds information that describes a policy rule, but does not contain information about who the rule applies to or which namespace the rule applies to.
                         properties:
                           apiGroups:
-                            description: "APIGroups is the name of the APIGroup that contains the resources.  If multiple API groups are specified, any action requested against one of the enumerated resources in any API group will be allowed. \"\" represents the core API group and \"*\" represents all API groups."
+                            description: APIGroups is the name of the APIGroup that contains the resources.  If multiple API groups are specified, any action requested against one of the enumerated resources in any API group will be allowed. "" represents the core API group and "*" represents all API groups.
                             items:
                               type: string
                             type: array
                           nonResourceURLs:
-                            description: "NonResourceURLs is a set of partial urls that a user should have access to.  *s are allowed, but only as the full, final step in the path Since non-resource URLs are not namespaced, this field is only applicable for ClusterRoles referenced from a ClusterRoleBinding. Rules can either apply to API resources (such as \"pods\" or \"secrets\") or non-resource URL paths (such as \"/api\"),  but not both."
+                            description: NonResourceURLs is a set of partial urls that a user should have access to.  *s are allowed, but only as the full, final step in the path Since non-resource URLs are not namespaced, this field is only applicable for ClusterRoles referenced from a ClusterRoleBinding. Rules can either apply to API resources (such as "pods" or "secrets") or non-resource URL paths (such as "/api"),  but not both.
                             items:
                               type: string
                             type: array
                           resourceNames:
-                            description: "ResourceNames is an optional white list of names that the rule applies to.  An empty set means that everything is allowed."
+                            description: ResourceNames is an optional white list of names that the rule applies to.  An empty set means that everything is allowed.
                             items:
                               type: string
                             type: array
                           resources:
-                            description: "Resources is a list of resources this rule applies to. '*' represents all resources."
+                            description: Resources is a list of resources this rule applies to. '*' represents all resources.
                             items:
                               type: string
                             type: array
                           verbs:
-                            description: "Verbs is a list of Verbs that apply to ALL the ResourceKinds contained in this rule. '*' represents all verbs."
+                            description: Verbs is a list of Verbs that apply to ALL the ResourceKinds contained in this rule. '*' represents all verbs.
                             items:
                               type: string
                             type: array
@@ -372,16 +372,16 @@ spec:
                 maxItems: 64
                 type: array
               requestRef:
-                description: "The ClusterRequest whose Cluster is meant; either this or clusterRef."
+                description: The ClusterRequest whose Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
                 nullable: true
                 properties:
                   name:
-                    description: "Name of the object."
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the object; the one of the referring object where unset."
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
                     maxLength: 63
                     nullable: true
                     type: string
@@ -389,32 +389,32 @@ spec:
                 - name
                 type: object
               requestedBy:
-                description: "Who created this. Stamped by the platform, whatever was sent."
+                description: The user who created the request. Admission sets this field and overwrites any submitted value.
                 nullable: true
                 properties:
                   groups:
-                    description: Groups.
+                    description: Groups that the user belongs to.
                     items:
                       type: string
                     maxItems: 1024
                     type: array
                   uid:
-                    description: "UID of the user, where authentication gives one."
+                    description: UID of the user, if the authenticator provides one.
                     maxLength: 1024
                     type: string
                   username:
                     default: ""
-                    description: "User name."
+                    description: Name of the user.
                     maxLength: 1024
                     type: string
                 type: object
               ttl:
-                description: "How long the access lasts from when it is granted, a Go duration; without end where unset."
+                description: Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not expire.
                 maxLength: 64
                 nullable: true
                 type: string
               type:
-                description: "Types of credentials."
+                description: 'Type of credential: a ServiceAccount token (`Token`, the default) or an OpenID Connect login (`OIDC`).'
                 enum:
                 - Token
                 - OIDC
@@ -422,37 +422,37 @@ spec:
                 type: string
             type: object
           status:
-            description: "The answer."
+            description: Observed state of the AccessRequest.
             nullable: true
             properties:
               access:
-                description: "Where the credentials are, and how long they last."
+                description: Location and lifetime of the credentials.
                 nullable: true
                 properties:
                   clusterUID:
-                    description: "UID of the Cluster."
+                    description: UID of the Cluster.
                     type: string
                   notAfter:
-                    description: "When the access ends as it stands: with the token, or with the ttl if that is earlier."
+                    description: Time at which the current token or `spec.ttl` expires, whichever is earlier.
                     format: date-time
                     nullable: true
                     type: string
                   renewAfter:
-                    description: "When the token is renewed."
+                    description: Time after which the token is renewed.
                     format: date-time
                     nullable: true
                     type: string
                   secretRef:
-                    description: "The Secret, in the AccessRequest's namespace."
+                    description: The Secret in this namespace that contains the credentials.
                     properties:
                       name:
-                        description: "Name of the Secret."
+                        description: Name of the Secret.
                         type: string
                     required:
                     - name
                     type: object
                   type:
-                    description: "The type of credential."
+                    description: The type of credential.
                     enum:
                     - Token
                     - OIDC
@@ -463,29 +463,29 @@ spec:
                 - type
                 type: object
               conditions:
-                description: "Conditions; `Ready` says whether the access works now."
+                description: Conditions. `Ready` reports whether the access currently works.
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -499,23 +499,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastReconcileTime:
-                description: "When this status was last written."
+                description: Time of the last status update.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: "Why, for people."
+                description: Human-readable explanation of the decision.
                 type: string
               observedGeneration:
-                description: "The generation that this status is about; written once the Cluster acknowledged every change."
+                description: The `metadata.generation` that this status is based on. Updated after the target cluster has accepted all changes.
                 format: int64
                 nullable: true
                 type: integer
               reason:
-                description: "Why, for machines."
+                description: Machine-readable reason for the decision.
                 type: string
               status:
-                description: "The answer to a ClusterRequest or AccessRequest."
+                description: The decision on a ClusterRequest or AccessRequest.
                 enum:
                 - Granted
                 - Denied

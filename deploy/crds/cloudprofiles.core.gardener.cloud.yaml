@@ -14,75 +14,75 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.type"
+    - jsonPath: .spec.type
       name: Type
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: "A CloudProfile says what a provider offers to Shoots: Kubernetes versions, machine images and types, volume types, regions."
+        description: A CloudProfile lists the Kubernetes versions, machine images, machine types, volume types and regions that Shoots can use.
         properties:
           spec:
-            description: "What a provider offers."
+            description: The versions and infrastructure that Shoots can use.
             properties:
               bastion:
-                description: "The machine that bastions run on."
+                description: Machine settings for bastion hosts.
                 nullable: true
                 properties:
                   machineImage:
-                    description: "Its image."
+                    description: Machine image of bastion hosts.
                     nullable: true
                     properties:
                       name:
-                        description: "Name of the image."
+                        description: Name of the image.
                         maxLength: 253
                         type: string
                       version:
-                        description: "Version of the image."
+                        description: Version of the image.
                         maxLength: 253
                         nullable: true
                         type: string
                     type: object
                   machineType:
-                    description: "Its machine type."
+                    description: Machine type of bastion hosts.
                     nullable: true
                     properties:
                       name:
-                        description: "The name."
+                        description: Name of the referenced entry.
                         maxLength: 253
                         type: string
                     type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               caBundle:
-                description: "Certificates, PEM, that are put on every machine."
+                description: PEM-encoded CA certificates to install on every machine.
                 maxLength: 524288
                 nullable: true
                 type: string
               kubernetes:
-                description: "The Kubernetes versions on offer."
+                description: Available Kubernetes versions.
                 nullable: true
                 properties:
                   versions:
-                    description: "The versions, each once."
+                    description: List of versions. Each version must be unique.
                     items:
-                      description: "A Kubernetes version."
+                      description: A Kubernetes version.
                       properties:
                         classification:
-                          description: "`preview`, `supported` or `deprecated`."
+                          description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
                           maxLength: 253
                           nullable: true
                           type: string
                         expirationDate:
-                          description: "From when on it is not given any more, RFC 3339; never where unset."
+                          description: Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
                           maxLength: 64
                           nullable: true
                           type: string
                         version:
-                          description: "A full version, \"1.30.2\"."
+                          description: Full version, such as `1.30.2`.
                           maxLength: 253
                           type: string
                       required:
@@ -98,54 +98,54 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               limits:
-                description: "Limits of what a Shoot may have."
+                description: Limits that apply to each Shoot.
                 nullable: true
                 properties:
                   maxNodesTotal:
-                    description: "Most nodes of all its worker pools together."
+                    description: Maximum number of nodes across all worker pools of a Shoot.
                     format: int32
                     nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               machineImages:
-                description: "The machine images on offer, by name."
+                description: Available machine images. Names must be unique.
                 items:
-                  description: "A machine image."
+                  description: A machine image.
                   properties:
                     name:
-                      description: "Name of the image."
+                      description: Name of the image.
                       maxLength: 253
                       type: string
                     updateStrategy:
-                      description: "Which newer version machines are moved to: `patch`, `minor` or `major`."
+                      description: 'Largest version change allowed when machines are updated: `patch`, `minor` or `major`.'
                       maxLength: 253
                       nullable: true
                       type: string
                     versions:
-                      description: "The versions, each once."
+                      description: Versions of the image. Each version must be unique.
                       items:
-                        description: "A version of a machine image."
+                        description: A version of a machine image.
                         properties:
                           architectures:
-                            description: "The CPU architectures that there is an image for; `amd64` where unset."
+                            description: Supported CPU architectures. Defaults to `amd64`.
                             items:
                               maxLength: 253
                               type: string
                             maxItems: 100
                             type: array
                           classification:
-                            description: "`preview`, `supported` or `deprecated`."
+                            description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
                             maxLength: 253
                             nullable: true
                             type: string
                           cri:
-                            description: "The container runtimes in it; `containerd` where unset."
+                            description: Supported container runtimes. Defaults to `containerd`.
                             items:
-                              description: "A container runtime interface of an image."
+                              description: A container runtime that an image supports.
                               properties:
                                 name:
-                                  description: "`containerd` or another one."
+                                  description: Name of the runtime, such as `containerd`.
                                   maxLength: 253
                                   type: string
                               type: object
@@ -153,17 +153,17 @@ spec:
                             maxItems: 100
                             type: array
                           expirationDate:
-                            description: "From when on it is not given any more, RFC 3339; never where unset."
+                            description: Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
                             maxLength: 64
                             nullable: true
                             type: string
                           kubeletVersionConstraint:
-                            description: "The kubelets that it works with, as \"< 1.26\"."
+                            description: Constraint on compatible kubelet versions, such as `< 1.26`.
                             maxLength: 253
                             nullable: true
                             type: string
                           version:
-                            description: "The version, \"15.4\"."
+                            description: Image version, such as `15.4`.
                             maxLength: 253
                             type: string
                         required:
@@ -186,60 +186,60 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               machineTypes:
-                description: "The machine types on offer, by name."
+                description: Available machine types. Names must be unique.
                 items:
-                  description: "A machine type."
+                  description: A machine type.
                   properties:
                     architecture:
-                      description: "CPU architecture; `amd64` where unset."
+                      description: CPU architecture. Defaults to `amd64`.
                       maxLength: 253
                       nullable: true
                       type: string
                     cpu:
-                      description: CPUs.
+                      description: Number of CPUs.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     gpu:
-                      description: "GPUs; none where unset."
+                      description: Number of GPUs. Defaults to 0.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     memory:
-                      description: "Memory in bytes."
+                      description: Amount of memory, such as `8Gi`.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     name:
-                      description: "Name of the type."
+                      description: Name of the machine type.
                       maxLength: 253
                       type: string
                     storage:
-                      description: "The volume that comes with it."
+                      description: Root volume included with the machine type.
                       nullable: true
                       properties:
                         class:
-                          description: "Class of the volume."
+                          description: Class of the volume.
                           maxLength: 253
                           type: string
                         minSize:
-                          description: "Size that it has at least."
+                          description: Minimum size of the volume.
                           maxLength: 64
                           nullable: true
                           x-kubernetes-int-or-string: true
                         size:
-                          description: "Size that it has."
+                          description: Fixed size of the volume.
                           maxLength: 64
                           nullable: true
                           x-kubernetes-int-or-string: true
                         type:
-                          description: "Type of the volume."
+                          description: Type of the volume.
                           maxLength: 253
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     usable:
-                      description: "Whether new machines may be of it; true where unset."
+                      description: Whether new machines can use this type. Defaults to true.
                       nullable: true
                       type: boolean
                   type: object
@@ -247,20 +247,20 @@ spec:
                 maxItems: 5000
                 type: array
               providerConfig:
-                description: "Settings of the provider's own, kept as they are."
+                description: Provider-specific configuration, preserved unchanged.
                 x-kubernetes-preserve-unknown-fields: true
               regions:
-                description: "The regions on offer, by name."
+                description: Available regions. Names must be unique.
                 items:
-                  description: "A region."
+                  description: A region.
                   properties:
                     accessRestrictions:
-                      description: "Restrictions of access that hold there."
+                      description: Access restrictions that apply in the region.
                       items:
-                        description: "A restriction of access."
+                        description: An access restriction of a region.
                         properties:
                           name:
-                            description: "Name of the restriction."
+                            description: Name of the restriction.
                             maxLength: 253
                             type: string
                         type: object
@@ -272,32 +272,32 @@ spec:
                       additionalProperties:
                         maxLength: 253
                         type: string
-                      description: "What else is to be known of it."
+                      description: Labels that describe the region.
                       maxProperties: 100
                       nullable: true
                       type: object
                     name:
-                      description: "Name of the region."
+                      description: Name of the region.
                       maxLength: 253
                       type: string
                     zones:
-                      description: "Its zones, by name."
+                      description: Availability zones in the region. Names must be unique.
                       items:
-                        description: "A zone of a region."
+                        description: An availability zone.
                         properties:
                           name:
-                            description: "Name of the zone."
+                            description: Name of the zone.
                             maxLength: 253
                             type: string
                           unavailableMachineTypes:
-                            description: "Machine types that it lacks."
+                            description: Machine types that are not available in this zone.
                             items:
                               maxLength: 253
                               type: string
                             maxItems: 5000
                             type: array
                           unavailableVolumeTypes:
-                            description: "Volume types that it lacks."
+                            description: Volume types that are not available in this zone.
                             items:
                               maxLength: 253
                               type: string
@@ -312,24 +312,24 @@ spec:
                 maxItems: 1000
                 type: array
               seedSelector:
-                description: "Which Seeds may run the control planes."
+                description: Selects the Seeds that can host control planes.
                 nullable: true
                 properties:
                   matchExpressions:
-                    description: "Rules that their labels keep."
+                    description: Label selector requirements that a Seed must meet.
                     items:
-                      description: "A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values."
+                      description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
                       properties:
                         key:
-                          description: "key is the label key that the selector applies to."
+                          description: key is the label key that the selector applies to.
                           maxLength: 506
                           type: string
                         operator:
-                          description: "operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist."
+                          description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
                           maxLength: 253
                           type: string
                         values:
-                          description: "values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch."
+                          description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                           items:
                             maxLength: 253
                             type: string
@@ -346,12 +346,12 @@ spec:
                     additionalProperties:
                       maxLength: 253
                       type: string
-                    description: "Labels that they have."
+                    description: Labels that a Seed must have.
                     maxProperties: 100
                     nullable: true
                     type: object
                   providerTypes:
-                    description: "Providers that they are of; that of the profile where unset."
+                    description: Allowed provider types of a Seed. Defaults to the type of this profile.
                     items:
                       maxLength: 253
                       type: string
@@ -361,29 +361,29 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               type:
-                description: "The kind of provider: `aws`, `azure`, `gcp`, …."
+                description: Type of the cloud provider, such as `aws`, `azure` or `gcp`.
                 maxLength: 253
                 type: string
               volumeTypes:
-                description: "The volume types on offer, by name."
+                description: Available volume types. Names must be unique.
                 items:
-                  description: "A volume type."
+                  description: A volume type.
                   properties:
                     class:
-                      description: "Class of the type."
+                      description: Class of the volume type.
                       maxLength: 253
                       type: string
                     minSize:
-                      description: "Size of a volume at least."
+                      description: Minimum size of a volume.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     name:
-                      description: "Name of the type."
+                      description: Name of the volume type.
                       maxLength: 253
                       type: string
                     usable:
-                      description: "Whether new volumes may be of it; true where unset."
+                      description: Whether new volumes can use this type. Defaults to true.
                       nullable: true
                       type: boolean
                   type: object
@@ -393,33 +393,33 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            description: "What became of a CloudProfile. It tells counts, never names: everybody may read it."
+            description: Observed state of the CloudProfile. All users can read it, so it counts dependents instead of naming them.
             nullable: true
             properties:
               conditions:
-                description: "Conditions: `InUse`, `ChildrenValid`."
+                description: 'Conditions: `InUse`, `ChildrenValid`.'
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -433,7 +433,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: "The generation that this status is about."
+                description: The `metadata.generation` that this status is based on.
                 format: int64
                 nullable: true
                 type: integer

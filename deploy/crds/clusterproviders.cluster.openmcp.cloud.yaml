@@ -15,38 +15,38 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.package"
+    - jsonPath: .spec.package
       name: Package
       type: string
-    - jsonPath: ".status.ready"
+    - jsonPath: .status.ready
       name: Ready
       type: boolean
-    - jsonPath: ".status.reason"
+    - jsonPath: .status.reason
       name: Reason
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A ClusterProvider makes and removes clusters. It publishes profiles: kinds of clusters it can make, with their versions and traits."
+        description: A ClusterProvider creates and deletes clusters. It publishes profiles that describe their versions and traits.
         properties:
           spec:
-            description: "What runs as the provider. Profiles and readiness are in the status."
+            description: The package that implements the provider.
             properties:
               package:
-                description: "What runs: `builtin:<name>` for one inside the platform, an OCI image, or the path of an executable below the provider directory."
+                description: 'The provider to run: `builtin:<name>`, an OCI image, or the path of an executable in the provider directory.'
                 maxLength: 1024
                 minLength: 1
                 type: string
               packagePullSecret:
-                description: "Secrets in the platform's system namespace with which the image is pulled."
+                description: Image pull Secrets in the `allot-system` namespace.
                 items:
-                  description: "The name of an object without a namespace, or of one in a namespace that is clear from the place."
+                  description: A reference to an object that is cluster-scoped or whose namespace is implied.
                   properties:
                     name:
-                      description: "Name of the object."
+                      description: Name of the object.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -59,33 +59,33 @@ spec:
             - package
             type: object
           status:
-            description: "What the provider can do, and whether it is there to do it."
+            description: Readiness and profiles of the provider.
             nullable: true
             properties:
               conditions:
-                description: "Conditions, among them `ProviderReady`."
+                description: Conditions, including `ProviderReady`.
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -99,76 +99,76 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastReconcileTime:
-                description: "When this status was last written."
+                description: Time of the last status update.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: "The same for people."
+                description: Human-readable explanation of `ready`.
                 type: string
               observedGeneration:
-                description: "The generation that this status is about."
+                description: The `metadata.generation` that this status is based on.
                 format: int64
                 nullable: true
                 type: integer
               profiles:
-                description: "The kinds of clusters that it makes."
+                description: Types of cluster that the provider can create.
                 items:
-                  description: "One kind of cluster that a provider makes; known by provider and name."
+                  description: A type of cluster that a provider can create, identified as `provider/profile`.
                   properties:
                     accessBy:
-                      description: "Who makes the identities of AccessRequests in a profile's clusters."
+                      description: The component that creates identities for AccessRequests. Defaults to `Platform`.
                       enum:
                       - Platform
                       - Provider
                       nullable: true
                       type: string
                     accessTypes:
-                      description: "Types of access that its clusters support; `Token` where unset."
+                      description: Supported credential types. Defaults to `Token`.
                       items:
-                        description: "Types of credentials."
+                        description: 'Type of credential: a ServiceAccount token (`Token`, the default) or an OpenID Connect login (`OIDC`).'
                         enum:
                         - Token
                         - OIDC
                         type: string
                       type: array
                     maxClusters:
-                      description: "Most Clusters at a time, those being deleted included; unlimited where unset. Beyond it requests wait."
+                      description: Maximum number of Clusters, including terminating ones. Requests that need another Cluster stay pending. If unset, there is no limit.
                       format: int32
                       minimum: 0.0
                       nullable: true
                       type: integer
                     name:
-                      description: "Name of the profile, unique within the provider."
+                      description: Name of the profile, unique within the provider.
                       maxLength: 253
                       minLength: 1
                       type: string
                     oidc:
-                      description: "The issuer that its clusters trust; needed for `OIDC` where the platform makes identities."
+                      description: The issuer that the profile's clusters trust. Required for `OIDC` access if the platform creates the identities.
                       nullable: true
                       properties:
                         clientID:
-                          description: "`--oidc-client-id` of the clusters' API servers."
+                          description: Client ID. Must match `--oidc-client-id` of the target API server.
                           maxLength: 253
                           minLength: 1
                           type: string
                         extraScopes:
-                          description: "Scopes that clients ask for beside `openid`."
+                          description: Scopes that clients request in addition to `openid`.
                           items:
                             type: string
                           maxItems: 16
                           type: array
                         issuer:
-                          description: "URL of the issuer: `--oidc-issuer-url` of the clusters' API servers."
+                          description: Issuer URL. Must match `--oidc-issuer-url` of the target API server.
                           maxLength: 1024
                           minLength: 1
                           type: string
                         requesterPrefix:
-                          description: "What the platform's own API server puts before them: only users with it are the issuer's, and have it cut off. Every user that is no `system:` one where unset."
+                          description: Username prefix of this issuer on the platform's API server. Only users with the prefix are eligible, and it is stripped from their names. If unset, all users except `system:` users are eligible.
                           maxLength: 253
                           type: string
                         usernamePrefix:
-                          description: "`--oidc-username-prefix` of the clusters' API servers: what they put before the names of the issuer's users."
+                          description: Username prefix in the target cluster. Must match `--oidc-username-prefix` of its API server.
                           maxLength: 253
                           type: string
                       required:
@@ -176,11 +176,11 @@ spec:
                       - issuer
                       type: object
                     providerConfigRef:
-                      description: "The ProviderConfig that it comes from."
+                      description: The ProviderConfig that defines the profile.
                       nullable: true
                       properties:
                         name:
-                          description: "Name of the object."
+                          description: Name of the object.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -188,17 +188,17 @@ spec:
                       - name
                       type: object
                     supportedTraits:
-                      description: "Traits that its clusters have."
+                      description: Traits of the profile's clusters.
                       items:
-                        description: "A trait of a profile."
+                        description: A trait of a profile.
                         properties:
                           name:
-                            description: "The trait, under the key that some write; read as `trait`."
+                            description: Alias for `trait`.
                             maxLength: 253
                             nullable: true
                             type: string
                           trait:
-                            description: "The trait. What is written."
+                            description: Name of the trait.
                             maxLength: 253
                             nullable: true
                             type: string
@@ -206,15 +206,15 @@ spec:
                       maxItems: 256
                       type: array
                     supportedVersions:
-                      description: "Kubernetes versions that it can make."
+                      description: Supported Kubernetes versions.
                       items:
-                        description: "A Kubernetes version of a profile."
+                        description: A Kubernetes version of a profile.
                         properties:
                           deprecated:
-                            description: "Given only to those who ask for exactly this version."
+                            description: If true, the version is selected only for requests that specify it exactly.
                             type: boolean
                           version:
-                            description: "A full version, \"1.30.2\"."
+                            description: Full version, such as `1.30.2`.
                             maxLength: 64
                             minLength: 1
                             type: string
@@ -230,10 +230,10 @@ spec:
                 type: array
               ready:
                 default: false
-                description: "Whether the provider takes new Clusters. Always written."
+                description: Whether the provider accepts new Clusters. Always present.
                 type: boolean
               reason:
-                description: "Why it is ready or not, for machines: `AllGood`, `HeartbeatMissed`, …."
+                description: Machine-readable reason for `ready`, such as `AllGood` or `HeartbeatMissed`.
                 type: string
             type: object
         required:

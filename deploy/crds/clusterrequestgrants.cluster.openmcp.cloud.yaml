@@ -15,44 +15,44 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.clusterRef.name"
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: ".spec.clusterRef.namespace"
+    - jsonPath: .spec.clusterRef.namespace
       name: Cluster-Namespace
       type: string
-    - jsonPath: ".spec.prefix"
+    - jsonPath: .spec.prefix
       name: Prefix
       type: string
-    - jsonPath: ".status.phase"
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A ClusterRequestGrant binds the ClusterRequest of the same name to a Cluster. The Cluster's spec.tenants is what it rests on."
+        description: A ClusterRequestGrant binds the ClusterRequest with the same name to a Cluster. It is valid only while the Cluster lists the request in spec.tenants.
         properties:
           spec:
-            description: "What was granted. Written once, whole; never changed."
+            description: The binding of the request to a Cluster. Immutable.
             properties:
               clusterRef:
-                description: "The Cluster."
+                description: The Cluster that the request is bound to.
                 properties:
                   name:
-                    description: "Name of the Cluster."
+                    description: Name of the Cluster.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the Cluster."
+                    description: Namespace of the Cluster.
                     maxLength: 63
                     minLength: 1
                     type: string
                   uid:
-                    description: "UID of the Cluster."
+                    description: UID of the Cluster.
                     maxLength: 64
                     minLength: 1
                     type: string
@@ -63,64 +63,64 @@ spec:
                 type: object
               prefix:
                 default: ""
-                description: "The prefix for one's cluster-scoped names, unique on the Cluster; empty on a dedicated one."
+                description: The tenant's prefix for the names of cluster-scoped objects. Unique within the Cluster, and empty on a dedicated Cluster.
                 maxLength: 20
                 type: string
               requestUID:
-                description: "UID of the ClusterRequest."
+                description: UID of the ClusterRequest.
                 maxLength: 64
                 minLength: 1
                 type: string
               resolved:
-                description: "The request with everything that its Purposes added, as it was when granted."
+                description: The request merged with its Purposes at the time it was granted.
                 properties:
                   dedicated:
-                    description: "Whether the Cluster is one's own."
+                    description: Whether the Cluster is dedicated to the request.
                     type: boolean
                   deletionPolicy:
                     default: WhenIdle
-                    description: "What happens to the Cluster when nobody uses it."
+                    description: Whether the Cluster is deleted when idle.
                     enum:
                     - WhenIdle
                     - Retain
                     type: string
                   idleGrace:
                     default: ""
-                    description: "How long it is kept unused, a Go duration."
+                    description: How long the Cluster is kept while idle, as a Go duration.
                     maxLength: 64
                     type: string
                   purposes:
-                    description: "The purposes, in the request's order."
+                    description: Names of the Purposes, in the request's order.
                     items:
                       type: string
                     maxItems: 16
                     type: array
                   traits:
                     default: []
-                    description: "Every trait once, and the expressions."
+                    description: Deduplicated traits and trait expressions.
                     items:
-                      description: "A trait or an expression after aggregation."
+                      description: A trait or an expression after aggregation.
                       properties:
                         expression:
-                          description: "The expression, where this is one."
+                          description: The trait expression, if the entry is not a single trait.
                           nullable: true
                           properties:
                             name:
-                              description: "The same as trait; read, never written by the platform."
+                              description: Alias for `trait`. The platform never writes it.
                               maxLength: 253
                               type: string
                             negated:
-                              description: "The absence of the trait is meant. False where unset."
+                              description: If true, the entry asks for the absence of the trait. Defaults to false.
                               type: boolean
                             optional:
-                              description: "A wish: it ranks candidates and never leads to a denial. False where unset."
+                              description: If true, the entry only ranks candidates and never causes a denial. Defaults to false.
                               type: boolean
                             trait:
-                              description: "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                              description: Name of the trait, such as `infrastructure/vendor/local`.
                               maxLength: 253
                               type: string
                             weight:
-                              description: "How much a wish counts when candidates are ranked. 1 where unset."
+                              description: Weight of an optional entry when candidates are ranked. Defaults to 1.
                               format: int32
                               maximum: 100.0
                               minimum: 1.0
@@ -128,18 +128,18 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         negated:
-                          description: "The absence of the trait is meant."
+                          description: Whether the entry asks for the absence of the trait.
                           type: boolean
                         optional:
-                          description: "A wish, not a demand."
+                          description: Whether the entry is preferred instead of required.
                           type: boolean
                         trait:
-                          description: "The trait, under its canonical name."
+                          description: Canonical name of the trait.
                           maxLength: 253
                           nullable: true
                           type: string
                         weight:
-                          description: "How much the wish counts."
+                          description: Weight of an optional entry when candidates are ranked.
                           format: int32
                           type: integer
                       required:
@@ -151,7 +151,7 @@ spec:
                     type: array
                   version:
                     default: ""
-                    description: "The version asked for; empty for none."
+                    description: The requested Kubernetes version. Empty if none was specified.
                     maxLength: 64
                     type: string
                 required:
@@ -164,88 +164,88 @@ spec:
             - resolved
             type: object
           status:
-            description: "A view of the request; may be lost."
+            description: Observed state of the Grant. It is informational and can be rebuilt.
             nullable: true
             properties:
               phase:
-                description: "Whether the Cluster of a Grant is there."
+                description: '`Bound` while the Cluster exists, and `Lost` afterwards.'
                 enum:
                 - Bound
                 - Lost
                 nullable: true
                 type: string
               request:
-                description: "The request as it was granted."
+                description: Copy of the granted request.
                 nullable: true
                 properties:
                   metadata:
-                    description: "Name and namespace of the request."
+                    description: Name and namespace of the request.
                     properties:
                       name:
-                        description: "Name of the request."
+                        description: Name of the request.
                         type: string
                       namespace:
-                        description: "Namespace of the request."
+                        description: Namespace of the request.
                         type: string
                     required:
                     - name
                     - namespace
                     type: object
                   spec:
-                    description: "The request's spec."
+                    description: The request's spec.
                     properties:
                       dedicated:
-                        description: "A cluster of one's own. Where unset, true if a purpose says so."
+                        description: Whether the request needs its own Cluster. Defaults to true if any of its Purposes is dedicated.
                         nullable: true
                         type: boolean
                       kubernetes:
-                        description: "The Kubernetes version: none, partial or full."
+                        description: The requested Kubernetes version.
                         nullable: true
                         properties:
                           version:
-                            description: "A version: none, partial (\"1.30\") or full (\"1.30.2\"); compared by numeric components."
+                            description: Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
                             maxLength: 64
                             nullable: true
                             type: string
                         type: object
                       prefix:
-                        description: "The prefix that one would like for one's cluster-scoped names on a shared cluster: a letter, letters and digits, one hyphen at the end."
+                        description: Preferred prefix for the names of cluster-scoped objects on a shared Cluster. It consists of letters and digits, starts with a letter and ends with one hyphen.
                         maxLength: 20
                         nullable: true
                         type: string
                       priority:
-                        description: "Higher ones are decided first; a waiting request gains one per minute. 0 where unset."
+                        description: Requests with a higher priority are scheduled first. A waiting request gains one point per minute. Defaults to 0.
                         format: int32
                         nullable: true
                         type: integer
                       purposes:
-                        description: "What the cluster is for: names of Purposes, in order of precedence, each once."
+                        description: Names of Purposes, in order of precedence. Each name must be unique.
                         items:
                           type: string
                         maxItems: 16
                         minItems: 1
                         type: array
                       traits:
-                        description: "Traits that the cluster needs or should have, beside those of the purposes."
+                        description: 'Required or preferred traits, in addition to those of the Purposes. An entry can also be an expression: `or`, `and` or `xor` with a list of entries, or `not` with one entry.'
                         items:
-                          description: "A trait, or an expression over traits: exactly one of trait, or, and, xor, not. Expressions (or, and, xor: a list of entries; not: one entry) nest up to 6 deep with up to 32 leaves; they are allowed in ClusterRequests."
+                          description: A trait or a trait expression. Exactly one of `trait`, `or`, `and`, `xor` and `not` must be set. `not` takes one entry, and the other operators take a list. Expressions are allowed only in ClusterRequests, with at most 6 levels and 32 leaves.
                           properties:
                             name:
-                              description: "The same as trait; read, never written by the platform."
+                              description: Alias for `trait`. The platform never writes it.
                               maxLength: 253
                               type: string
                             negated:
-                              description: "The absence of the trait is meant. False where unset."
+                              description: If true, the entry asks for the absence of the trait. Defaults to false.
                               type: boolean
                             optional:
-                              description: "A wish: it ranks candidates and never leads to a denial. False where unset."
+                              description: If true, the entry only ranks candidates and never causes a denial. Defaults to false.
                               type: boolean
                             trait:
-                              description: "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                              description: Name of the trait, such as `infrastructure/vendor/local`.
                               maxLength: 253
                               type: string
                             weight:
-                              description: "How much a wish counts when candidates are ranked. 1 where unset."
+                              description: Weight of an optional entry when candidates are ranked. Defaults to 1.
                               format: int32
                               maximum: 100.0
                               minimum: 1.0
@@ -270,44 +270,44 @@ spec:
     subresources:
       status: {}
   - additionalPrinterColumns:
-    - jsonPath: ".spec.clusterRef.name"
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: ".spec.clusterRef.namespace"
+    - jsonPath: .spec.clusterRef.namespace
       name: Cluster-Namespace
       type: string
-    - jsonPath: ".spec.prefix"
+    - jsonPath: .spec.prefix
       name: Prefix
       type: string
-    - jsonPath: ".status.phase"
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1
     schema:
       openAPIV3Schema:
-        description: "A ClusterRequestGrant binds the ClusterRequest of the same name to a Cluster. The Cluster's spec.tenants is what it rests on."
+        description: A ClusterRequestGrant binds the ClusterRequest with the same name to a Cluster. It is valid only while the Cluster lists the request in spec.tenants.
         properties:
           spec:
-            description: "What was granted. Written once, whole; never changed."
+            description: The binding of the request to a Cluster. Immutable.
             properties:
               clusterRef:
-                description: "The Cluster."
+                description: The Cluster that the request is bound to.
                 properties:
                   name:
-                    description: "Name of the Cluster."
+                    description: Name of the Cluster.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the Cluster."
+                    description: Namespace of the Cluster.
                     maxLength: 63
                     minLength: 1
                     type: string
                   uid:
-                    description: "UID of the Cluster."
+                    description: UID of the Cluster.
                     maxLength: 64
                     minLength: 1
                     type: string
@@ -318,64 +318,64 @@ spec:
                 type: object
               prefix:
                 default: ""
-                description: "The prefix for one's cluster-scoped names, unique on the Cluster; empty on a dedicated one."
+                description: The tenant's prefix for the names of cluster-scoped objects. Unique within the Cluster, and empty on a dedicated Cluster.
                 maxLength: 20
                 type: string
               requestUID:
-                description: "UID of the ClusterRequest."
+                description: UID of the ClusterRequest.
                 maxLength: 64
                 minLength: 1
                 type: string
               resolved:
-                description: "The request with everything that its Purposes added, as it was when granted."
+                description: The request merged with its Purposes at the time it was granted.
                 properties:
                   dedicated:
-                    description: "Whether the Cluster is one's own."
+                    description: Whether the Cluster is dedicated to the request.
                     type: boolean
                   deletionPolicy:
                     default: WhenIdle
-                    description: "What happens to the Cluster when nobody uses it."
+                    description: Whether the Cluster is deleted when idle.
                     enum:
                     - WhenIdle
                     - Retain
                     type: string
                   idleGrace:
                     default: ""
-                    description: "How long it is kept unused, a Go duration."
+                    description: How long the Cluster is kept while idle, as a Go duration.
                     maxLength: 64
                     type: string
                   purposes:
-                    description: "The purposes, in the request's order."
+                    description: Names of the Purposes, in the request's order.
                     items:
                       type: string
                     maxItems: 16
                     type: array
                   traits:
                     default: []
-                    description: "Every trait once, and the expressions."
+                    description: Deduplicated traits and trait expressions.
                     items:
-                      description: "A trait or an expression after aggregation."
+                      description: A trait or an expression after aggregation.
                       properties:
                         expression:
-                          description: "The expression, where this is one."
+                          description: The trait expression, if the entry is not a single trait.
                           nullable: true
                           properties:
                             name:
-                              description: "The same as trait; read, never written by the platform."
+                              description: Alias for `trait`. The platform never writes it.
                               maxLength: 253
                               type: string
                             negated:
-                              description: "The absence of the trait is meant. False where unset."
+                              description: If true, the entry asks for the absence of the trait. Defaults to false.
                               type: boolean
                             optional:
-                              description: "A wish: it ranks candidates and never leads to a denial. False where unset."
+                              description: If true, the entry only ranks candidates and never causes a denial. Defaults to false.
                               type: boolean
                             trait:
-                              description: "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                              description: Name of the trait, such as `infrastructure/vendor/local`.
                               maxLength: 253
                               type: string
                             weight:
-                              description: "How much a wish counts when candidates are ranked. 1 where unset."
+                              description: Weight of an optional entry when candidates are ranked. Defaults to 1.
                               format: int32
                               maximum: 100.0
                               minimum: 1.0
@@ -383,18 +383,18 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         negated:
-                          description: "The absence of the trait is meant."
+                          description: Whether the entry asks for the absence of the trait.
                           type: boolean
                         optional:
-                          description: "A wish, not a demand."
+                          description: Whether the entry is preferred instead of required.
                           type: boolean
                         trait:
-                          description: "The trait, under its canonical name."
+                          description: Canonical name of the trait.
                           maxLength: 253
                           nullable: true
                           type: string
                         weight:
-                          description: "How much the wish counts."
+                          description: Weight of an optional entry when candidates are ranked.
                           format: int32
                           type: integer
                       required:
@@ -406,7 +406,7 @@ spec:
                     type: array
                   version:
                     default: ""
-                    description: "The version asked for; empty for none."
+                    description: The requested Kubernetes version. Empty if none was specified.
                     maxLength: 64
                     type: string
                 required:
@@ -419,88 +419,88 @@ spec:
             - resolved
             type: object
           status:
-            description: "A view of the request; may be lost."
+            description: Observed state of the Grant. It is informational and can be rebuilt.
             nullable: true
             properties:
               phase:
-                description: "Whether the Cluster of a Grant is there."
+                description: '`Bound` while the Cluster exists, and `Lost` afterwards.'
                 enum:
                 - Bound
                 - Lost
                 nullable: true
                 type: string
               request:
-                description: "The request as it was granted."
+                description: Copy of the granted request.
                 nullable: true
                 properties:
                   metadata:
-                    description: "Name and namespace of the request."
+                    description: Name and namespace of the request.
                     properties:
                       name:
-                        description: "Name of the request."
+                        description: Name of the request.
                         type: string
                       namespace:
-                        description: "Namespace of the request."
+                        description: Namespace of the request.
                         type: string
                     required:
                     - name
                     - namespace
                     type: object
                   spec:
-                    description: "The request's spec."
+                    description: The request's spec.
                     properties:
                       dedicated:
-                        description: "A cluster of one's own. Where unset, true if a purpose says so."
+                        description: Whether the request needs its own Cluster. Defaults to true if any of its Purposes is dedicated.
                         nullable: true
                         type: boolean
                       kubernetes:
-                        description: "The Kubernetes version: none, partial or full."
+                        description: The requested Kubernetes version.
                         nullable: true
                         properties:
                           version:
-                            description: "A version: none, partial (\"1.30\") or full (\"1.30.2\"); compared by numeric components."
+                            description: Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
                             maxLength: 64
                             nullable: true
                             type: string
                         type: object
                       prefix:
-                        description: "The prefix that one would like for one's cluster-scoped names on a shared cluster: a letter, letters and digits, one hyphen at the end."
+                        description: Preferred prefix for the names of cluster-scoped objects on a shared Cluster. It consists of letters and digits, starts with a letter and ends with one hyphen.
                         maxLength: 20
                         nullable: true
                         type: string
                       priority:
-                        description: "Higher ones are decided first; a waiting request gains one per minute. 0 where unset."
+                        description: Requests with a higher priority are scheduled first. A waiting request gains one point per minute. Defaults to 0.
                         format: int32
                         nullable: true
                         type: integer
                       purposes:
-                        description: "What the cluster is for: names of Purposes, in order of precedence, each once."
+                        description: Names of Purposes, in order of precedence. Each name must be unique.
                         items:
                           type: string
                         maxItems: 16
                         minItems: 1
                         type: array
                       traits:
-                        description: "Traits that the cluster needs or should have, beside those of the purposes."
+                        description: 'Required or preferred traits, in addition to those of the Purposes. An entry can also be an expression: `or`, `and` or `xor` with a list of entries, or `not` with one entry.'
                         items:
-                          description: "A trait, or an expression over traits: exactly one of trait, or, and, xor, not. Expressions (or, and, xor: a list of entries; not: one entry) nest up to 6 deep with up to 32 leaves; they are allowed in ClusterRequests."
+                          description: A trait or a trait expression. Exactly one of `trait`, `or`, `and`, `xor` and `not` must be set. `not` takes one entry, and the other operators take a list. Expressions are allowed only in ClusterRequests, with at most 6 levels and 32 leaves.
                           properties:
                             name:
-                              description: "The same as trait; read, never written by the platform."
+                              description: Alias for `trait`. The platform never writes it.
                               maxLength: 253
                               type: string
                             negated:
-                              description: "The absence of the trait is meant. False where unset."
+                              description: If true, the entry asks for the absence of the trait. Defaults to false.
                               type: boolean
                             optional:
-                              description: "A wish: it ranks candidates and never leads to a denial. False where unset."
+                              description: If true, the entry only ranks candidates and never causes a denial. Defaults to false.
                               type: boolean
                             trait:
-                              description: "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                              description: Name of the trait, such as `infrastructure/vendor/local`.
                               maxLength: 253
                               type: string
                             weight:
-                              description: "How much a wish counts when candidates are ranked. 1 where unset."
+                              description: Weight of an optional entry when candidates are ranked. Defaults to 1.
                               format: int32
                               maximum: 100.0
                               minimum: 1.0

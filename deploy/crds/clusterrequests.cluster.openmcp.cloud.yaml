@@ -15,88 +15,88 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.purposes"
+    - jsonPath: .spec.purposes
       name: Purposes
       type: string
-    - jsonPath: ".status.status"
+    - jsonPath: .status.status
       name: Status
       type: string
-    - jsonPath: ".status.reason"
+    - jsonPath: .status.reason
       name: Reason
       type: string
-    - jsonPath: ".status.conditions[?(@.type==\"Ready\")].status"
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - jsonPath: ".status.clusterRef.name"
+    - jsonPath: .status.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: ".status.message"
+    - jsonPath: .status.message
       name: Message
       priority: 1
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A ClusterRequest asks for a cluster, shared or dedicated. It is answered by a ClusterRequestGrant of the same name, or Denied with findings."
+        description: A ClusterRequest requests a shared or dedicated cluster. A granted request has a ClusterRequestGrant with the same name. A denied request lists the unmet requirements in its status.
         properties:
           spec:
-            description: "What is asked for."
+            description: Requirements for the cluster.
             properties:
               dedicated:
-                description: "A cluster of one's own. Where unset, true if a purpose says so."
+                description: Whether the request needs its own Cluster. Defaults to true if any of its Purposes is dedicated.
                 nullable: true
                 type: boolean
               kubernetes:
-                description: "The Kubernetes version: none, partial or full."
+                description: The requested Kubernetes version.
                 nullable: true
                 properties:
                   version:
-                    description: "A version: none, partial (\"1.30\") or full (\"1.30.2\"); compared by numeric components."
+                    description: Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
                     maxLength: 64
                     nullable: true
                     type: string
                 type: object
               prefix:
-                description: "The prefix that one would like for one's cluster-scoped names on a shared cluster: a letter, letters and digits, one hyphen at the end."
+                description: Preferred prefix for the names of cluster-scoped objects on a shared Cluster. It consists of letters and digits, starts with a letter and ends with one hyphen.
                 maxLength: 20
                 nullable: true
                 type: string
               priority:
-                description: "Higher ones are decided first; a waiting request gains one per minute. 0 where unset."
+                description: Requests with a higher priority are scheduled first. A waiting request gains one point per minute. Defaults to 0.
                 format: int32
                 nullable: true
                 type: integer
               purposes:
-                description: "What the cluster is for: names of Purposes, in order of precedence, each once."
+                description: Names of Purposes, in order of precedence. Each name must be unique.
                 items:
                   type: string
                 maxItems: 16
                 minItems: 1
                 type: array
               traits:
-                description: "Traits that the cluster needs or should have, beside those of the purposes."
+                description: 'Required or preferred traits, in addition to those of the Purposes. An entry can also be an expression: `or`, `and` or `xor` with a list of entries, or `not` with one entry.'
                 items:
-                  description: "A trait, or an expression over traits: exactly one of trait, or, and, xor, not. Expressions (or, and, xor: a list of entries; not: one entry) nest up to 6 deep with up to 32 leaves; they are allowed in ClusterRequests."
+                  description: A trait or a trait expression. Exactly one of `trait`, `or`, `and`, `xor` and `not` must be set. `not` takes one entry, and the other operators take a list. Expressions are allowed only in ClusterRequests, with at most 6 levels and 32 leaves.
                   properties:
                     name:
-                      description: "The same as trait; read, never written by the platform."
+                      description: Alias for `trait`. The platform never writes it.
                       maxLength: 253
                       type: string
                     negated:
-                      description: "The absence of the trait is meant. False where unset."
+                      description: If true, the entry asks for the absence of the trait. Defaults to false.
                       type: boolean
                     optional:
-                      description: "A wish: it ranks candidates and never leads to a denial. False where unset."
+                      description: If true, the entry only ranks candidates and never causes a denial. Defaults to false.
                       type: boolean
                     trait:
-                      description: "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                      description: Name of the trait, such as `infrastructure/vendor/local`.
                       maxLength: 253
                       type: string
                     weight:
-                      description: "How much a wish counts when candidates are ranked. 1 where unset."
+                      description: Weight of an optional entry when candidates are ranked. Defaults to 1.
                       format: int32
                       maximum: 100.0
                       minimum: 1.0
@@ -109,20 +109,20 @@ spec:
             - purposes
             type: object
           status:
-            description: "The answer."
+            description: Observed state of the ClusterRequest.
             nullable: true
             properties:
               clusterRef:
-                description: "The Cluster it is bound to; the Grant is what counts."
+                description: The Cluster that the request is bound to. The ClusterRequestGrant is authoritative.
                 nullable: true
                 properties:
                   name:
-                    description: "Name of the object."
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "Namespace of the object; the one of the referring object where unset."
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
                     maxLength: 63
                     nullable: true
                     type: string
@@ -130,29 +130,29 @@ spec:
                 - name
                 type: object
               conditions:
-                description: "Conditions: `Ready` once granted; `PrefixHonored`, `VersionDeprecated`, `TraitsOverridden` where they apply."
+                description: 'Conditions: `Ready` once granted, and `PrefixHonored`, `VersionDeprecated` and `TraitsOverridden` if applicable.'
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -166,24 +166,24 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               findings:
-                description: "Per candidate, what it lacks; fewest unmet first."
+                description: Unmet requirements of each candidate profile or Cluster, closest match first.
                 items:
-                  description: "One requirement that one candidate does not meet."
+                  description: A requirement that a candidate does not meet.
                   properties:
                     cluster:
-                      description: "`namespace/name` of the candidate, where it is a Cluster."
+                      description: '`namespace/name` of the candidate, if it is a Cluster.'
                       type: string
                     detail:
-                      description: "The trait as the request wrote it, the version, or the purpose."
+                      description: The trait (as spelled in the request), version or Purpose that the reason refers to.
                       type: string
                     profile:
-                      description: "The profile of the candidate."
+                      description: The profile of the candidate.
                       type: string
                     provider:
-                      description: "The ClusterProvider of the candidate."
+                      description: The ClusterProvider of the candidate.
                       type: string
                     reason:
-                      description: "What is unmet, for machines."
+                      description: Machine-readable reason why the candidate was ruled out.
                       type: string
                   required:
                   - reason
@@ -191,28 +191,28 @@ spec:
                 maxItems: 32
                 type: array
               findingsOmitted:
-                description: "How many findings there are beyond those listed."
+                description: Number of findings omitted from `findings`.
                 format: int64
                 nullable: true
                 type: integer
               lastReconcileTime:
-                description: "When this status was last written."
+                description: Time of the last status update.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: "Why, for people."
+                description: Human-readable explanation of the decision.
                 type: string
               observedGeneration:
-                description: "The generation that this status is about."
+                description: The `metadata.generation` that this status is based on.
                 format: int64
                 nullable: true
                 type: integer
               reason:
-                description: "Why, for machines."
+                description: Machine-readable reason for the decision.
                 type: string
               status:
-                description: "The answer to a ClusterRequest or AccessRequest."
+                description: The decision on a ClusterRequest or AccessRequest.
                 enum:
                 - Granted
                 - Denied

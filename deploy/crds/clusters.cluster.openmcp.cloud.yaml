@@ -13,88 +13,88 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.purposes"
+    - jsonPath: .spec.purposes
       name: Purposes
       type: string
-    - jsonPath: ".spec.clusterProviderRef.name"
+    - jsonPath: .spec.clusterProviderRef.name
       name: Provider
       type: string
-    - jsonPath: ".spec.clusterProviderRef.profile"
+    - jsonPath: .spec.clusterProviderRef.profile
       name: Profile
       type: string
-    - jsonPath: ".status.kubernetes.version"
+    - jsonPath: .status.kubernetes.version
       name: Version
       type: string
-    - jsonPath: ".spec.dedicated"
+    - jsonPath: .spec.dedicated
       name: Dedicated
       priority: 1
       type: boolean
-    - jsonPath: ".status.phase"
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: ".status.conditions[?(@.type==\"Ready\")].status"
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A Cluster is a Kubernetes cluster that a ClusterProvider makes from one of its profiles."
+        description: A Cluster is a Kubernetes cluster that a ClusterProvider provisions from one of its profiles.
         properties:
           spec:
-            description: "What the cluster is, and who has room on it."
+            description: Desired state of the Cluster, including its tenants.
             properties:
               ceilings:
-                description: "The most that access to it may include, one entry per Purpose that sets one. Written by the platform only."
+                description: Permission ceilings, one for each Purpose that defines one. Only the platform can set them.
                 items:
-                  description: "The ceiling of one Purpose, as last seen."
+                  description: The last observed permission ceiling of a Purpose.
                   properties:
                     purpose:
-                      description: "Name of the Purpose."
+                      description: Name of the Purpose.
                       maxLength: 253
                       minLength: 1
                       type: string
                     rules:
                       default: []
-                      description: "The most that access may include."
+                      description: Maximum permissions that an AccessRequest can receive.
                       items:
-                        description: "An RBAC rule that bounds what may be granted."
+                        description: An RBAC rule that limits the permissions of AccessRequests.
                         properties:
                           apiGroups:
-                            description: "API groups; `*` for all."
+                            description: Allowed API groups. `*` matches all.
                             items:
                               type: string
                             maxItems: 256
                             type: array
                           nonResourceURLs:
-                            description: "Paths that are no resources; only for permissions without namespace."
+                            description: Allowed non-resource URLs. Applies only to permissions without a namespace.
                             items:
                               type: string
                             maxItems: 256
                             type: array
                           resourceNames:
-                            description: "Names of objects; all where empty."
+                            description: Allowed object names. An empty list matches all.
                             items:
                               type: string
                             maxItems: 256
                             type: array
                           resources:
-                            description: "Resources; `*` for all."
+                            description: Allowed resources. `*` matches all.
                             items:
                               type: string
                             maxItems: 256
                             type: array
                           scope:
-                            description: "Where a rule of a ceiling counts."
+                            description: Scope of the rule. `Any` (the default) applies everywhere. `PrefixedNamespaces` applies only in namespaces with the tenant's prefix, or everywhere on a dedicated Cluster.
                             enum:
                             - Any
                             - PrefixedNamespaces
                             nullable: true
                             type: string
                           verbs:
-                            description: "Verbs; `*` for all."
+                            description: Allowed verbs. `*` matches all.
                             items:
                               type: string
                             maxItems: 256
@@ -111,19 +111,19 @@ spec:
                 maxItems: 16
                 type: array
               clusterConfigRef:
-                description: "Provider-specific settings beyond the profile."
+                description: Reference to provider-specific settings for this Cluster.
                 nullable: true
                 properties:
                   apiGroup:
-                    description: "Its API group."
+                    description: API group of the object.
                     maxLength: 253
                     type: string
                   kind:
-                    description: "Its kind."
+                    description: Kind of the object.
                     maxLength: 63
                     type: string
                   name:
-                    description: "Its name."
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -133,15 +133,15 @@ spec:
                 - name
                 type: object
               clusterProviderRef:
-                description: "The provider that makes it, and from which of its profiles."
+                description: The provider and profile that provision the Cluster.
                 properties:
                   name:
-                    description: "Name of the ClusterProvider."
+                    description: Name of the ClusterProvider.
                     maxLength: 253
                     minLength: 1
                     type: string
                   profile:
-                    description: "Name of one of its profiles."
+                    description: Name of a profile that the provider publishes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -150,68 +150,68 @@ spec:
                 - profile
                 type: object
               dedicated:
-                description: "Whether it is for one tenant only. On a Cluster written by hand, unset keeps it closed to requests."
+                description: Whether the Cluster serves a single tenant. A manually created Cluster accepts no requests while this is unset.
                 nullable: true
                 type: boolean
               deletionPolicy:
-                description: "What happens to a Cluster that nobody uses."
+                description: Whether an idle Cluster is deleted after `idleGrace` (`WhenIdle`) or kept (`Retain`). A Purpose defaults to `WhenIdle`. Only the platform can set it on a Cluster, and a Cluster without it is kept.
                 enum:
                 - WhenIdle
                 - Retain
                 nullable: true
                 type: string
               idleGrace:
-                description: "How long it is kept unused, a Go duration. Written by the platform only."
+                description: How long the Cluster is kept while idle, as a Go duration. Only the platform can set it.
                 maxLength: 64
                 nullable: true
                 type: string
               kubernetes:
                 default: {}
-                description: "The Kubernetes version to run."
+                description: The Kubernetes version to run.
                 properties:
                   version:
-                    description: "A version: none, partial (\"1.30\") or full (\"1.30.2\"); compared by numeric components."
+                    description: Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
                     maxLength: 64
                     nullable: true
                     type: string
                 type: object
               purposes:
                 default: []
-                description: "What it is for: the purposes of the request that it was made for, in its order. Never grows."
+                description: Names of the Purposes that the Cluster serves, in the order of the request that created it. Purposes are never added later.
                 items:
                   type: string
                 maxItems: 16
                 type: array
               tenants:
-                description: "Who has room on it. Written by the platform only; this record decides, Grants follow."
+                description: ClusterRequests placed on the Cluster. Grants are derived from this list. Only the platform can set it.
                 items:
-                  description: "One ClusterRequest that has, or had, room on a Cluster."
+                  description: A ClusterRequest that is or was placed on a Cluster.
                   properties:
                     name:
-                      description: "Name of the ClusterRequest."
+                      description: Name of the ClusterRequest.
                       maxLength: 253
                       minLength: 1
                       type: string
                     namespace:
-                      description: "Namespace of the ClusterRequest."
+                      description: Namespace of the ClusterRequest.
                       maxLength: 63
                       minLength: 1
                       type: string
                     prefix:
                       default: ""
-                      description: "Its prefix for cluster-scoped names; empty on a dedicated Cluster."
+                      description: The tenant's prefix for the names of cluster-scoped objects. Empty on a dedicated Cluster.
                       maxLength: 20
                       type: string
                     released:
-                      description: "The room is free again; the entry stays while names with the prefix may be left."
+                      description: Whether the tenant has released its capacity. The entry remains while objects with its prefix may exist.
                       type: boolean
                     requestUID:
-                      description: "UID of the ClusterRequest."
+                      description: UID of the ClusterRequest.
                       maxLength: 64
                       minLength: 1
                       type: string
                     unseen:
-                      description: "Nobody looked yet whether names in the cluster begin with the prefix that are not the tenant's, or some do: no access is given to it until none does."
+                      description: True until the platform has verified that only the tenant's objects have the prefix. The tenant receives no access until then.
                       type: boolean
                   required:
                   - name
@@ -224,33 +224,33 @@ spec:
             - clusterProviderRef
             type: object
           status:
-            description: "What is known of the cluster."
+            description: Observed state of the Cluster.
             nullable: true
             properties:
               conditions:
-                description: "Conditions: `ClusterHealthy` (the provider's word), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`."
+                description: 'Conditions: `ClusterHealthy` (set by the provider), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`.'
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -264,36 +264,36 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               kubernetes:
-                description: "What runs, not what was asked for."
+                description: The Kubernetes version that the Cluster currently runs.
                 nullable: true
                 properties:
                   version:
-                    description: "A version: none, partial (\"1.30\") or full (\"1.30.2\"); compared by numeric components."
+                    description: Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
                     maxLength: 64
                     nullable: true
                     type: string
                 type: object
               lastReconcileTime:
-                description: "When this status was last written."
+                description: Time of the last status update.
                 format: date-time
                 nullable: true
                 type: string
               leftovers:
-                description: "Identities that could not be removed when their access ended, for want of a connection."
+                description: Revoked identities that could not be deleted because the cluster was unreachable.
                 items:
-                  description: "An identity that outlived its AccessRequest because its Cluster could not be reached."
+                  description: An identity that outlived its AccessRequest because its Cluster could not be reached.
                   properties:
                     accessRequest:
-                      description: "`namespace/name` of the AccessRequest."
+                      description: '`namespace/name` of the AccessRequest.'
                       maxLength: 320
                       type: string
                     notAfter:
-                      description: "When its last token ends."
+                      description: Expiration time of the identity's last token.
                       format: date-time
                       nullable: true
                       type: string
                     uid:
-                      description: "UID of the AccessRequest."
+                      description: UID of the AccessRequest.
                       maxLength: 64
                       type: string
                   required:
@@ -303,12 +303,12 @@ spec:
                 maxItems: 1000
                 type: array
               observedGeneration:
-                description: "The generation that this status is about."
+                description: The `metadata.generation` that this status is based on.
                 format: int64
                 nullable: true
                 type: integer
               phase:
-                description: "How far a Cluster is, for people."
+                description: Informational summary of the Cluster's state. Use the conditions for automation.
                 enum:
                 - Progressing
                 - Succeeded
@@ -317,7 +317,7 @@ spec:
                 nullable: true
                 type: string
               providerStatus:
-                description: "The provider's own notes; anything in here can be recovered if lost."
+                description: Provider-specific state. The provider must be able to rebuild it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object

@@ -13,49 +13,49 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.parent"
+    - jsonPath: .spec.parent
       name: Parent
       type: string
-    - jsonPath: ".status.conditions[?(@.type==\"Rendered\")].status"
+    - jsonPath: .status.conditions[?(@.type=="Rendered")].status
       name: Rendered
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: "A PrivateCloudProfile adds to a CloudProfile what the Shoots of its namespace alone may use."
+        description: A PrivateCloudProfile extends a CloudProfile for the Shoots in its namespace.
         properties:
           spec:
-            description: "A CloudProfile, and what is added to it."
+            description: The parent CloudProfile and the additions to it.
             properties:
               caBundle:
-                description: "Further certificates, PEM."
+                description: Additional PEM-encoded CA certificates.
                 maxLength: 524288
                 nullable: true
                 type: string
               kubernetes:
-                description: "Later dates for Kubernetes versions of the parent."
+                description: Extended expiration dates for the parent's Kubernetes versions.
                 nullable: true
                 properties:
                   versions:
-                    description: "The versions, each once."
+                    description: List of versions. Each version must be unique.
                     items:
-                      description: "A Kubernetes version."
+                      description: A Kubernetes version.
                       properties:
                         classification:
-                          description: "`preview`, `supported` or `deprecated`."
+                          description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
                           maxLength: 253
                           nullable: true
                           type: string
                         expirationDate:
-                          description: "From when on it is not given any more, RFC 3339; never where unset."
+                          description: Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
                           maxLength: 64
                           nullable: true
                           type: string
                         version:
-                          description: "A full version, \"1.30.2\"."
+                          description: Full version, such as `1.30.2`.
                           maxLength: 253
                           type: string
                       required:
@@ -70,54 +70,54 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               limits:
-                description: "Lower limits."
+                description: Limits that apply to each Shoot. They can only lower the parent's limits.
                 nullable: true
                 properties:
                   maxNodesTotal:
-                    description: "Most nodes of all its worker pools together."
+                    description: Maximum number of nodes across all worker pools of a Shoot.
                     format: int32
                     nullable: true
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               machineImages:
-                description: "Further machine images and versions, and later dates for those of the parent."
+                description: Additional machine images and versions, and extended expiration dates for the parent's image versions.
                 items:
-                  description: "A machine image."
+                  description: A machine image.
                   properties:
                     name:
-                      description: "Name of the image."
+                      description: Name of the image.
                       maxLength: 253
                       type: string
                     updateStrategy:
-                      description: "Which newer version machines are moved to: `patch`, `minor` or `major`."
+                      description: 'Largest version change allowed when machines are updated: `patch`, `minor` or `major`.'
                       maxLength: 253
                       nullable: true
                       type: string
                     versions:
-                      description: "The versions, each once."
+                      description: Versions of the image. Each version must be unique.
                       items:
-                        description: "A version of a machine image."
+                        description: A version of a machine image.
                         properties:
                           architectures:
-                            description: "The CPU architectures that there is an image for; `amd64` where unset."
+                            description: Supported CPU architectures. Defaults to `amd64`.
                             items:
                               maxLength: 253
                               type: string
                             maxItems: 100
                             type: array
                           classification:
-                            description: "`preview`, `supported` or `deprecated`."
+                            description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
                             maxLength: 253
                             nullable: true
                             type: string
                           cri:
-                            description: "The container runtimes in it; `containerd` where unset."
+                            description: Supported container runtimes. Defaults to `containerd`.
                             items:
-                              description: "A container runtime interface of an image."
+                              description: A container runtime that an image supports.
                               properties:
                                 name:
-                                  description: "`containerd` or another one."
+                                  description: Name of the runtime, such as `containerd`.
                                   maxLength: 253
                                   type: string
                               type: object
@@ -125,17 +125,17 @@ spec:
                             maxItems: 100
                             type: array
                           expirationDate:
-                            description: "From when on it is not given any more, RFC 3339; never where unset."
+                            description: Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
                             maxLength: 64
                             nullable: true
                             type: string
                           kubeletVersionConstraint:
-                            description: "The kubelets that it works with, as \"< 1.26\"."
+                            description: Constraint on compatible kubelet versions, such as `< 1.26`.
                             maxLength: 253
                             nullable: true
                             type: string
                           version:
-                            description: "The version, \"15.4\"."
+                            description: Image version, such as `15.4`.
                             maxLength: 253
                             type: string
                         required:
@@ -157,60 +157,60 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               machineTypes:
-                description: "Further machine types."
+                description: Additional machine types.
                 items:
-                  description: "A machine type."
+                  description: A machine type.
                   properties:
                     architecture:
-                      description: "CPU architecture; `amd64` where unset."
+                      description: CPU architecture. Defaults to `amd64`.
                       maxLength: 253
                       nullable: true
                       type: string
                     cpu:
-                      description: CPUs.
+                      description: Number of CPUs.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     gpu:
-                      description: "GPUs; none where unset."
+                      description: Number of GPUs. Defaults to 0.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     memory:
-                      description: "Memory in bytes."
+                      description: Amount of memory, such as `8Gi`.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     name:
-                      description: "Name of the type."
+                      description: Name of the machine type.
                       maxLength: 253
                       type: string
                     storage:
-                      description: "The volume that comes with it."
+                      description: Root volume included with the machine type.
                       nullable: true
                       properties:
                         class:
-                          description: "Class of the volume."
+                          description: Class of the volume.
                           maxLength: 253
                           type: string
                         minSize:
-                          description: "Size that it has at least."
+                          description: Minimum size of the volume.
                           maxLength: 64
                           nullable: true
                           x-kubernetes-int-or-string: true
                         size:
-                          description: "Size that it has."
+                          description: Fixed size of the volume.
                           maxLength: 64
                           nullable: true
                           x-kubernetes-int-or-string: true
                         type:
-                          description: "Type of the volume."
+                          description: Type of the volume.
                           maxLength: 253
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     usable:
-                      description: "Whether new machines may be of it; true where unset."
+                      description: Whether new machines can use this type. Defaults to true.
                       nullable: true
                       type: boolean
                   type: object
@@ -218,20 +218,20 @@ spec:
                 maxItems: 5000
                 type: array
               parent:
-                description: "Name of the CloudProfile that this adds to, or `{kind: CloudProfile, name: …}`. It cannot be changed."
+                description: 'The CloudProfile to extend, as a name or as `{kind: CloudProfile, name: <name>}`. Immutable.'
                 x-kubernetes-preserve-unknown-fields: true
               regions:
-                description: "Further regions, and further zones of those of the parent."
+                description: Additional regions, and additional zones for the parent's regions.
                 items:
-                  description: "A region."
+                  description: A region.
                   properties:
                     accessRestrictions:
-                      description: "Restrictions of access that hold there."
+                      description: Access restrictions that apply in the region.
                       items:
-                        description: "A restriction of access."
+                        description: An access restriction of a region.
                         properties:
                           name:
-                            description: "Name of the restriction."
+                            description: Name of the restriction.
                             maxLength: 253
                             type: string
                         type: object
@@ -243,32 +243,32 @@ spec:
                       additionalProperties:
                         maxLength: 253
                         type: string
-                      description: "What else is to be known of it."
+                      description: Labels that describe the region.
                       maxProperties: 100
                       nullable: true
                       type: object
                     name:
-                      description: "Name of the region."
+                      description: Name of the region.
                       maxLength: 253
                       type: string
                     zones:
-                      description: "Its zones, by name."
+                      description: Availability zones in the region. Names must be unique.
                       items:
-                        description: "A zone of a region."
+                        description: An availability zone.
                         properties:
                           name:
-                            description: "Name of the zone."
+                            description: Name of the zone.
                             maxLength: 253
                             type: string
                           unavailableMachineTypes:
-                            description: "Machine types that it lacks."
+                            description: Machine types that are not available in this zone.
                             items:
                               maxLength: 253
                               type: string
                             maxItems: 5000
                             type: array
                           unavailableVolumeTypes:
-                            description: "Volume types that it lacks."
+                            description: Volume types that are not available in this zone.
                             items:
                               maxLength: 253
                               type: string
@@ -283,25 +283,25 @@ spec:
                 maxItems: 1000
                 type: array
               volumeTypes:
-                description: "Further volume types."
+                description: Additional volume types.
                 items:
-                  description: "A volume type."
+                  description: A volume type.
                   properties:
                     class:
-                      description: "Class of the type."
+                      description: Class of the volume type.
                       maxLength: 253
                       type: string
                     minSize:
-                      description: "Size of a volume at least."
+                      description: Minimum size of a volume.
                       maxLength: 64
                       nullable: true
                       x-kubernetes-int-or-string: true
                     name:
-                      description: "Name of the type."
+                      description: Name of the volume type.
                       maxLength: 253
                       type: string
                     usable:
-                      description: "Whether new volumes may be of it; true where unset."
+                      description: Whether new volumes can use this type. Defaults to true.
                       nullable: true
                       type: boolean
                   type: object
@@ -311,39 +311,39 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            description: "What came of a private profile."
+            description: Observed state of the PrivateCloudProfile.
             nullable: true
             properties:
               cloudProfile:
-                description: "The parent with what is added to it."
+                description: 'The rendered profile: the parent CloudProfile merged with this spec.'
                 nullable: true
                 type: object
                 x-kubernetes-map-type: atomic
                 x-kubernetes-preserve-unknown-fields: true
               conditions:
-                description: "Conditions: `Rendered`, `ParentFound`, `InUse`."
+                description: 'Conditions: `Rendered`, `ParentFound`, `InUse`.'
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -357,21 +357,21 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               conflicts:
-                description: "What parent and private profile both have and mean differently: the parent's holds."
+                description: Entries that this profile and its parent define differently. The parent's definition takes precedence.
                 items:
-                  description: "One thing that parent and private profile both have and mean differently."
+                  description: An entry that a private profile and its parent define differently.
                   properties:
                     childValue:
-                      description: "The same fields of the private profile, as JSON."
+                      description: The private profile's values of the conflicting fields, as JSON.
                       type: string
                     parentValue:
-                      description: "Those of the parent's fields that differ, as JSON. They hold."
+                      description: The parent's values of the conflicting fields, as JSON. These values apply.
                       type: string
                     path:
-                      description: "Which entry, by keys: `spec.machineImages[custom].versions[5.0.0]`."
+                      description: Path of the entry, such as `spec.machineImages[custom].versions[5.0.0]`.
                       type: string
                     reason:
-                      description: "Why it is a conflict."
+                      description: Reason for the conflict.
                       type: string
                   required:
                   - childValue
@@ -381,29 +381,29 @@ spec:
                   type: object
                 type: array
               expiredInUse:
-                description: "Versions that expired and stay until the Shoots that use them are gone."
+                description: Expired versions that remain in the spec until no Shoot uses them.
                 items:
-                  description: "A version that expired and stays until the Shoots that use it are gone."
+                  description: An expired version that remains in the spec until no Shoot uses it.
                   properties:
                     expiredAt:
-                      description: "The date that it has."
+                      description: Expiration date of the version.
                       maxLength: 64
                       type: string
                     moreShoots:
-                      description: "How many more do."
+                      description: Number of Shoots omitted from `shoots`.
                       format: int32
                       nullable: true
                       type: integer
                     path:
-                      description: "Which entry: `spec.machineImages[custom].versions[5.0.0]`."
+                      description: Path of the entry, such as `spec.machineImages[custom].versions[5.0.0]`.
                       type: string
                     shoots:
-                      description: "The first Shoots of the namespace that use it."
+                      description: Names of the Shoots in this namespace that use the version. Long lists are truncated.
                       items:
                         type: string
                       type: array
                     version:
-                      description: "The version."
+                      description: The expired version.
                       type: string
                   required:
                   - expiredAt
@@ -413,33 +413,33 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: "The generation that this status is about."
+                description: The `metadata.generation` that this status is based on.
                 format: int64
                 nullable: true
                 type: integer
               removed:
-                description: "Versions that were taken out since they expired."
+                description: Expired versions that were removed from the spec.
                 items:
-                  description: "A version that was taken out since it expired."
+                  description: An expired version that was removed from the spec.
                   properties:
                     expiredAt:
-                      description: "The date by which it went: the later of its own and its parent's."
+                      description: 'Effective expiration date: the later of the dates in the private profile and its parent.'
                       maxLength: 64
                       type: string
                     ownDate:
-                      description: "The date that it had itself, where that was another one."
+                      description: Expiration date in the private profile, if it differed from `expiredAt`.
                       maxLength: 64
                       nullable: true
                       type: string
                     path:
-                      description: "Which entry it was: `spec.kubernetes.versions[1.28.6]`."
+                      description: Path of the removed entry, such as `spec.kubernetes.versions[1.28.6]`.
                       type: string
                     removedAt:
-                      description: "When it was taken out."
+                      description: Time of the removal.
                       maxLength: 64
                       type: string
                     version:
-                      description: "The version."
+                      description: The removed version.
                       type: string
                   required:
                   - expiredAt

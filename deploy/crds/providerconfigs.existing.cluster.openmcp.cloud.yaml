@@ -13,44 +13,44 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.providerRef"
+    - jsonPath: .spec.providerRef
       name: Provider
       type: string
-    - jsonPath: ".spec.kubeconfigRef.name"
+    - jsonPath: .spec.kubeconfigRef.name
       name: Kubeconfig
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A ProviderConfig stands for one cluster that is there, and makes one profile, of its name, of a ClusterProvider that runs the package builtin:existing."
+        description: A ProviderConfig imports an existing cluster. A ClusterProvider with the package builtin:existing publishes it as a profile with the same name.
         properties:
           spec:
-            description: "Where a cluster that is there is found, and what is known of it."
+            description: Credentials and properties of an existing cluster.
             properties:
               kubeconfigRef:
-                description: "The Secret with an admin's kubeconfig, in namespace `allot-planes`."
+                description: The Secret in the `allot-planes` namespace that contains an admin kubeconfig.
                 properties:
                   key:
-                    description: "Key in the Secret's data; `kubeconfig` where unset."
+                    description: Key in the Secret's data. Defaults to `kubeconfig`.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
                   name:
-                    description: "Name of the Secret."
+                    description: Name of the Secret.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: "`allot-planes`, if it is said: what is admin access lies nowhere else."
+                    description: Namespace of the Secret. Must be `allot-planes` if set, because admin credentials are stored only there.
                     maxLength: 63
                     nullable: true
                     type: string
                   type:
-                    description: "What a kubeconfig can lie in."
+                    description: Kind of the object that contains the kubeconfig.
                     enum:
                     - Secret
                     nullable: true
@@ -59,31 +59,31 @@ spec:
                 - name
                 type: object
               oidc:
-                description: "The issuer that the cluster's API server trusts: AccessRequests may then ask for type `OIDC` as well."
+                description: The issuer that the cluster's API server trusts. Enables AccessRequests of type `OIDC`.
                 nullable: true
                 properties:
                   clientID:
-                    description: "`--oidc-client-id` of the clusters' API servers."
+                    description: Client ID. Must match `--oidc-client-id` of the target API server.
                     maxLength: 253
                     minLength: 1
                     type: string
                   extraScopes:
-                    description: "Scopes that clients ask for beside `openid`."
+                    description: Scopes that clients request in addition to `openid`.
                     items:
                       type: string
                     maxItems: 16
                     type: array
                   issuer:
-                    description: "URL of the issuer: `--oidc-issuer-url` of the clusters' API servers."
+                    description: Issuer URL. Must match `--oidc-issuer-url` of the target API server.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   requesterPrefix:
-                    description: "What the platform's own API server puts before them: only users with it are the issuer's, and have it cut off. Every user that is no `system:` one where unset."
+                    description: Username prefix of this issuer on the platform's API server. Only users with the prefix are eligible, and it is stripped from their names. If unset, all users except `system:` users are eligible.
                     maxLength: 253
                     type: string
                   usernamePrefix:
-                    description: "`--oidc-username-prefix` of the clusters' API servers: what they put before the names of the issuer's users."
+                    description: Username prefix in the target cluster. Must match `--oidc-username-prefix` of its API server.
                     maxLength: 253
                     type: string
                 required:
@@ -91,12 +91,12 @@ spec:
                 - issuer
                 type: object
               providerRef:
-                description: "Name of the ClusterProvider that this belongs to."
+                description: Name of the ClusterProvider that uses this ProviderConfig.
                 maxLength: 253
                 minLength: 1
                 type: string
               traits:
-                description: "Traits of the cluster, beside what is seen of it: `kubernetes.io/apis/compute` where it has nodes, `cluster.openmcp.cloud/workerless` where it has none."
+                description: Additional traits. The provider detects `kubernetes.io/apis/compute` if the cluster has nodes, and `cluster.openmcp.cloud/workerless` otherwise.
                 items:
                   maxLength: 253
                   minLength: 1

@@ -13,37 +13,37 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.providerRef"
+    - jsonPath: .spec.providerRef
       name: Provider
       type: string
-    - jsonPath: ".spec.workers"
+    - jsonPath: .spec.workers
       name: Workers
       type: integer
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A ProviderConfig makes one profile, of its name, of a ClusterProvider that runs the package builtin:kind."
+        description: A ProviderConfig configures kind clusters. A ClusterProvider with the package builtin:kind publishes it as a profile with the same name.
         properties:
           spec:
-            description: "What clusters the kind command makes."
+            description: Settings for the clusters that kind creates.
             properties:
               maxClusters:
-                description: "Most clusters at a time; 8 where unset."
+                description: Maximum number of clusters. Defaults to 8.
                 format: int32
                 maximum: 64.0
                 minimum: 0.0
                 nullable: true
                 type: integer
               providerRef:
-                description: "Name of the ClusterProvider that this belongs to."
+                description: Name of the ClusterProvider that uses this ProviderConfig.
                 maxLength: 253
                 minLength: 1
                 type: string
               traits:
-                description: "Traits beside `kubernetes.io/apis/compute` and `infrastructure/vendor/kind`."
+                description: Traits in addition to `kubernetes.io/apis/compute` and `infrastructure/vendor/kind`.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -51,21 +51,21 @@ spec:
                 maxItems: 64
                 type: array
               versions:
-                description: "Kubernetes versions on offer; where empty, those of the node images that a release of kind names."
+                description: Supported Kubernetes versions. Defaults to the versions of the node images of one kind release.
                 items:
-                  description: "A Kubernetes version and the node image that runs it."
+                  description: A Kubernetes version and the node image that runs it.
                   properties:
                     deprecated:
-                      description: "Given only to those who ask for exactly this version."
+                      description: If true, the version is selected only for requests that specify it exactly.
                       type: boolean
                     image:
-                      description: "The node image; `kindest/node:v<version>` where unset."
+                      description: Node image. Defaults to `kindest/node:v<version>`.
                       maxLength: 512
                       minLength: 1
                       nullable: true
                       type: string
                     version:
-                      description: "A full version, \"1.34.0\"."
+                      description: Full version, such as `1.34.0`.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -75,7 +75,7 @@ spec:
                 maxItems: 32
                 type: array
               workers:
-                description: "Nodes beside the one of the control plane, which runs Pods where there are none."
+                description: Number of worker nodes. Without workers, Pods run on the control plane node.
                 format: int32
                 maximum: 16.0
                 minimum: 0.0

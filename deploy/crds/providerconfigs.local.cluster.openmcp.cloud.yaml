@@ -13,22 +13,22 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.providerRef"
+    - jsonPath: .spec.providerRef
       name: Provider
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A ProviderConfig makes one profile, of its name, of a ClusterProvider that runs the package builtin:local."
+        description: A ProviderConfig configures logical clusters. A ClusterProvider with the package builtin:local publishes it as a profile with the same name.
         properties:
           spec:
-            description: "Settings of one profile of the local provider."
+            description: Settings of one profile of the local provider.
             properties:
               providerRef:
-                description: "Name of the ClusterProvider that this belongs to."
+                description: Name of the ClusterProvider that uses this ProviderConfig.
                 maxLength: 253
                 minLength: 1
                 type: string

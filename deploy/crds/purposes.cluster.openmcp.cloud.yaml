@@ -13,49 +13,49 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.dedicated"
+    - jsonPath: .spec.dedicated
       name: Dedicated
       type: boolean
-    - jsonPath: ".spec.maxTenants"
+    - jsonPath: .spec.maxTenants
       name: Max-Tenants
       type: integer
-    - jsonPath: ".spec.maxClusters"
+    - jsonPath: .spec.maxClusters
       name: Max-Clusters
       type: integer
-    - jsonPath: ".status.clusters"
+    - jsonPath: .status.clusters
       name: Clusters
       type: integer
-    - jsonPath: ".status.spares"
+    - jsonPath: .status.spares
       name: Spares
       type: integer
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A Purpose says what clusters are for: whether they are shared, which traits they have, how many tenants and how much access they take."
+        description: 'A Purpose defines a class of clusters that teams can request: whether they are shared, their traits, their capacity and the maximum permissions on them.'
         properties:
           spec:
-            description: "What a cluster for this purpose has to be like."
+            description: Scheduling and access rules for Clusters with this Purpose.
             properties:
               allowedNamespaces:
-                description: "Namespaces from which it may be asked for; all where unset."
+                description: Selects the namespaces that can request this Purpose. If unset, all namespaces can.
                 nullable: true
                 properties:
                   matchExpressions:
-                    description: "matchExpressions is a list of label selector requirements. The requirements are ANDed."
+                    description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
                     items:
-                      description: "A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values."
+                      description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
                       properties:
                         key:
-                          description: "key is the label key that the selector applies to."
+                          description: key is the label key that the selector applies to.
                           type: string
                         operator:
-                          description: "operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist."
+                          description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
                           type: string
                         values:
-                          description: "values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch."
+                          description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                           items:
                             type: string
                           type: array
@@ -67,82 +67,82 @@ spec:
                   matchLabels:
                     additionalProperties:
                       type: string
-                    description: "matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is \"key\", the operator is \"In\", and the values array contains only \"value\". The requirements are ANDed."
+                    description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
                     type: object
                 type: object
               dedicated:
-                description: "Whether each request gets a cluster of its own. False where unset."
+                description: Whether each request gets its own Cluster. Defaults to false.
                 nullable: true
                 type: boolean
               deletionPolicy:
-                description: "What happens to a Cluster that nobody uses."
+                description: Whether an idle Cluster is deleted after `idleGrace` (`WhenIdle`) or kept (`Retain`). A Purpose defaults to `WhenIdle`. Only the platform can set it on a Cluster, and a Cluster without it is kept.
                 enum:
                 - WhenIdle
                 - Retain
                 nullable: true
                 type: string
               idleGrace:
-                description: "How long an unused Cluster is kept, a Go duration. 5m where unset."
+                description: How long an idle Cluster is kept, as a Go duration. Defaults to `5m`.
                 maxLength: 64
                 nullable: true
                 type: string
               maxClusters:
-                description: "Most Clusters that list this purpose; unlimited where unset."
+                description: Maximum number of Clusters with this Purpose, including spare and terminating ones. If unset, there is no limit.
                 format: int32
                 minimum: 0.0
                 nullable: true
                 type: integer
               maxTenants:
-                description: "Most tenants of one shared Cluster; unlimited where unset. Lowering it evicts nobody."
+                description: Maximum number of tenants per shared Cluster. Defaults to 1,000, which is also the upper limit. Lowering it does not evict tenants.
                 format: int32
                 maximum: 1000.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               namespace:
-                description: "Namespace of new Clusters. Where unset, the request's for dedicated ones, `allot-clusters` for shared ones."
+                description: Namespace of new Clusters. Defaults to the request's namespace for dedicated Clusters and to `allot-clusters` for shared Clusters.
                 maxLength: 63
                 minLength: 1
                 nullable: true
                 type: string
               permissionCeiling:
-                description: "The most that AccessRequests to its Clusters may be granted; what they ask for where unset."
+                description: Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose imposes no limit.
                 items:
-                  description: "An RBAC rule that bounds what may be granted."
+                  description: An RBAC rule that limits the permissions of AccessRequests.
                   properties:
                     apiGroups:
-                      description: "API groups; `*` for all."
+                      description: Allowed API groups. `*` matches all.
                       items:
                         type: string
                       maxItems: 256
                       type: array
                     nonResourceURLs:
-                      description: "Paths that are no resources; only for permissions without namespace."
+                      description: Allowed non-resource URLs. Applies only to permissions without a namespace.
                       items:
                         type: string
                       maxItems: 256
                       type: array
                     resourceNames:
-                      description: "Names of objects; all where empty."
+                      description: Allowed object names. An empty list matches all.
                       items:
                         type: string
                       maxItems: 256
                       type: array
                     resources:
-                      description: "Resources; `*` for all."
+                      description: Allowed resources. `*` matches all.
                       items:
                         type: string
                       maxItems: 256
                       type: array
                     scope:
-                      description: "Where a rule of a ceiling counts."
+                      description: Scope of the rule. `Any` (the default) applies everywhere. `PrefixedNamespaces` applies only in namespaces with the tenant's prefix, or everywhere on a dedicated Cluster.
                       enum:
                       - Any
                       - PrefixedNamespaces
                       nullable: true
                       type: string
                     verbs:
-                      description: "Verbs; `*` for all."
+                      description: Allowed verbs. `*` matches all.
                       items:
                         type: string
                       maxItems: 256
@@ -155,39 +155,39 @@ spec:
                 nullable: true
                 type: array
               profiles:
-                description: "Profiles in order of preference, `profile` or `provider/profile`; others come after them."
+                description: Preferred profiles in order, as `profile` or `provider/profile`. Unlisted profiles rank last.
                 items:
                   type: string
                 maxItems: 64
                 type: array
               strategy:
-                description: "Which of several Clusters that fit alike is taken."
+                description: Tie-breaker between equally suitable Clusters or profiles. `Balanced` (the default) prefers the fewest tenants, and `Pack` prefers the most.
                 enum:
                 - Balanced
                 - Pack
                 nullable: true
                 type: string
               traits:
-                description: "Traits that its clusters need or should have; plain ones only."
+                description: Required or preferred traits. Expressions are not allowed.
                 items:
-                  description: "A trait, or an expression over traits: exactly one of trait, or, and, xor, not. Expressions (or, and, xor: a list of entries; not: one entry) nest up to 6 deep with up to 32 leaves; they are allowed in ClusterRequests."
+                  description: A trait or a trait expression. Exactly one of `trait`, `or`, `and`, `xor` and `not` must be set. `not` takes one entry, and the other operators take a list. Expressions are allowed only in ClusterRequests, with at most 6 levels and 32 leaves.
                   properties:
                     name:
-                      description: "The same as trait; read, never written by the platform."
+                      description: Alias for `trait`. The platform never writes it.
                       maxLength: 253
                       type: string
                     negated:
-                      description: "The absence of the trait is meant. False where unset."
+                      description: If true, the entry asks for the absence of the trait. Defaults to false.
                       type: boolean
                     optional:
-                      description: "A wish: it ranks candidates and never leads to a denial. False where unset."
+                      description: If true, the entry only ranks candidates and never causes a denial. Defaults to false.
                       type: boolean
                     trait:
-                      description: "The trait, as profiles publish it, such as infrastructure/vendor/local."
+                      description: Name of the trait, such as `infrastructure/vendor/local`.
                       maxLength: 253
                       type: string
                     weight:
-                      description: "How much a wish counts when candidates are ranked. 1 where unset."
+                      description: Weight of an optional entry when candidates are ranked. Defaults to 1.
                       format: int32
                       maximum: 100.0
                       minimum: 1.0
@@ -197,7 +197,7 @@ spec:
                 maxItems: 64
                 type: array
               warm:
-                description: "Clusters kept ready for requests to come: a request for this Purpose alone that fits gets one at once. They count against `maxClusters`."
+                description: Number of spare Clusters to keep ready. A matching request for only this Purpose gets one immediately. Spares count toward `maxClusters`.
                 format: int32
                 maximum: 100.0
                 minimum: 0.0
@@ -205,38 +205,38 @@ spec:
                 type: integer
             type: object
           status:
-            description: "What there is for a Purpose."
+            description: Observed state of the Purpose.
             nullable: true
             properties:
               clusters:
-                description: "Clusters that count against `maxClusters`; lags behind by some seconds where it alone changes."
+                description: Number of Clusters that count toward `maxClusters`. May lag by a few seconds.
                 format: int64
                 nullable: true
                 type: integer
               conditions:
-                description: "Conditions: `SparesReady`, where `warm` asks for any."
+                description: 'Conditions: `SparesReady`, if `spec.warm` is greater than 0.'
                 items:
-                  description: "Condition contains details for one aspect of the current state of this API Resource."
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: "lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable."
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: "observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance."
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: "reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty."
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
-                      description: "status of the condition, one of True, False, Unknown."
+                      description: status of the condition, one of True, False, Unknown.
                       type: string
                     type:
-                      description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
                       type: string
                   required:
                   - lastTransitionTime
@@ -250,17 +250,17 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastReconcileTime:
-                description: "When this status was last written."
+                description: Time of the last status update.
                 format: date-time
                 nullable: true
                 type: string
               observedGeneration:
-                description: "The generation that this status is about."
+                description: The `metadata.generation` that this status is based on.
                 format: int64
                 nullable: true
                 type: integer
               spares:
-                description: "Spare Clusters that the next request for this Purpose alone may get; lags in the same way."
+                description: Number of available spare Clusters. May lag by a few seconds.
                 format: int64
                 nullable: true
                 type: integer

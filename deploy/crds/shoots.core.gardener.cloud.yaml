@@ -11,78 +11,78 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.cloudProfile.name"
+    - jsonPath: .spec.cloudProfile.name
       name: CloudProfile
       type: string
-    - jsonPath: ".spec.region"
+    - jsonPath: .spec.region
       name: Region
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: "A Shoot is a cluster that is to be, of what its CloudProfile offers."
+        description: A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or PrivateCloudProfile.
         properties:
           spec:
-            description: "A cluster that is to be, in the words of a profile."
+            description: Desired state of the Shoot.
             properties:
               cloudProfile:
-                description: "The profile that it uses."
+                description: Reference to the profile that the Shoot uses.
                 nullable: true
                 properties:
                   kind:
-                    description: "`CloudProfile` or `PrivateCloudProfile`; the former where unset."
+                    description: '`CloudProfile` (the default) or `PrivateCloudProfile`.'
                     maxLength: 253
                     nullable: true
                     type: string
                   name:
-                    description: "Name of the profile."
+                    description: Name of the profile.
                     maxLength: 253
                     type: string
                 type: object
               cloudProfileName:
-                description: "The CloudProfile that it uses, as Shoots said it before there were private ones."
+                description: Name of the CloudProfile that the Shoot uses. Older alternative to `cloudProfile`.
                 maxLength: 253
                 nullable: true
                 type: string
               kubernetes:
-                description: "The control plane's version."
+                description: Kubernetes settings of the control plane.
                 nullable: true
                 properties:
                   version:
-                    description: "A version of the profile."
+                    description: A Kubernetes version from the profile.
                     maxLength: 253
                     nullable: true
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               provider:
-                description: "What it consists of."
+                description: Cloud provider and worker pools.
                 nullable: true
                 properties:
                   type:
-                    description: "The kind of provider: that of the profile."
+                    description: Type of the cloud provider. Must match the type of the profile.
                     maxLength: 253
                     type: string
                   workers:
-                    description: "Its worker pools, by name."
+                    description: Worker pools. Names must be unique.
                     items:
-                      description: "A worker pool."
+                      description: A worker pool.
                       properties:
                         dataVolumes:
-                          description: "Their further volumes."
+                          description: Additional volumes of each machine.
                           items:
-                            description: "A volume."
+                            description: A volume.
                             properties:
                               size:
-                                description: "Its size."
+                                description: Size of the volume.
                                 maxLength: 64
                                 nullable: true
                                 x-kubernetes-int-or-string: true
                               type:
-                                description: "Its volume type."
+                                description: Name of a volume type in the profile.
                                 maxLength: 253
                                 nullable: true
                                 type: string
@@ -91,67 +91,67 @@ spec:
                           maxItems: 100
                           type: array
                         kubernetes:
-                          description: "The kubelets' version; that of the Shoot where unset."
+                          description: Kubernetes settings of the kubelets. The version defaults to the Shoot's version.
                           nullable: true
                           properties:
                             version:
-                              description: "A version of the profile."
+                              description: A Kubernetes version from the profile.
                               maxLength: 253
                               nullable: true
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         machine:
-                          description: "What its machines are."
+                          description: Machine settings of the pool.
                           properties:
                             architecture:
-                              description: "Its CPU architecture; `amd64` where unset."
+                              description: CPU architecture. Defaults to `amd64`.
                               maxLength: 253
                               nullable: true
                               type: string
                             image:
-                              description: "Its image."
+                              description: A machine image from the profile.
                               nullable: true
                               properties:
                                 name:
-                                  description: "Name of the image."
+                                  description: Name of the image.
                                   maxLength: 253
                                   type: string
                                 version:
-                                  description: "Version of the image."
+                                  description: Version of the image.
                                   maxLength: 253
                                   nullable: true
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             type:
-                              description: "Its machine type."
+                              description: Name of a machine type in the profile.
                               maxLength: 253
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         name:
-                          description: "Name of the pool."
+                          description: Name of the pool.
                           maxLength: 253
                           type: string
                         volume:
-                          description: "Their root volume."
+                          description: Root volume of each machine.
                           nullable: true
                           properties:
                             size:
-                              description: "Its size."
+                              description: Size of the volume.
                               maxLength: 64
                               nullable: true
                               x-kubernetes-int-or-string: true
                             type:
-                              description: "Its volume type."
+                              description: Name of a volume type in the profile.
                               maxLength: 253
                               nullable: true
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         zones:
-                          description: "The zones that they are in."
+                          description: Availability zones of the pool.
                           items:
                             maxLength: 253
                             type: string
@@ -164,7 +164,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               region:
-                description: "Region of the profile."
+                description: Name of a region in the profile.
                 maxLength: 253
                 nullable: true
                 type: string

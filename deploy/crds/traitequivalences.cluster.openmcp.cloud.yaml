@@ -15,22 +15,22 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: ".spec.traits"
+    - jsonPath: .spec.traits
       name: Traits
       type: string
-    - jsonPath: ".metadata.creationTimestamp"
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A TraitEquivalence says that traits of different names mean the same, for providers, Purposes and requests alike."
+        description: A TraitEquivalence makes trait names interchangeable in profiles, Purposes and ClusterRequests.
         properties:
           spec:
-            description: "Traits that mean the same."
+            description: A set of equivalent traits.
             properties:
               traits:
-                description: "Traits that mean the same; classes that share a trait are one."
+                description: Names of the equivalent traits. TraitEquivalences that share a trait are merged.
                 items:
                   type: string
                 maxItems: 64

@@ -12,9 +12,11 @@ mod crds;
 mod deprecated;
 pub mod names;
 pub mod reasons;
+mod reference;
 pub mod requests;
 pub mod traits;
 
 pub use crds::{crds, crds_yaml};
+pub use reference::reference_pages;
 #[doc(hidden)]
 pub use {catalog::crds as catalog_crds, requests::crds as request_crds};

@@ -6,37 +6,53 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Declares an enum whose variants are spelled in the API exactly as in Rust.
-macro_rules! spelled {
-    ($(#[$meta:meta])* $name:ident { $($(#[$variant_meta:meta])* $variant:ident,)+ }) => {
-        $(#[$meta])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-        pub enum $name { $($(#[$variant_meta])* $variant,)+ }
+/// The doc comments of one enum, for the reference page.
+pub(crate) struct EnumDoc {
+    pub(crate) name: &'static str,
+    pub(crate) doc: &'static str,
+    /// The name and doc comment of each variant.
+    pub(crate) variants: &'static [(&'static str, &'static str)],
+}
 
-        impl $name {
-            /// All values, in declaration order.
-            pub const ALL: &'static [$name] = &[$($name::$variant,)+];
+/// Declares enums whose variant names are their API strings, and collects their doc comments in `ENUM_DOCS`.
+macro_rules! string_enums {
+    ($($(#[doc = $doc:literal])+ $name:ident { $($(#[doc = $variant_doc:literal])+ $variant:ident,)+ })+) => {
+        $(
+            $(#[doc = $doc])+
+            #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+            pub enum $name { $($(#[doc = $variant_doc])+ $variant,)+ }
 
-            /// Returns the string used in the API.
-            pub const fn as_str(self) -> &'static str {
-                match self { $($name::$variant => stringify!($variant),)+ }
+            impl $name {
+                /// All values, in declaration order.
+                pub const ALL: &'static [$name] = &[$($name::$variant,)+];
+
+                /// Returns the string used in the API.
+                pub const fn as_str(self) -> &'static str {
+                    match self { $($name::$variant => stringify!($variant),)+ }
+                }
+
+                /// Parses the string used in the API. Returns `None` for an unknown value.
+                pub fn from_text(text: &str) -> Option<Self> {
+                    Self::ALL.iter().copied().find(|value| value.as_str() == text)
+                }
             }
 
-            /// Parses the string used in the API. Returns `None` for an unknown value.
-            pub fn from_text(text: &str) -> Option<Self> {
-                Self::ALL.iter().copied().find(|value| value.as_str() == text)
+            impl std::fmt::Display for $name {
+                fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                    f.write_str(self.as_str())
+                }
             }
-        }
+        )+
 
-        impl std::fmt::Display for $name {
-            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str(self.as_str())
-            }
-        }
+        pub(crate) const ENUM_DOCS: &[EnumDoc] = &[$(EnumDoc {
+            name: stringify!($name),
+            doc: concat!($($doc),+),
+            variants: &[$((stringify!($variant), concat!($($variant_doc),+)),)+],
+        },)+];
     };
 }
 
-spelled! {
+string_enums! {
     /// The decision on a ClusterRequest or AccessRequest.
     Verdict {
         /// The request is bound to a Cluster.
@@ -46,9 +62,7 @@ spelled! {
         /// The request is waiting for a change that the platform expects.
         Pending,
     }
-}
 
-spelled! {
     /// Values of `status.reason` in a ClusterRequest.
     RequestReason {
         /// Granted: the request is bound to a Cluster. The `Ready` condition reports whether the Cluster is usable.
@@ -77,27 +91,7 @@ spelled! {
         /// request is granted when capacity becomes available.
         MaxClustersReached,
     }
-}
 
-impl RequestReason {
-    /// Returns the decision that this reason implies.
-    pub const fn verdict(self) -> Verdict {
-        match self {
-            RequestReason::Success => Verdict::Granted,
-            RequestReason::UnknownPurpose
-            | RequestReason::NamespaceNotAllowed
-            | RequestReason::ConflictingTraits
-            | RequestReason::ImpossibleTraits
-            | RequestReason::NoReadyProvider
-            | RequestReason::NoProfileWithTrait
-            | RequestReason::VersionNotOffered
-            | RequestReason::OnlyDeprecatedVersions => Verdict::Denied,
-            RequestReason::Scheduling | RequestReason::MaxClustersReached => Verdict::Pending,
-        }
-    }
-}
-
-spelled! {
     /// Values of `status.findings[].reason` in a ClusterRequest. Each explains why a profile or Cluster was ruled out.
     FindingReason {
         /// The Purpose does not exist.
@@ -131,9 +125,7 @@ spelled! {
         /// A Purpose or the profile has reached its `maxClusters`.
         MaxClustersReached,
     }
-}
 
-spelled! {
     /// Values of `status.reason` in an AccessRequest.
     AccessReason {
         /// Granted: the Secret in `status.access.secretRef` contains working credentials.
@@ -175,34 +167,7 @@ spelled! {
         /// Pending: the request is approved, but the provider has not created the identity yet.
         NotProvided,
     }
-}
 
-impl AccessReason {
-    /// Returns the decision that this reason implies.
-    pub const fn verdict(self) -> Verdict {
-        match self {
-            AccessReason::Success => Verdict::Granted,
-            AccessReason::NotAllowed
-            | AccessReason::ExceedsCeiling
-            | AccessReason::AccessTypeNotSupported
-            | AccessReason::Expired => Verdict::Denied,
-            AccessReason::RequestNotFound
-            | AccessReason::RequestNotGranted
-            | AccessReason::ClusterNotFound
-            | AccessReason::ClusterNotReady
-            | AccessReason::ClusterLost
-            | AccessReason::NamespaceNotFound
-            | AccessReason::NoAdminAccess
-            | AccessReason::PrefixNotEnforced
-            | AccessReason::PrefixTableFull
-            | AccessReason::PrefixNotKnown
-            | AccessReason::PrefixTaken
-            | AccessReason::NotProvided => Verdict::Pending,
-        }
-    }
-}
-
-spelled! {
     /// Values of `status.conditions[].type`, each with the kinds that report it and its meaning when true.
     ConditionType {
         /// ClusterRequest, AccessRequest, Cluster: the object is usable now.
@@ -240,9 +205,7 @@ spelled! {
         /// CloudProfile: all of its private profiles can be rendered completely.
         ChildrenValid,
     }
-}
 
-spelled! {
     /// Reasons for the `Ready` condition of a ClusterRequest.
     RequestReadyReason {
         /// The Cluster is usable.
@@ -256,9 +219,7 @@ spelled! {
         /// The Cluster no longer exists. Recreate the request to get another one.
         ClusterLost,
     }
-}
 
-spelled! {
     /// Reasons for the `PrefixHonored` condition of a ClusterRequest.
     PrefixReason {
         /// The requested prefix was assigned.
@@ -272,16 +233,7 @@ spelled! {
         /// Dedicated Clusters do not use prefixes.
         Dedicated,
     }
-}
 
-impl ConditionType {
-    /// Returns whether `conditions` contains this type with status `True`.
-    pub fn is_true(self, conditions: &[Condition]) -> bool {
-        conditions.iter().any(|condition| condition.type_ == self.as_str() && condition.status == "True")
-    }
-}
-
-spelled! {
     /// Reasons for the conditions of a Cluster.
     ClusterConditionReason {
         /// The condition is satisfied.
@@ -323,9 +275,7 @@ spelled! {
         /// Provisioning failed.
         Failed,
     }
-}
 
-spelled! {
     /// Reasons for the `SparesReady` condition of a Purpose.
     SparesReason {
         /// The number of spare Clusters has reached `spec.warm`.
@@ -343,9 +293,7 @@ spelled! {
         /// The Purpose's requirements contradict each other, so no Cluster can be created for it alone.
         Contradiction,
     }
-}
 
-spelled! {
     /// Reasons in the status and conditions of a ClusterProvider.
     ProviderReason {
         /// The provider is ready.
@@ -367,9 +315,7 @@ spelled! {
         /// `ConfigsUsable`: a ProviderConfig, or the cluster that it points to, is unusable.
         ConfigNotUsable,
     }
-}
 
-spelled! {
     /// Reasons for the conditions of a CloudProfile or PrivateCloudProfile.
     CatalogReason {
         /// The condition is satisfied.
@@ -401,9 +347,7 @@ spelled! {
         /// The profile has no dependents.
         NotInUse,
     }
-}
 
-spelled! {
     /// Reasons for the Events that the platform emits.
     EventReason {
         /// Objects created in a target cluster could not be deleted.
@@ -424,5 +368,55 @@ spelled! {
         Unreadable,
         /// A change to a CloudProfile invalidated entries of a private profile. The rendered profile omits them.
         Invalid,
+    }
+}
+
+impl RequestReason {
+    /// Returns the decision that this reason implies.
+    pub const fn verdict(self) -> Verdict {
+        match self {
+            RequestReason::Success => Verdict::Granted,
+            RequestReason::UnknownPurpose
+            | RequestReason::NamespaceNotAllowed
+            | RequestReason::ConflictingTraits
+            | RequestReason::ImpossibleTraits
+            | RequestReason::NoReadyProvider
+            | RequestReason::NoProfileWithTrait
+            | RequestReason::VersionNotOffered
+            | RequestReason::OnlyDeprecatedVersions => Verdict::Denied,
+            RequestReason::Scheduling | RequestReason::MaxClustersReached => Verdict::Pending,
+        }
+    }
+}
+
+impl AccessReason {
+    /// Returns the decision that this reason implies.
+    pub const fn verdict(self) -> Verdict {
+        match self {
+            AccessReason::Success => Verdict::Granted,
+            AccessReason::NotAllowed
+            | AccessReason::ExceedsCeiling
+            | AccessReason::AccessTypeNotSupported
+            | AccessReason::Expired => Verdict::Denied,
+            AccessReason::RequestNotFound
+            | AccessReason::RequestNotGranted
+            | AccessReason::ClusterNotFound
+            | AccessReason::ClusterNotReady
+            | AccessReason::ClusterLost
+            | AccessReason::NamespaceNotFound
+            | AccessReason::NoAdminAccess
+            | AccessReason::PrefixNotEnforced
+            | AccessReason::PrefixTableFull
+            | AccessReason::PrefixNotKnown
+            | AccessReason::PrefixTaken
+            | AccessReason::NotProvided => Verdict::Pending,
+        }
+    }
+}
+
+impl ConditionType {
+    /// Returns whether `conditions` contains this type with status `True`.
+    pub fn is_true(self, conditions: &[Condition]) -> bool {
+        conditions.iter().any(|condition| condition.type_ == self.as_str() && condition.status == "True")
     }
 }

@@ -151,12 +151,11 @@ pub fn is_known(name: &str) -> bool {
 
 /// Renders `docs/reference/traits.md`.
 pub fn known_traits_markdown() -> String {
-    let mut out = String::from(
-        "# Traits\n\n<!-- Made from the table in crates/api/src/traits.rs by \
-         `cargo run -p allotment-api --example generate`; do not edit. -->\n\n\
-         A trait is a property of a cluster that a request or a Purpose may ask for. Any string may be one; \
-         these have a fixed meaning, so that a property has one name only. Check here before inventing a new one. \
-         Two names that came to mean the same are joined by a TraitEquivalence.\n\n| trait | meaning |\n|---|---|\n",
+    let mut out = crate::reference::header("Traits");
+    out.push_str(
+        "A trait is a property of a cluster that a ClusterRequest or a Purpose can require or prefer. Any string can \
+         be a trait. The traits below have a fixed meaning, so check this list before you define a new one. If two \
+         names have the same meaning, link them with a TraitEquivalence.\n\n| Trait | Meaning |\n|---|---|\n",
     );
     for known in KNOWN_TRAITS {
         out.push_str(&format!("| `{}` | {} |\n", known.name, known.meaning));

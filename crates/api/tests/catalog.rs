@@ -1,4 +1,4 @@
-//! The kinds of the catalog keep what was written, and their definitions let them.
+//! Tests that the catalog types round-trip their input and that their schemas preserve it.
 
 use allotment_api::catalog::{
     Amount, CloudProfile, CloudProfileSpec, Date, ParentRef, PrivateCloudProfile, PrivateCloudProfileSpec, Shared,
@@ -11,14 +11,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 #[track_caller]
-fn keeps<T: DeserializeOwned + Serialize>(value: Value) {
-    let read: T = serde_json::from_value(value.clone()).unwrap_or_else(|error| panic!("{error}: {value}"));
-    assert_eq!(serde_json::to_value(&read).expect("serialises"), value);
+fn assert_round_trip<T: DeserializeOwned + Serialize>(value: Value) {
+    let decoded: T = serde_json::from_value(value.clone()).unwrap_or_else(|error| panic!("{error}: {value}"));
+    assert_eq!(serde_json::to_value(&decoded).expect("serialises"), value);
 }
 
 #[test]
-fn fields_that_nobody_knows_are_kept_at_every_level() {
-    keeps::<CloudProfileSpec>(json!({
+fn preserves_unknown_fields_at_every_level() {
+    assert_round_trip::<CloudProfileSpec>(json!({
         "type": "t", "machineCapabilities": [{"name": "architecture", "values": ["amd64"]}],
         "kubernetes": {"more": 1, "versions": [{"version": "1.30.2", "lifecycle": [{"classification": "preview"}]}]},
         "machineImages": [{"name": "i", "more": {}, "versions": [{"version": "1", "capabilityFlavors": [{"a": ["b"]}],
@@ -32,23 +32,25 @@ fn fields_that_nobody_knows_are_kept_at_every_level() {
         "bastion": {"machineImage": {"name": "i"}, "machineType": {"name": "m"}, "more": 1},
         "limits": {"maxNodesTotal": 3, "more": 1}, "providerConfig": {"any": ["thing", 1.5]}
     }));
-    keeps::<CloudProfileSpec>(json!({"type": "t", "providerConfig": "a text, as templates have it"}));
-    keeps::<Shoot>(json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Shoot", "metadata": {"name": "s"},
+    assert_round_trip::<CloudProfileSpec>(json!({"type": "t", "providerConfig": "a template placeholder"}));
+    assert_round_trip::<Shoot>(
+        json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Shoot", "metadata": {"name": "s"},
         "spec": {"cloudProfileName": "c", "dns": {"domain": "d"}, "provider": {"type": "t", "infrastructureConfig": {},
-            "workers": [{"name": "w", "minimum": 1, "machine": {"type": "m", "image": {"name": "i", "providerConfig": {}}}}]}}}));
+            "workers": [{"name": "w", "minimum": 1, "machine": {"type": "m", "image": {"name": "i", "providerConfig": {}}}}]}}}),
+    );
 }
 
 #[test]
-fn a_parent_is_kept_in_the_form_in_which_it_was_written() {
+fn preserves_form_of_parent_ref() {
     for parent in [json!("c"), json!({"name": "c"}), json!({"kind": "CloudProfile", "name": "c"})] {
-        keeps::<PrivateCloudProfileSpec>(json!({"parent": parent}));
+        assert_round_trip::<PrivateCloudProfileSpec>(json!({"parent": parent}));
     }
     assert!(serde_json::from_value::<ParentRef>(json!({"name": "c", "namespace": "n"})).is_err());
     assert!(serde_json::from_value::<ParentRef>(json!(["c"])).is_err());
 }
 
 #[test]
-fn amounts_and_dates_are_kept_as_text_and_compared_by_what_they_say() {
+fn amounts_and_dates_keep_text_and_compare_by_value() {
     let amount = |value: Value| serde_json::from_value::<Amount>(value).expect("an amount");
     assert_eq!(amount(json!("8Gi")), amount(json!("8192Mi")));
     assert_eq!(amount(json!(4)), amount(json!("4000m")));
@@ -60,14 +62,14 @@ fn amounts_and_dates_are_kept_as_text_and_compared_by_what_they_say() {
         assert!(Date::new(never).at() > Date::new("9999-12-30T00:00:00Z").at(), "{never}");
         assert_eq!(Date::new(never).text(), never);
     }
-    for none in ["9999-12-32T00:00:00Z", "9999-12-31", "9999-12-31T24:00:00Z"] {
-        assert!(Date::new(none).at().is_none(), "{none}");
+    for invalid in ["9999-12-32T00:00:00Z", "9999-12-31", "9999-12-31T24:00:00Z"] {
+        assert!(Date::new(invalid).at().is_none(), "{invalid}");
     }
     assert_eq!(serde_json::to_value(Date::new("2023-08-8")).expect("JSON"), json!("2023-08-8"));
 }
 
 #[test]
-fn copies_of_a_profile_share_its_entries() {
+fn clones_share_entries() {
     let spec: CloudProfileSpec =
         serde_json::from_value(json!({"machineTypes": [{"name": "m", "cpu": "4", "memory": "8Gi"}]})).expect("a spec");
     let copy = spec.clone();
@@ -75,71 +77,71 @@ fn copies_of_a_profile_share_its_entries() {
 }
 
 #[test]
-fn empty_lists_may_be_written_as_null() {
+fn decodes_null_as_empty_list() {
     let spec: CloudProfileSpec = serde_json::from_value(json!({"type": "t", "volumeTypes": null, "kubernetes": null,
         "regions": [{"name": "r", "zones": null}]}))
     .expect("a spec");
     assert!(spec.volume_types.is_empty() && spec.kubernetes.is_none() && spec.regions[0].zones.is_empty());
 }
 
-/// Visits a schema and all below it, each with its path.
-fn each(at: &str, node: &Value, visit: &mut impl FnMut(&str, &Value)) {
-    visit(at, node);
+/// Visits every node of a schema with its path.
+fn walk(path: &str, node: &Value, visit: &mut impl FnMut(&str, &Value)) {
+    visit(path, node);
     for (name, property) in node["properties"].as_object().into_iter().flatten() {
-        each(&format!("{at}.{name}"), property, visit);
+        walk(&format!("{path}.{name}"), property, visit);
     }
-    for below in ["items", "additionalProperties"] {
-        if node[below].is_object() {
-            each(&format!("{at}[]"), &node[below], visit);
+    for keyword in ["items", "additionalProperties"] {
+        if node[keyword].is_object() {
+            walk(&format!("{path}[]"), &node[keyword], visit);
         }
     }
 }
 
 #[test]
-fn definitions_are_structural_and_keep_unknown_fields_below_spec() {
-    let names = |crd: &Value| crd["spec"]["names"]["kind"].as_str().expect("a kind").to_owned();
+fn crds_are_structural_and_preserve_unknown_spec_fields() {
+    let kind = |crd: &Value| crd["spec"]["names"]["kind"].as_str().expect("a kind").to_owned();
     for crd in [CloudProfile::crd(), PrivateCloudProfile::crd(), Shoot::crd()] {
         let crd = serde_json::to_value(crd).expect("JSON");
-        let mut kept = Vec::new();
-        each(&names(&crd), &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"], &mut |at, node| {
-            let free = node["x-kubernetes-preserve-unknown-fields"] == true;
-            let either = node["x-kubernetes-int-or-string"] == true;
-            assert!(node["type"].is_string() || free || either, "{at} has no type: {node}");
-            assert!(node.get("$ref").is_none() && node.get("oneOf").is_none(), "{at}: {node}");
-            if free {
-                kept.push(at.to_owned());
+        let mut preserved = Vec::new();
+        walk(&kind(&crd), &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"], &mut |path, node| {
+            let preserves_unknown = node["x-kubernetes-preserve-unknown-fields"] == true;
+            let is_int_or_string = node["x-kubernetes-int-or-string"] == true;
+            assert!(node["type"].is_string() || preserves_unknown || is_int_or_string, "{path} has no type: {node}");
+            assert!(node.get("$ref").is_none() && node.get("oneOf").is_none(), "{path}: {node}");
+            if preserves_unknown {
+                preserved.push(path.to_owned());
             }
         });
-        let spec = format!("{}.spec", names(&crd));
-        assert!(kept.contains(&spec), "{spec} drops what it does not know: {kept:?}");
+        let spec = format!("{}.spec", kind(&crd));
+        assert!(preserved.contains(&spec), "{spec} prunes unknown fields; preserved paths: {preserved:?}");
     }
 }
 
 #[test]
-fn whatever_may_be_written_below_spec_has_a_bound() {
+fn every_spec_field_has_size_limit() {
     for crd in [CloudProfile::crd(), PrivateCloudProfile::crd(), Shoot::crd()] {
         let crd = serde_json::to_value(crd).expect("JSON");
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-        let mut looked_at = 0;
-        each("spec", schema, &mut |at, node| {
-            let bound = match node["type"].as_str() {
+        let mut checked = 0;
+        walk("spec", schema, &mut |path, node| {
+            let limit = match node["type"].as_str() {
                 Some("string") => "maxLength",
                 Some("array") => "maxItems",
                 _ if node["additionalProperties"].is_object() => "maxProperties",
                 _ if node["x-kubernetes-int-or-string"] == true => "maxLength",
                 _ => return,
             };
-            looked_at += 1;
-            assert!(node[bound].as_u64().is_some_and(|most| most > 0), "{at} has no {bound}: {node}");
+            checked += 1;
+            assert!(node[limit].as_u64().is_some_and(|max| max > 0), "{path} has no {limit}: {node}");
         });
-        assert!(looked_at >= 15, "{looked_at}");
+        assert!(checked >= 15, "{checked}");
     }
 }
 
 #[test]
-fn what_a_condition_may_say_is_written_down() {
-    let page = include_str!("../../../docs/catalog.md");
-    let table = page.split("\n## ").find(|section| section.starts_with("What conditions say")).expect("the table");
+fn every_catalog_reason_is_documented() {
+    let page = include_str!("../../../docs/reference/reasons.md");
+    let table = page.split("\n## ").find(|section| section.starts_with("CatalogReason")).expect("the table");
     let missing = |reason: &&CatalogReason| !table.contains(&format!("`{}`", reason.as_str()));
     assert_eq!(CatalogReason::ALL.iter().filter(missing).collect::<Vec<_>>(), Vec::<&CatalogReason>::new());
 }

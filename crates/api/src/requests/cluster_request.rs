@@ -43,7 +43,8 @@ pub struct ClusterRequestSpec {
     /// Names of Purposes, in order of precedence. Each name must be unique.
     #[schemars(length(min = 1, max = 16))]
     pub purposes: Vec<String>,
-    /// Required or preferred traits, in addition to those of the Purposes.
+    /// Required or preferred traits, in addition to those of the Purposes. An entry can also be an expression: `or`,
+    /// `and` or `xor` with a list of entries, or `not` with one entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub traits: Vec<TraitEntry>,
