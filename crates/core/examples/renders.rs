@@ -1,25 +1,27 @@
-//! How fast private profiles are rendered when their parent changes:
-//! `cargo run --release -p allotment-core --example renders [PRIVATE [TYPES [VERSIONS]]]`. Every private profile extends a
-//! date, adds an image version, a machine type and a region, and has one conflict. All renders are kept, as a landscape
-//! keeps them; nothing is written.
-#![expect(clippy::print_stdout, reason = "figures are what it is for")]
-#![expect(clippy::disallowed_methods, reason = "it measures real time")]
+//! Benchmarks rendering all private profiles after a parent change.
+//!
+//! Usage: `cargo run --release -p allotment-core --example renders [PRIVATE [TYPES [VERSIONS]]]`
+//!
+//! Each private profile extends a date, adds an image version, a machine type and a region, and has one conflict. All
+//! results stay in memory, and nothing is stored.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![expect(clippy::disallowed_methods, reason = "the benchmark measures real time")]
 
 use std::time::Instant;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec};
-use allotment_core::catalog::{Parent, PrivateWrite, Rendered, render, settled, validate_private_profile};
+use allotment_core::catalog::{Parent, PrivateWrite, Rendered, render, validate_private_profile, without_expired};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// The program's allocator.
+/// Matches the allocator of the `allot` binary.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Images of the parent; each has as many versions as are asked for.
+/// Number of images in the parent. Each has `VERSIONS` versions.
 const IMAGES: usize = 10;
-/// Private profiles that are judged for the figure of one admission.
-const JUDGED: usize = 500;
+/// Number of private profiles validated to measure the cost of admission.
+const VALIDATION_SAMPLES: usize = 500;
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -41,7 +43,7 @@ fn parent(types: usize, versions: usize) -> Result<CloudProfileSpec, Failure> {
     };
     let zone =
         |region: usize, zone: usize| json!({"name": format!("region-{region}-{zone}"), "unavailableMachineTypes": []});
-    let region = |number: usize| json!({"name": format!("region-{number}"), "zones": (0..3).map(|at| zone(number, at)).collect::<Vec<Value>>()});
+    let region = |number: usize| json!({"name": format!("region-{number}"), "zones": (0..3).map(|index| zone(number, index)).collect::<Vec<Value>>()});
     Ok(serde_json::from_value(json!({"type": "aws", "kubernetes": {"versions": kubernetes},
         "machineImages": (0..IMAGES).map(image).collect::<Vec<Value>>(),
         "machineTypes": (0..types).map(machine).collect::<Vec<Value>>(),
@@ -70,20 +72,24 @@ fn main() -> Result<(), Failure> {
     let spec = parent(types, versions)?;
     let size = serde_json::to_vec(&spec)?.len();
     println!(
-        "a parent of {types} machine types and {IMAGES} images with {versions} versions each, {size} bytes; {count} private"
+        "parent: {types} machine types, {IMAGES} images with {versions} versions each, {size} bytes; {count} \
+         private profiles"
     );
-    let all: Vec<PrivateCloudProfileSpec> =
+    let profiles: Vec<PrivateCloudProfileSpec> =
         (0..count).map(|index| private(index, types, versions)).collect::<Result<_, _>>()?;
 
-    let begun = Instant::now();
+    let start = Instant::now();
     let parent = Parent::new("central", spec);
-    let prepared = begun.elapsed();
-    let rendered: Vec<Rendered> = all.iter().map(|one| render(&parent, one)).collect();
-    let elapsed = begun.elapsed();
-    let conflicts: usize = rendered.iter().map(|one| one.conflicts.len()).sum();
-    let faults: usize = rendered.iter().map(|one| one.faults.len()).sum();
-    if conflicts != count || faults != 0 {
-        return Err(format!("{conflicts} conflicts and {faults} faults, and one conflict each is right").into());
+    let prepared = start.elapsed();
+    let rendered: Vec<Rendered> = profiles.iter().map(|profile| render(&parent, profile)).collect();
+    let elapsed = start.elapsed();
+    let conflicts: usize = rendered.iter().map(|profile| profile.conflicts.len()).sum();
+    let errors: usize = rendered.iter().map(|profile| profile.faults.len()).sum();
+    if conflicts != count || errors != 0 {
+        return Err(format!(
+            "expected one conflict per profile and no errors, got {conflicts} conflicts and {errors} errors"
+        )
+        .into());
     }
     println!(
         "rendered in {:.0} ms by one thread: {:.1} ms for the parent, {:.1} µs for each private profile",
@@ -92,22 +98,27 @@ fn main() -> Result<(), Failure> {
         (elapsed - prepared).as_secs_f64() * 1e6 / count.max(1) as f64
     );
 
-    let begun = Instant::now();
-    let bytes =
-        rendered.iter().map(|one| serde_json::to_vec(&one.spec).map(|text| text.len())).sum::<Result<usize, _>>()?;
-    println!("written as {} MB of JSON in {:.0} ms", bytes / 1_000_000, begun.elapsed().as_secs_f64() * 1e3);
+    let start = Instant::now();
+    let bytes = rendered
+        .iter()
+        .map(|profile| serde_json::to_vec(&profile.spec).map(|text| text.len()))
+        .sum::<Result<usize, _>>()?;
+    println!("serialized {} MB of JSON in {:.0} ms", bytes / 1_000_000, start.elapsed().as_secs_f64() * 1e3);
 
     let now: Timestamp = "2027-01-01T00:00:00Z".parse()?;
     let write = PrivateWrite { parent: &parent, old: None, removed: &[], in_use: &|_, _| false, now };
-    let begun = Instant::now();
-    for one in all.iter().take(JUDGED) {
-        let left = settled(one, &write);
-        let found = validate_private_profile(left.as_ref().unwrap_or(one), &write);
-        if let Some(error) = found.errors.first() {
+    let start = Instant::now();
+    for profile in profiles.iter().take(VALIDATION_SAMPLES) {
+        let remaining = without_expired(profile, &write);
+        let report = validate_private_profile(remaining.as_ref().unwrap_or(profile), &write);
+        if let Some(error) = report.errors.first() {
             return Err(error.to_string().into());
         }
     }
-    let judged = count.clamp(1, JUDGED);
-    println!("judged, conflicts told: {:.1} µs each", begun.elapsed().as_secs_f64() * 1e6 / judged as f64);
+    let samples = count.clamp(1, VALIDATION_SAMPLES);
+    println!(
+        "validated, including conflict warnings: {:.1} µs each",
+        start.elapsed().as_secs_f64() * 1e6 / samples as f64
+    );
     Ok(())
 }

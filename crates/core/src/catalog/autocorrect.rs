@@ -1,5 +1,6 @@
-//! Slips of the pen in manifests: versions that are written as numbers, dates that lack a digit. They are found in the
-//! object as it was written, before it is read as one of its kind, with what they were meant to be.
+//! Corrects common formatting errors in profile manifests: unquoted versions and malformed dates.
+//!
+//! Correction works on the raw JSON, before it is decoded into a typed object.
 
 use std::fmt;
 
@@ -9,78 +10,80 @@ use allotment_machinery::json::Value;
 
 use super::dates;
 
-/// One slip.
+/// A formatting error and its corrected value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Slip {
+pub struct Correction {
     path: Path,
-    /// As JSON.
-    written: String,
+    /// The original value, as JSON.
+    original: String,
     corrected: String,
-    /// What is wrong with it, and what to write.
+    /// Describes the error and its fix.
     detail: String,
 }
 
-impl Slip {
-    /// The text that was meant.
+impl Correction {
+    /// Returns the corrected value.
     pub fn corrected(&self) -> &str {
         &self.corrected
     }
 
-    /// The same for those who refuse it.
+    /// Returns the field error for callers that reject the input instead of correcting it.
     pub fn error(&self) -> FieldError {
-        FieldError::invalid(&self.path, ShownValue::raw(self.written.as_str()), &*self.detail)
+        FieldError::invalid(&self.path, ShownValue::raw(self.original.as_str()), &*self.detail)
     }
 }
 
-impl fmt::Display for Slip {
+impl fmt::Display for Correction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}: {}", self.path, self.written, self.detail)
+        write!(f, "{}: {}: {}", self.path, self.original, self.detail)
     }
 }
 
-/// Puts right what is slipped in a CloudProfile or a private one, and says what.
-pub fn correct(object: &mut Value) -> Vec<Slip> {
-    let mut slips = Vec::new();
-    let Some(spec) = object.get_mut("spec") else { return slips };
+/// Fixes the formatting errors in a CloudProfile or PrivateCloudProfile, and returns the corrections.
+pub fn correct(object: &mut Value) -> Vec<Correction> {
+    let mut corrections = Vec::new();
+    let Some(spec) = object.get_mut("spec") else { return corrections };
     let path = Path::new("spec");
     if let Some(kubernetes) = spec.get_mut("kubernetes") {
-        versions(kubernetes, &path.child("kubernetes"), &mut slips);
+        correct_versions(kubernetes, &path.child("kubernetes"), &mut corrections);
     }
     let images = spec.get_mut("machineImages").and_then(Value::as_array_mut);
     for (index, image) in images.into_iter().flatten().enumerate() {
         let list = path.child("machineImages");
-        let at = image.get("name").and_then(Value::as_str).map_or_else(|| list.index(index), |name| list.key(name));
-        versions(image, &at, &mut slips);
+        let entry_path =
+            image.get("name").and_then(Value::as_str).map_or_else(|| list.index(index), |name| list.key(name));
+        correct_versions(image, &entry_path, &mut corrections);
     }
     if let Some(image) = spec.get_mut("bastion").and_then(|bastion| bastion.get_mut("machineImage")) {
         let path = path.child("bastion").child("machineImage");
-        slips.extend(image.get_mut("version").and_then(|version| number(version, &path.child("version"))));
+        corrections.extend(image.get_mut("version").and_then(|version| quote_number(version, &path.child("version"))));
     }
-    slips
+    corrections
 }
 
-fn versions(holder: &mut Value, path: &Path, slips: &mut Vec<Slip>) {
-    let entries = holder.get_mut("versions").and_then(Value::as_array_mut);
+fn correct_versions(object: &mut Value, path: &Path, corrections: &mut Vec<Correction>) {
+    let entries = object.get_mut("versions").and_then(Value::as_array_mut);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
         let list = path.child("versions");
-        let slip = entry.get_mut("version").and_then(|version| number(version, &list));
-        let at = entry.get("version").and_then(Value::as_str).map_or_else(|| list.index(index), |key| list.key(key));
-        slips.extend(slip.map(|slip| Slip { path: at.child("version"), ..slip }));
+        let correction = entry.get_mut("version").and_then(|version| quote_number(version, &list));
+        let entry_path =
+            entry.get("version").and_then(Value::as_str).map_or_else(|| list.index(index), |key| list.key(key));
+        corrections.extend(correction.map(|correction| Correction { path: entry_path.child("version"), ..correction }));
         if let Some(Value::String(date)) = entry.get_mut("expirationDate") {
             let corrected = if Date::new(date.as_str()).at().is_some() { None } else { dates::corrected(date) };
             if let Some(corrected) = corrected {
-                let written = std::mem::replace(date, corrected.clone());
-                let (path, detail) = (at.child("expirationDate"), dates::fault(&written));
-                slips.push(Slip { path, written: format!("{written:?}"), corrected, detail });
+                let original = std::mem::replace(date, corrected.clone());
+                let (path, detail) = (entry_path.child("expirationDate"), dates::parse_error(&original));
+                corrections.push(Correction { path, original: format!("{original:?}"), corrected, detail });
             }
         }
     }
 }
 
-fn number(version: &mut Value, path: &Path) -> Option<Slip> {
+fn quote_number(version: &mut Value, path: &Path) -> Option<Correction> {
     let Value::Number(number) = version else { return None };
-    let written = number.as_str().to_owned();
-    *version = Value::from(written.as_str());
-    let detail = format!("a version is a text, and this a number: quote the version, {written:?}");
-    Some(Slip { path: path.clone(), corrected: written.clone(), written, detail })
+    let original = number.as_str().to_owned();
+    *version = Value::from(original.as_str());
+    let detail = format!("must be a string, not a number: quote the version as {original:?}");
+    Some(Correction { path: path.clone(), corrected: original.clone(), original, detail })
 }

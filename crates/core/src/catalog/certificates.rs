@@ -1,48 +1,45 @@
-//! Bundles of certificates, PEM: read into certificates, told apart by their bytes, and joined.
+//! Parses and merges PEM certificate bundles.
 //!
-//! Read is the form only (RFC 7468, and the outline of RFC 5280, section 4.1): whether a certificate is valid is for
-//! those to judge who trust it.
+//! Only the structure is checked (RFC 7468 and the outline in RFC 5280, section 4.1). Verifying a certificate is up to
+//! the clients that trust it.
 
 use std::collections::BTreeSet;
 
-/// A certificate, DER.
+/// A DER-encoded certificate.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Certificate {
     der: Vec<u8>,
 }
 
-/// Why a text is no bundle of certificates. It never shows what stands in the text, which may be a key.
+/// An invalid bundle. Messages never include its contents, which could be a private key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum BundleError {
-    /// Nothing between BEGIN and END lines.
     #[error(
-        "it holds no certificate: put one or more blocks from -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----"
+        "the bundle contains no certificate: add one or more blocks from -----BEGIN CERTIFICATE----- to -----END \
+         CERTIFICATE-----"
     )]
     Empty,
-    /// A block that is no PEM.
-    #[error("it is not PEM: a block is not closed, or is not base64; put whole blocks from BEGIN to END line")]
+    #[error("the bundle is not PEM: each block needs a BEGIN line, base64 data and an END line")]
     NotPem,
-    /// A block that holds something else.
-    #[error("block {number} holds a {tag}, and only a CERTIFICATE belongs here: take it out")]
+    #[error("block {number} contains a {tag}, but only CERTIFICATE blocks are allowed: remove it")]
     Tag {
-        /// Which block, from 1.
+        /// Position of the block, starting at 1.
         number: usize,
-        /// What its BEGIN line says.
+        /// The label on its BEGIN line.
         tag: String,
     },
-    /// A block that is called a certificate and is none.
-    #[error("block {number} is no X.509 certificate: put it in again from its file")]
+    #[error("block {number} is not an X.509 certificate: copy it from the certificate file again")]
     NotCertificate {
-        /// Which block, from 1.
+        /// Position of the block, starting at 1.
         number: usize,
     },
 }
 
-/// The certificates of a bundle in their order. Text around the blocks says nothing.
-pub(super) fn read(bundle: &str) -> Result<Vec<Certificate>, BundleError> {
-    let begun = bundle.matches("-----BEGIN ").count();
+/// Parses the certificates of a bundle in order, ignoring text outside the PEM blocks.
+pub(super) fn parse(bundle: &str) -> Result<Vec<Certificate>, BundleError> {
+    let begin_lines = bundle.matches("-----BEGIN ").count();
     let blocks = pem::parse_many(bundle).map_err(|_| BundleError::NotPem)?;
-    if blocks.len() != begun {
+    if blocks.len() != begin_lines {
         return Err(BundleError::NotPem);
     }
     if blocks.is_empty() {
@@ -61,10 +58,10 @@ pub(super) fn read(bundle: &str) -> Result<Vec<Certificate>, BundleError> {
     blocks.into_iter().enumerate().map(certificate).collect()
 }
 
-/// The parent's bundle with the private one's certificates that it lacks behind it. `None` where nothing is added.
-pub(super) fn joined(parent: Option<(&str, &[Certificate])>, added: &[Certificate]) -> Option<String> {
+/// Appends the certificates in `added` to the parent's bundle, skipping duplicates. Returns `None` if none is new.
+pub(super) fn merge(parent: Option<(&str, &[Certificate])>, added: &[Certificate]) -> Option<String> {
     let mut seen: BTreeSet<&Certificate> = parent.iter().flat_map(|(_, certificates)| certificates.iter()).collect();
-    let new: Vec<String> = added.iter().filter(|certificate| seen.insert(certificate)).map(encoded).collect();
+    let new: Vec<String> = added.iter().filter(|certificate| seen.insert(certificate)).map(to_pem).collect();
     if new.is_empty() {
         return None;
     }
@@ -74,7 +71,7 @@ pub(super) fn joined(parent: Option<(&str, &[Certificate])>, added: &[Certificat
     Some(blocks.join("\n") + "\n")
 }
 
-fn encoded(certificate: &Certificate) -> String {
+fn to_pem(certificate: &Certificate) -> String {
     let block = pem::Pem::new("CERTIFICATE", certificate.der.as_slice());
     pem::encode_config(&block, pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF))
 }
@@ -84,12 +81,12 @@ const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const VERSION: u8 = 0xa0;
 
-/// Whether DER has the outline of a certificate: to be signed, algorithm, signature; and in the first: version, serial
-/// number, algorithm, issuer, validity, subject, key.
+/// Checks the outline of an X.509 certificate: TBSCertificate, algorithm and signature. TBSCertificate must contain an
+/// optional version, a serial number, an algorithm, an issuer, a validity, a subject and a key.
 fn is_certificate(der: &[u8]) -> bool {
     let outline = || {
-        let (whole, rest) = element(der, SEQUENCE)?;
-        let (signed, after) = element(whole, SEQUENCE)?;
+        let (body, rest) = element(der, SEQUENCE)?;
+        let (signed, after) = element(body, SEQUENCE)?;
         let (_, after) = element(after, SEQUENCE)?;
         let (_, after) = element(after, BIT_STRING)?;
         let mut fields = element(signed, VERSION).map_or(signed, |(_, after)| after);
@@ -101,7 +98,7 @@ fn is_certificate(der: &[u8]) -> bool {
     outline().is_some()
 }
 
-/// The content of the first element, which has to be of that type, and what follows it.
+/// Splits `der` into the content of its first element and the remaining bytes. The element must have the given tag.
 fn element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (found, rest) = der.split_first()?;
     let (first, rest) = rest.split_first()?;
@@ -129,47 +126,47 @@ pub(super) mod tests {
         out
     }
 
-    /// Something with the outline of a certificate, and that serial number.
+    /// Returns a structurally valid certificate with the given serial number.
     pub(in crate::catalog) fn certificate(serial: u8) -> String {
         let empty = tlv(SEQUENCE, &[]);
         let mut signed = tlv(VERSION, &tlv(INTEGER, &[2]));
         signed.extend(tlv(INTEGER, &[serial]));
         (0..5).for_each(|_| signed.extend(&empty));
-        let whole = [tlv(SEQUENCE, &signed), empty, tlv(BIT_STRING, &[0, 1])].concat();
-        encoded(&Certificate { der: tlv(SEQUENCE, &whole) })
+        let body = [tlv(SEQUENCE, &signed), empty, tlv(BIT_STRING, &[0, 1])].concat();
+        to_pem(&Certificate { der: tlv(SEQUENCE, &body) })
     }
 
     #[track_caller]
     fn check(bundle: &str, expect: Result<usize, &str>) {
-        let read = read(bundle).map(|certificates| certificates.len()).map_err(|error| error.to_string());
-        match (&read, expect) {
+        let result = parse(bundle).map(|certificates| certificates.len()).map_err(|error| error.to_string());
+        match (&result, expect) {
             (Ok(count), Ok(expect)) => assert_eq!(*count, expect),
             (Err(text), Err(part)) => assert!(text.contains(part), "{text}"),
-            _ => panic!("{read:?}"),
+            _ => panic!("{result:?}"),
         }
     }
 
     #[test]
-    fn a_bundle_holds_certificates_and_nothing_else() {
+    fn accepts_only_certificates() {
         let (one, two) = (certificate(1), certificate(2));
         check(&one, Ok(1));
         check(&format!("# the first\n{one}\n# the second\n{two}"), Ok(2));
-        check("", Err("holds no certificate"));
-        check("nothing", Err("holds no certificate"));
-        check(&one.replace("CERTIFICATE", "PRIVATE KEY"), Err("block 1 holds a PRIVATE KEY"));
+        check("", Err("contains no certificate"));
+        check("nothing", Err("contains no certificate"));
+        check(&one.replace("CERTIFICATE", "PRIVATE KEY"), Err("block 1 contains a PRIVATE KEY"));
         check(&format!("{one}-----BEGIN CERTIFICATE-----\nAAAA\n"), Err("not PEM"));
-        check("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", Err("block 1 is no X.509"));
+        check("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", Err("block 1 is not an X.509"));
         check(&format!("{one}-----BEGIN CERTIFICATE-----\n!!\n-----END CERTIFICATE-----\n"), Err("not PEM"));
     }
 
     #[test]
-    fn certificates_are_joined_by_what_they_are_and_not_by_how_they_are_written() {
+    fn deduplicates_by_der_bytes() {
         let (one, two) = (certificate(1), certificate(2));
         let windows = two.replace('\n', "\r\n");
-        let parent = read(&one).expect("a bundle");
-        let added = read(&format!("{windows}{one}{two}")).expect("a bundle");
-        assert_eq!(joined(Some((&one, &parent)), &added), Some(format!("{one}{two}")));
-        assert_eq!(joined(Some((&one, &parent)), &parent), None);
-        assert_eq!(joined(None, &added), Some(format!("{two}{one}")));
+        let parent = parse(&one).expect("a bundle");
+        let added = parse(&format!("{windows}{one}{two}")).expect("a bundle");
+        assert_eq!(merge(Some((&one, &parent)), &added), Some(format!("{one}{two}")));
+        assert_eq!(merge(Some((&one, &parent)), &parent), None);
+        assert_eq!(merge(None, &added), Some(format!("{two}{one}")));
     }
 }

@@ -1,5 +1,6 @@
-//! Whether two entries of the same key mean the same: quantities by value, what is unset by what it stands for, lists
-//! without an order as sets. What differs is collected for whoever has to be told.
+//! Detects conflicts between a parent's entry and a private profile's entry with the same key.
+//!
+//! Quantities are compared by value, unset fields by their defaults, and unordered lists as sets.
 
 use std::collections::BTreeSet;
 
@@ -10,22 +11,18 @@ use allotment_api::catalog::{
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// The architecture of what names none.
 pub(super) const DEFAULT_ARCHITECTURE: &str = "amd64";
-/// The container runtime of an image that names none.
 const DEFAULT_RUNTIME: &str = "containerd";
-/// The update strategy of an image that names none.
 const DEFAULT_STRATEGY: &str = "major";
 
-/// The longest value that a conflict shows, in bytes: fields that are not known may hold anything, and all conflicts stand in
-/// one status.
-const MOST_SHOWN: usize = 1024;
+/// Maximum size of a value in a conflict. Unknown fields can be arbitrarily large, and all conflicts share one status.
+const MAX_VALUE_BYTES: usize = 1024;
 
-/// A value as conflicts show it: JSON, of a long one the beginning.
-pub(super) fn shown(value: &Value) -> String {
+/// Formats a value as JSON, truncated to [`MAX_VALUE_BYTES`].
+pub(super) fn truncated_json(value: &Value) -> String {
     let mut text = value.to_string();
-    if text.len() > MOST_SHOWN {
-        text.truncate(text.floor_char_boundary(MOST_SHOWN));
+    if text.len() > MAX_VALUE_BYTES {
+        text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
         text.push('…');
     }
     text
@@ -47,126 +44,126 @@ impl Differences {
         }
     }
 
-    /// Fields that are not known: those that the private one has, and, where it has to say everything, all.
-    fn other(&mut self, parent: &Other, private: &Other, everything: bool) {
+    /// Compares unknown fields. A field that only the parent sets counts as a difference if `require_all` is true.
+    fn other(&mut self, parent: &Other, private: &Other, require_all: bool) {
         for (name, value) in private {
             self.field(name, parent.get(name) == Some(value), parent.get(name), value);
         }
-        for (name, value) in parent.iter().filter(|(name, _)| everything && !private.contains_key(*name)) {
+        for (name, value) in parent.iter().filter(|(name, _)| require_all && !private.contains_key(*name)) {
             self.field(name, false, value, Value::Null);
         }
     }
 
-    /// The conflict at `path`; `None` where nothing differs.
+    /// Returns the conflict at `path`, or `None` if no field differs.
     pub(super) fn conflict(self, path: impl FnOnce() -> String) -> Option<Conflict> {
         if self.private.is_empty() {
             return None;
         }
         let names: Vec<&str> = self.private.keys().map(String::as_str).collect();
         let (fields, differ) = match names.as_slice() {
-            [one] => ((*one).to_owned(), "differs"),
+            [item] => ((*item).to_owned(), "differs"),
             [all @ .., last] => (format!("{} and {last}", all.join(", ")), "differ"),
             [] => (String::new(), "differ"),
         };
         Some(Conflict {
             path: path(),
-            reason: format!("{fields} {differ} from what the parent says, which holds"),
-            parent_value: shown(&Value::Object(self.parent)),
-            child_value: shown(&Value::Object(self.private)),
+            reason: format!("{fields} {differ} from the parent's definition, which takes precedence"),
+            parent_value: truncated_json(&Value::Object(self.parent)),
+            child_value: truncated_json(&Value::Object(self.private)),
         })
     }
 }
 
-fn set<'a>(texts: &'a [String], default: &'a str) -> BTreeSet<&'a str> {
-    if texts.is_empty() { BTreeSet::from([default]) } else { texts.iter().map(String::as_str).collect() }
+fn set<'a>(values: &'a [String], default: &'a str) -> BTreeSet<&'a str> {
+    if values.is_empty() { BTreeSet::from([default]) } else { values.iter().map(String::as_str).collect() }
 }
 
-/// Amounts of which none is nothing.
+/// Compares two quantities, treating an unset one as zero.
 fn same_or_zero(left: Option<&Amount>, right: Option<&Amount>) -> bool {
     match (left, right) {
         (Some(left), Some(right)) => left == right,
-        (Some(one), None) | (None, Some(one)) => one.is_zero(),
+        (Some(item), None) | (None, Some(item)) => item.is_zero(),
         (None, None) => true,
     }
 }
 
 pub(super) fn machine_types(parent: &MachineType, private: &MachineType) -> Differences {
-    let mut found = Differences::default();
-    found.field("cpu", parent.cpu == private.cpu, &parent.cpu, &private.cpu);
-    found.field("gpu", same_or_zero(parent.gpu.as_ref(), private.gpu.as_ref()), &parent.gpu, &private.gpu);
-    found.field("memory", parent.memory == private.memory, &parent.memory, &private.memory);
-    usable(&mut found, parent.usable, private.usable);
+    let mut diff = Differences::default();
+    diff.field("cpu", parent.cpu == private.cpu, &parent.cpu, &private.cpu);
+    diff.field("gpu", same_or_zero(parent.gpu.as_ref(), private.gpu.as_ref()), &parent.gpu, &private.gpu);
+    diff.field("memory", parent.memory == private.memory, &parent.memory, &private.memory);
+    usable(&mut diff, parent.usable, private.usable);
     fn architecture(machine: &MachineType) -> &str {
         machine.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE)
     }
-    let (own, other) = (architecture(parent), architecture(private));
-    found.field("architecture", own == other, own, other);
-    found.field("storage", parent.storage == private.storage, &parent.storage, &private.storage);
-    found.other(&parent.other, &private.other, true);
-    found
+    let (inherited, declared) = (architecture(parent), architecture(private));
+    diff.field("architecture", inherited == declared, inherited, declared);
+    diff.field("storage", parent.storage == private.storage, &parent.storage, &private.storage);
+    diff.other(&parent.other, &private.other, true);
+    diff
 }
 
 pub(super) fn volume_types(parent: &VolumeType, private: &VolumeType) -> Differences {
-    let mut found = Differences::default();
-    found.field("class", parent.class == private.class, &parent.class, &private.class);
-    usable(&mut found, parent.usable, private.usable);
+    let mut diff = Differences::default();
+    diff.field("class", parent.class == private.class, &parent.class, &private.class);
+    usable(&mut diff, parent.usable, private.usable);
     let same = same_or_zero(parent.min_size.as_ref(), private.min_size.as_ref());
-    found.field("minSize", same, &parent.min_size, &private.min_size);
-    found.other(&parent.other, &private.other, true);
-    found
+    diff.field("minSize", same, &parent.min_size, &private.min_size);
+    diff.other(&parent.other, &private.other, true);
+    diff
 }
 
-fn usable(found: &mut Differences, parent: Option<bool>, private: Option<bool>) {
-    let (own, other) = (parent.unwrap_or(true), private.unwrap_or(true));
-    found.field("usable", own == other, own, other);
+fn usable(diff: &mut Differences, parent: Option<bool>, private: Option<bool>) {
+    let (inherited, declared) = (parent.unwrap_or(true), private.unwrap_or(true));
+    diff.field("usable", inherited == declared, inherited, declared);
 }
 
-/// A private profile names a version to extend its date; what else it leaves out it takes over.
+/// Compares Kubernetes versions. A private profile lists a version to extend its date, so unset fields are inherited.
 pub(super) fn kubernetes_versions(parent: &KubernetesVersion, private: &KubernetesVersion) -> Differences {
-    let mut found = Differences::default();
+    let mut diff = Differences::default();
     let same = private.classification.is_none() || parent.classification == private.classification;
-    found.field("classification", same, &parent.classification, &private.classification);
-    found.other(&parent.other, &private.other, false);
-    found
+    diff.field("classification", same, &parent.classification, &private.classification);
+    diff.other(&parent.other, &private.other, false);
+    diff
 }
 
-/// The same for an image, its versions apart.
+/// Compares images, excluding their versions. Unset fields are inherited.
 pub(super) fn images(parent: &MachineImage, private: &MachineImage) -> Differences {
-    let mut found = Differences::default();
-    let own = parent.update_strategy.as_deref().unwrap_or(DEFAULT_STRATEGY);
-    let same = private.update_strategy.as_deref().is_none_or(|strategy| strategy == own);
-    found.field("updateStrategy", same, own, &private.update_strategy);
-    found.other(&parent.other, &private.other, false);
-    found
+    let mut diff = Differences::default();
+    let inherited = parent.update_strategy.as_deref().unwrap_or(DEFAULT_STRATEGY);
+    let same = private.update_strategy.as_deref().is_none_or(|strategy| strategy == inherited);
+    diff.field("updateStrategy", same, inherited, &private.update_strategy);
+    diff.other(&parent.other, &private.other, false);
+    diff
 }
 
-/// The same for a version of an image.
+/// Compares image versions. Unset fields are inherited.
 pub(super) fn image_versions(parent: &ImageVersion, private: &ImageVersion) -> Differences {
-    let mut found = Differences::default();
+    let mut diff = Differences::default();
     let same = private.classification.is_none() || parent.classification == private.classification;
-    found.field("classification", same, &parent.classification, &private.classification);
+    diff.field("classification", same, &parent.classification, &private.classification);
     if !private.architectures.is_empty() {
-        let own = set(&parent.architectures, DEFAULT_ARCHITECTURE);
-        let other = set(&private.architectures, DEFAULT_ARCHITECTURE);
-        found.field("architectures", own == other, &own, &other);
+        let inherited = set(&parent.architectures, DEFAULT_ARCHITECTURE);
+        let declared = set(&private.architectures, DEFAULT_ARCHITECTURE);
+        diff.field("architectures", inherited == declared, &inherited, &declared);
     }
     if !private.cri.is_empty() {
-        found.field("cri", same_runtimes(parent, private), &parent.cri, &private.cri);
+        diff.field("cri", same_runtimes(parent, private), &parent.cri, &private.cri);
     }
     let same = private.kubelet_version_constraint.is_none()
         || parent.kubelet_version_constraint == private.kubelet_version_constraint;
-    found.field(
+    diff.field(
         "kubeletVersionConstraint",
         same,
         &parent.kubelet_version_constraint,
         &private.kubelet_version_constraint,
     );
-    found.other(&parent.other, &private.other, false);
-    found
+    diff.other(&parent.other, &private.other, false);
+    diff
 }
 
-/// Whether a version of an image that stands alone means what the parent's means: what it leaves out it does not take over.
-pub(super) fn is_whole_image_version(parent: &ImageVersion, private: &ImageVersion) -> bool {
+/// Returns whether the private entry is equivalent to the parent's without inheriting any field.
+pub(super) fn is_complete_image_version(parent: &ImageVersion, private: &ImageVersion) -> bool {
     set(&parent.architectures, DEFAULT_ARCHITECTURE) == set(&private.architectures, DEFAULT_ARCHITECTURE)
         && parent.classification == private.classification
         && parent.kubelet_version_constraint == private.kubelet_version_constraint
@@ -178,57 +175,58 @@ pub(super) fn is_whole_image_version(parent: &ImageVersion, private: &ImageVersi
         }
 }
 
-/// Whether two images have the same runtimes, in whatever order.
+/// Returns whether two image versions have the same runtimes, in any order.
 fn same_runtimes(parent: &ImageVersion, private: &ImageVersion) -> bool {
     if parent.cri.is_empty() {
         return matches!(private.cri.as_slice(), [only] if only.name == DEFAULT_RUNTIME && only.other.is_empty());
     }
-    let all_in = |inner: &[ContainerRuntime], outer: &[ContainerRuntime]| {
-        inner.iter().all(|one| outer.iter().any(|other| same_runtime(one, other)))
+    let is_subset = |inner: &[ContainerRuntime], outer: &[ContainerRuntime]| {
+        inner.iter().all(|item| outer.iter().any(|other| same_runtime(item, other)))
     };
-    all_in(&parent.cri, &private.cri) && all_in(&private.cri, &parent.cri)
+    is_subset(&parent.cri, &private.cri) && is_subset(&private.cri, &parent.cri)
 }
 
-/// Whether two runtimes mean the same: what they can run besides is a set.
+/// Returns whether two runtimes are equivalent, comparing `containerRuntimes` as a set.
 fn same_runtime(left: &ContainerRuntime, right: &ContainerRuntime) -> bool {
-    const BESIDE: &str = "containerRuntimes";
+    const SET_FIELD: &str = "containerRuntimes";
     let same = |name: &str| match (left.other.get(name), right.other.get(name)) {
-        (Some(Value::Array(left)), Some(Value::Array(right))) if name == BESIDE => same_set(left, right),
-        (Some(Value::Array(only)), None) | (None, Some(Value::Array(only))) if name == BESIDE => only.is_empty(),
+        (Some(Value::Array(left)), Some(Value::Array(right))) if name == SET_FIELD => same_set(left, right),
+        (Some(Value::Array(only)), None) | (None, Some(Value::Array(only))) if name == SET_FIELD => only.is_empty(),
         (left, right) => left == right,
     };
     left.name == right.name && left.other.keys().chain(right.other.keys()).all(|name| same(name))
 }
 
-/// Whether two lists have the same entries, however often and in whatever order.
+/// Returns whether two lists have the same entries, ignoring order and duplicates.
 fn same_set<T: PartialEq>(left: &[T], right: &[T]) -> bool {
-    let within = |inner: &[T], outer: &[T]| inner.iter().all(|one| outer.contains(one));
-    within(left, right) && within(right, left)
+    let is_subset = |inner: &[T], outer: &[T]| inner.iter().all(|item| outer.contains(item));
+    is_subset(left, right) && is_subset(right, left)
 }
 
-/// A region, its zones apart: named again to add zones, it takes over what it leaves out.
+/// Compares regions, excluding their zones. A private profile lists a region to add zones, so unset fields are
+/// inherited.
 pub(super) fn regions(parent: &Region, private: &Region) -> Differences {
-    let mut found = Differences::default();
+    let mut diff = Differences::default();
     if let Some(labels) = &private.labels {
-        let own = parent.labels.clone().unwrap_or_default();
-        found.field("labels", own == *labels, &own, labels);
+        let inherited = parent.labels.clone().unwrap_or_default();
+        diff.field("labels", inherited == *labels, &inherited, labels);
     }
     if let Some(restrictions) = &private.access_restrictions {
-        let own = parent.access_restrictions.as_deref().unwrap_or_default();
-        found.field("accessRestrictions", same_set(own, restrictions), own, restrictions);
+        let inherited = parent.access_restrictions.as_deref().unwrap_or_default();
+        diff.field("accessRestrictions", same_set(inherited, restrictions), inherited, restrictions);
     }
-    found.other(&parent.other, &private.other, false);
-    found
+    diff.other(&parent.other, &private.other, false);
+    diff
 }
 
-/// A zone has to say what it lacks: left out, it would be had.
+/// Compares zones. Nothing is inherited, because an omitted `unavailable*` list declares that all types are available.
 pub(super) fn zones(parent: &Zone, private: &Zone) -> Differences {
-    let mut found = Differences::default();
-    let set = |texts: &[String]| texts.iter().cloned().collect::<BTreeSet<String>>();
-    let (own, other) = (set(&parent.unavailable_machine_types), set(&private.unavailable_machine_types));
-    found.field("unavailableMachineTypes", own == other, &own, &other);
-    let (own, other) = (set(&parent.unavailable_volume_types), set(&private.unavailable_volume_types));
-    found.field("unavailableVolumeTypes", own == other, &own, &other);
-    found.other(&parent.other, &private.other, true);
-    found
+    let mut diff = Differences::default();
+    let set = |values: &[String]| values.iter().cloned().collect::<BTreeSet<String>>();
+    let (inherited, declared) = (set(&parent.unavailable_machine_types), set(&private.unavailable_machine_types));
+    diff.field("unavailableMachineTypes", inherited == declared, &inherited, &declared);
+    let (inherited, declared) = (set(&parent.unavailable_volume_types), set(&private.unavailable_volume_types));
+    diff.field("unavailableVolumeTypes", inherited == declared, &inherited, &declared);
+    diff.other(&parent.other, &private.other, true);
+    diff
 }

@@ -1,33 +1,35 @@
-//! What of a worker pool has to go together: the version of its image with that of its kubelets, and the size of its volume with
-//! the types of volume and machine. When it is looked at is left to `usage`.
+//! Compatibility checks within a worker pool: image against kubelet version, and volume size against volume and machine
+//! type. The `usage` module decides when to run them.
 
 use allotment_api::catalog::{CloudProfileSpec, ImageVersion, KubernetesVersion, ShootSpec, Worker};
 use allotment_machinery::version::{Version, VersionRequest};
 
 use super::constraint::Constraint;
 use super::render::kubernetes_of;
-use super::usage::{architecture, has_architecture, listed};
+use super::usage::{architecture, has_architecture, list_or_none};
 
-/// The version of a pool's kubelets: its own, or that of the Shoot.
+/// Returns the pool's kubelet version, which defaults to the Shoot's Kubernetes version.
 pub(super) fn kubelet_version<'a>(shoot: &'a ShootSpec, worker: &'a Worker) -> Option<&'a str> {
     let all = worker.kubernetes.iter().chain(&shoot.kubernetes);
-    all.filter_map(|one| one.version.as_deref()).find(|version| !version.is_empty())
+    all.filter_map(|entry| entry.version.as_deref()).find(|version| !version.is_empty())
 }
 
-/// The version of a pool's image, and why it does not go with its kubelets. Of the beginning of a version (`1.30`) one that is
-/// `usable` has to; `offered` are versions of the image that may be chosen.
+/// Returns the pool's image version and an error message if the image does not support the pool's kubelet version.
+///
+/// For a partial version such as `1.30`, the image must support at least one `usable` match. `offered` selects the
+/// image versions to suggest instead.
 pub(super) fn kubelets(
     profile: &CloudProfileSpec,
     (shoot, worker): (&ShootSpec, &Worker),
     usable: impl Fn(&KubernetesVersion) -> bool,
     offered: impl Fn(&ImageVersion) -> bool,
 ) -> Option<(String, String)> {
-    let (image, wanted) = (worker.machine.image.as_ref()?, kubelet_version(shoot, worker)?);
-    let own = profile.machine_images.iter().find(|entry| entry.name == image.name)?;
-    let entry = own.versions.iter().find(|entry| Some(&entry.version) == image.version.as_ref())?;
+    let (image, requested) = (worker.machine.image.as_ref()?, kubelet_version(shoot, worker)?);
+    let profile_image = profile.machine_images.iter().find(|entry| entry.name == image.name)?;
+    let entry = profile_image.versions.iter().find(|entry| Some(&entry.version) == image.version.as_ref())?;
     let text = entry.kubelet_version_constraint.as_ref()?;
-    let request = wanted.parse::<VersionRequest>().ok()?;
-    let meant: Vec<Version> = match wanted.parse() {
+    let request = requested.parse::<VersionRequest>().ok()?;
+    let candidates: Vec<Version> = match requested.parse() {
         Ok(version) => vec![version],
         Err(_) => {
             let usable = kubernetes_of(profile).iter().filter(|entry| usable(entry));
@@ -35,45 +37,52 @@ pub(super) fn kubelets(
             versions.filter(|version| request.matches(version)).collect()
         }
     };
-    let works = |entry: &ImageVersion| {
-        let constraint = entry.kubelet_version_constraint.as_ref().and_then(|text| Constraint::read(text));
-        constraint.is_none_or(|constraint| meant.iter().any(|version| constraint.allows(version)))
+    let is_compatible = |entry: &ImageVersion| {
+        let constraint = entry.kubelet_version_constraint.as_ref().and_then(|text| Constraint::parse(text));
+        constraint.is_none_or(|constraint| candidates.iter().any(|version| constraint.allows(version)))
     };
-    if meant.is_empty() || works(entry) {
+    if candidates.is_empty() || is_compatible(entry) {
         return None;
     }
-    let fits = |entry: &&str| {
-        let entry = own.versions.iter().find(|one| one.version == **entry);
-        entry.is_some_and(|entry| offered(entry) && has_architecture(entry, architecture(worker)) && works(entry))
+    let is_alternative = |version: &&str| {
+        let entry = profile_image.versions.iter().find(|entry| entry.version == **version);
+        entry.is_some_and(|entry| {
+            offered(entry) && has_architecture(entry, architecture(worker)) && is_compatible(entry)
+        })
     };
-    let fitting = listed(own.versions.iter().map(|entry| entry.version.as_str()).filter(fits));
+    let alternatives =
+        list_or_none(profile_image.versions.iter().map(|entry| entry.version.as_str()).filter(is_alternative));
     let (version, name) = (&entry.version, &image.name);
     let detail = format!(
-        "version {version} of machine image {name:?} works with kubelets {text:?} only, and those of the pool are {wanted}; \
-         offered for {wanted}: {fitting}"
+        "version {version} of machine image {name:?} requires kubelet version {text:?} but the pool uses \
+         {requested}; offered for {requested}: {alternatives}"
     );
     Some((version.clone(), detail))
 }
 
-/// The size of a pool's volume, and why it is too small. What is no size is told elsewhere.
+/// Returns the pool's volume size and an error message if the volume is too small. Ignores invalid quantities.
 pub(super) fn volume_size(profile: &CloudProfileSpec, worker: &Worker) -> Option<(String, String)> {
     let volume = worker.volume.as_ref()?;
-    let (wanted, size) = (volume.type_.as_deref()?, volume.size.as_ref()?);
-    let asked = size.quantity()?.nanos();
+    let (requested, size) = (volume.type_.as_deref()?, volume.size.as_ref()?);
+    let size_nanos = size.quantity()?.nanos();
     let machine = profile.machine_types.iter().find(|entry| entry.name == worker.machine.type_);
-    let storage = machine.and_then(|entry| entry.storage.as_ref()).filter(|storage| storage.type_ == wanted);
-    let of_machine = storage.and_then(|storage| storage.min_size.as_ref());
-    let of_type = profile.volume_types.iter().find(|entry| entry.name == wanted).and_then(|one| one.min_size.as_ref());
-    let nanos = |least: &&allotment_api::catalog::Amount| least.quantity().map(|quantity| quantity.nanos());
-    let least = of_machine.into_iter().chain(of_type).max_by_key(nanos)?;
-    if asked >= nanos(&least)? {
+    let storage = machine.and_then(|entry| entry.storage.as_ref()).filter(|storage| storage.type_ == requested);
+    let machine_min = storage.and_then(|storage| storage.min_size.as_ref());
+    let type_min =
+        profile.volume_types.iter().find(|entry| entry.name == requested).and_then(|entry| entry.min_size.as_ref());
+    let nanos = |min: &&allotment_api::catalog::Amount| min.quantity().map(|quantity| quantity.nanos());
+    let min = machine_min.into_iter().chain(type_min).max_by_key(nanos)?;
+    if size_nanos >= nanos(&min)? {
         return None;
     }
-    let detail = match of_machine == Some(least) {
+    let detail = match machine_min == Some(min) {
         true => {
-            format!("with machine type {:?} a volume of type {wanted:?} has at least {least}", worker.machine.type_)
+            format!(
+                "with machine type {:?} a volume of type {requested:?} must be at least {min}",
+                worker.machine.type_
+            )
         }
-        false => format!("a volume of type {wanted:?} has at least {least}"),
+        false => format!("a volume of type {requested:?} must be at least {min}"),
     };
-    Some((size.text().to_owned(), format!("{detail}: ask for that much, or choose another type")))
+    Some((size.text().to_owned(), format!("{detail}: increase the size or choose another type")))
 }

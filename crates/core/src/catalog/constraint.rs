@@ -1,9 +1,9 @@
-//! Which kubelets a version of an image works with: comparisons with versions (`< 1.26`), as
-//! `github.com/Masterminds/semver` reads and answers them, since that is what landscapes write for.
+//! Kubelet version constraints such as `< 1.26`.
+//!
+//! Syntax and semantics follow `github.com/Masterminds/semver`, which existing profiles are written for.
 
 use allotment_machinery::version::Version;
 
-/// How a version is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operator {
     Equal,
@@ -12,38 +12,36 @@ enum Operator {
     LessOrEqual,
     Greater,
     GreaterOrEqual,
-    /// `~1.2.3`: later patches.
+    /// `~1.2.3`: this or a later patch version.
     Tilde,
-    /// `^1.2.3`: later versions that are compatible.
+    /// `^1.2.3`: this or a later compatible version.
     Caret,
 }
 
-/// One comparison.
 #[derive(Clone, Debug)]
 struct Comparison {
     operator: Operator,
-    /// What is given of major, minor and patch.
-    given: Vec<u64>,
-    /// The same as a version, what is not given being 0.
-    least: Version,
+    /// The specified components, out of major, minor and patch.
+    components: Vec<u64>,
+    /// The version with unspecified components set to 0.
+    min: Version,
 }
 
-/// Comparisons of which those of one group have to hold.
+/// A constraint that is met if all comparisons in any one group match.
 #[derive(Clone, Debug)]
 pub(super) struct Constraint {
     groups: Vec<Vec<Comparison>>,
 }
 
 impl Constraint {
-    /// Reads comparisons, joined by commas or blanks, and groups of these by `||`.
-    pub(super) fn read(text: &str) -> Option<Self> {
+    /// Parses groups separated by `||`. Within a group, commas or spaces separate the comparisons.
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let groups = text.split("||").map(group).collect::<Option<Vec<_>>>()?;
         Some(Constraint { groups })
     }
 
-    /// Whether a version is allowed.
     pub(super) fn allows(&self, version: &Version) -> bool {
-        self.groups.iter().any(|group| group.iter().all(|comparison| comparison.holds(version)))
+        self.groups.iter().any(|group| group.iter().all(|comparison| comparison.matches(version)))
     }
 }
 
@@ -52,18 +50,18 @@ fn group(text: &str) -> Option<Vec<Comparison>> {
     let mut rest = text.trim();
     while !rest.is_empty() {
         let start = rest.find(|character| !"<>=!~^".contains(character)).unwrap_or(rest.len());
-        let (sign, after) = rest.split_at(start);
+        let (symbol, after) = rest.split_at(start);
         let after = after.trim_start();
         let end = after.find([',', ' ', '<', '>', '=', '!', '~', '^']).unwrap_or(after.len());
         let (version, after) = after.split_at(end);
-        comparisons.push(Comparison::read(operator(sign)?, version)?);
+        comparisons.push(Comparison::parse(operator(symbol)?, version)?);
         rest = after.trim_start_matches([',', ' ']);
     }
     (!comparisons.is_empty()).then_some(comparisons)
 }
 
-fn operator(sign: &str) -> Option<Operator> {
-    Some(match sign {
+fn operator(symbol: &str) -> Option<Operator> {
+    Some(match symbol {
         "" | "=" | "==" => Operator::Equal,
         "!=" => Operator::NotEqual,
         "<" => Operator::Less,
@@ -77,7 +75,7 @@ fn operator(sign: &str) -> Option<Operator> {
 }
 
 impl Comparison {
-    fn read(operator: Operator, text: &str) -> Option<Self> {
+    fn parse(operator: Operator, text: &str) -> Option<Self> {
         let text = text.strip_prefix('v').unwrap_or(text);
         let end = text.find(['-', '+']).unwrap_or(text.len());
         let (numbers, rest) = text.split_at(end);
@@ -85,35 +83,40 @@ impl Comparison {
         while parts.last().is_some_and(|part| matches!(*part, "x" | "X" | "*")) {
             parts.pop();
         }
-        let is_open = parts.len() < 3;
+        let is_partial = parts.len() < 3;
         if parts.is_empty() {
-            return rest.is_empty().then(|| Comparison { operator, given: Vec::new(), least: Version::new(0, 0, 0) });
+            return rest.is_empty().then(|| Comparison {
+                operator,
+                components: Vec::new(),
+                min: Version::new(0, 0, 0),
+            });
         }
-        let least = Version::parse_short(&format!("{}{rest}", parts.join("."))).ok()?;
-        let mut given = numbers_of(&least).to_vec();
-        given.truncate(if is_open { parts.len() } else { 3 });
-        Some(Comparison { operator, given, least })
+        let min = Version::parse_short(&format!("{}{rest}", parts.join("."))).ok()?;
+        let mut components = numbers_of(&min).to_vec();
+        components.truncate(if is_partial { parts.len() } else { 3 });
+        Some(Comparison { operator, components, min })
     }
 
-    fn holds(&self, version: &Version) -> bool {
-        // Who does not name a pre-release does not mean one.
-        if version.is_pre_release() && !self.least.is_pre_release() {
+    fn matches(&self, version: &Version) -> bool {
+        // A pre-release matches only comparisons that specify a pre-release.
+        if version.is_pre_release() && !self.min.is_pre_release() {
             return false;
         }
-        let is_full = self.given.len() == 3;
-        let shares = |count: usize| numbers_of(version).starts_with(self.given.get(..count).unwrap_or(&self.given));
-        let is_same = if is_full { *version == self.least } else { shares(3) };
+        let is_full = self.components.len() == 3;
+        let has_prefix =
+            |count: usize| numbers_of(version).starts_with(self.components.get(..count).unwrap_or(&self.components));
+        let is_same = if is_full { *version == self.min } else { has_prefix(3) };
         match self.operator {
             Operator::Equal => is_same,
             Operator::NotEqual => !is_same,
-            Operator::Less => *version < self.least,
-            Operator::LessOrEqual => *version < self.least || is_same,
-            Operator::Greater => *version > self.least && !is_same,
-            Operator::GreaterOrEqual => *version >= self.least,
-            Operator::Tilde => *version >= self.least && shares(2),
+            Operator::Less => *version < self.min,
+            Operator::LessOrEqual => *version < self.min || is_same,
+            Operator::Greater => *version > self.min && !is_same,
+            Operator::GreaterOrEqual => *version >= self.min,
+            Operator::Tilde => *version >= self.min && has_prefix(2),
             Operator::Caret => {
-                let zeros = self.given.iter().take_while(|number| **number == 0).count();
-                *version >= self.least && shares(zeros + 1)
+                let zeros = self.components.iter().take_while(|number| **number == 0).count();
+                *version >= self.min && has_prefix(zeros + 1)
             }
         }
     }
@@ -128,19 +131,19 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(text: &str, allowed: &[&str], refused: &[&str]) {
-        let constraint = Constraint::read(text).unwrap_or_else(|| panic!("{text} is a constraint"));
+    fn check(text: &str, allowed: &[&str], rejected: &[&str]) {
+        let constraint = Constraint::parse(text).unwrap_or_else(|| panic!("{text} is a constraint"));
         let allows = |version: &&str| constraint.allows(&version.parse().expect("a version"));
         for version in allowed {
             assert!(allows(version), "{text} allows {version}");
         }
-        for version in refused {
+        for version in rejected {
             assert!(!allows(version), "{text} does not allow {version}");
         }
     }
 
     #[test]
-    fn versions_are_compared_and_what_is_not_given_is_any() {
+    fn missing_components_are_wildcards() {
         check("< 1.30", &["1.29.9", "0.1.0"], &["1.30.0", "1.31.2", "1.29.0-rc.1"]);
         check("<= 1.30", &["1.29.9", "1.30.0", "1.30.7"], &["1.31.0"]);
         check("<= 1.30.2", &["1.30.2"], &["1.30.3"]);
@@ -159,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_and_groups_are_what_they_are_elsewhere() {
+    fn supports_ranges_and_alternatives() {
         check("~1.2.3", &["1.2.3", "1.2.9"], &["1.2.2", "1.3.0"]);
         check("~1.2", &["1.2.0", "1.2.9"], &["1.3.0"]);
         check("~1", &["1.0.0", "1.9.0"], &["2.0.0"]);
@@ -177,11 +180,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_comparison_is_no_constraint() {
+    fn rejects_invalid_syntax() {
         for text in ["", "<", "new ones", "< 1.26 ||", "< 1.26, >", "<> 1.26", "1.2.3.4", "x.1", "1.x.2", "< 1.26, , "]
         {
-            let is_read = Constraint::read(text).is_some();
-            assert_eq!(is_read, text == "< 1.26, , ", "{text}");
+            let is_valid = Constraint::parse(text).is_some();
+            assert_eq!(is_valid, text == "< 1.26, , ", "{text}");
         }
     }
 }

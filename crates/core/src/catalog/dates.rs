@@ -1,38 +1,42 @@
-//! Dates of versions: which of two holds, what has passed, and what a slip was meant to be.
+//! Compares expiration dates and corrects malformed ones.
 
 use allotment_api::catalog::Date;
 use k8s_openapi::jiff::Timestamp;
 
-/// The date that holds where parent and private profile have an entry: the later one. No date at all is the latest;
-/// a private profile's entry without one takes over its parent's. A text that is no time never holds against one that is.
+/// Returns the effective date of a version that both profiles list: the later of the two.
+///
+/// If the parent has no date, the version never expires. If the private date is unset or either date is invalid, the
+/// parent's date applies.
 pub fn later<'a>(parent: Option<&'a Date>, private: Option<&'a Date>) -> Option<&'a Date> {
     let (parent, private) = (parent?, private);
     match (parent.at(), private.and_then(Date::at)) {
-        (Some(own), Some(extended)) if extended > own => private,
+        (Some(inherited), Some(extended)) if extended > inherited => private,
         _ => Some(parent),
     }
 }
 
-/// Whether what has this date is not given any more.
+/// Returns whether `date` is valid and not after `now`.
 pub(super) fn has_passed(date: Option<&Date>, now: Timestamp) -> bool {
     date.and_then(Date::at).is_some_and(|at| at <= now)
 }
 
-/// The time that a text was meant to be, as RFC 3339: digits that lack are filled up (`2023-08-8`), a blank or a small `t`
-/// stands for `T`, a day alone is its beginning, a time without an offset is UTC. `None` where nothing is near.
+/// Converts a nearly valid timestamp to RFC 3339, or returns `None` if that is not possible.
+///
+/// Pads missing digits (`2023-08-8`) and accepts a space or `t` for `T`. The time defaults to midnight and the offset
+/// to UTC.
 pub fn corrected(text: &str) -> Option<String> {
     let text = text.trim();
     let split = text.find(['T', 't', ' ']);
     let (day, clock) = split.map_or((text, "00:00:00Z"), |at| (&text[..at], &text[at + 1..]));
-    let day = filled(day, '-', &[4, 2, 2])?;
+    let day = zero_pad(day, '-', &[4, 2, 2])?;
     let zone = clock.find(['Z', 'z', '+', '-']).unwrap_or(clock.len());
     let (clock, zone) = (clock[..zone].trim_end(), &clock[zone..]);
     let fraction = clock.find(['.', ',']).unwrap_or(clock.len());
     let (clock, fraction) = clock.split_at(fraction);
     let fraction = fraction.replacen(',', ".", 1);
     let clock = match clock.matches(':').count() {
-        1 => filled(&format!("{clock}:00"), ':', &[2, 2, 2])?,
-        _ => filled(clock, ':', &[2, 2, 2])?,
+        1 => zero_pad(&format!("{clock}:00"), ':', &[2, 2, 2])?,
+        _ => zero_pad(clock, ':', &[2, 2, 2])?,
     };
     let zone = match zone {
         "" | "Z" | "z" => "Z".to_owned(),
@@ -40,51 +44,51 @@ pub fn corrected(text: &str) -> Option<String> {
             let (sign, rest) = zone.split_at(1);
             match rest.len() {
                 4 if rest.bytes().all(|byte| byte.is_ascii_digit()) => format!("{sign}{}:{}", &rest[..2], &rest[2..]),
-                _ => format!("{sign}{}", filled(rest, ':', &[2, 2])?),
+                _ => format!("{sign}{}", zero_pad(rest, ':', &[2, 2])?),
             }
         }
     };
-    let whole = format!("{day}T{clock}{fraction}{zone}");
-    is_time(&whole).then_some(whole)
+    let timestamp = format!("{day}T{clock}{fraction}{zone}");
+    is_valid(&timestamp).then_some(timestamp)
 }
 
-fn is_time(text: &str) -> bool {
+fn is_valid(text: &str) -> bool {
     Date::new(text).at().is_some()
 }
 
-/// Why a text is no time, and what to write.
-pub(super) fn fault(text: &str) -> String {
-    let capital = text.to_ascii_uppercase();
+/// Returns the error message for an invalid timestamp, with a suggested replacement.
+pub(super) fn parse_error(text: &str) -> String {
+    let uppercase = text.to_ascii_uppercase();
     let before_leap = text.replacen(":60", ":59", 1);
-    if capital != text && is_time(&capital) {
-        return format!("Kubernetes takes a capital T and Z only: write {capital:?}");
+    if uppercase != text && is_valid(&uppercase) {
+        return format!("T and Z must be uppercase: use {uppercase:?}");
     }
-    if before_leap != text && is_time(&before_leap) {
-        return format!("Kubernetes knows no leap seconds: write the second before it, {before_leap:?}");
+    if before_leap != text && is_valid(&before_leap) {
+        return format!("leap seconds are not supported: use {before_leap:?}");
     }
     match corrected(text) {
-        Some(corrected) => format!("not a time by RFC 3339: write {corrected:?}"),
-        None => "not a time by RFC 3339: write it as \"2006-01-02T15:04:05Z\"".to_owned(),
+        Some(corrected) => format!("must be an RFC 3339 timestamp: use {corrected:?}"),
+        None => "must be an RFC 3339 timestamp, such as \"2006-01-02T15:04:05Z\"".to_owned(),
     }
 }
 
-/// Numbers between separators, filled with zeros to their widths.
-fn filled(text: &str, separator: char, widths: &[usize]) -> Option<String> {
+/// Pads the numbers between separators with zeros to the given widths.
+fn zero_pad(text: &str, separator: char, widths: &[usize]) -> Option<String> {
     let parts: Vec<&str> = text.split(separator).collect();
     if parts.len() != widths.len() {
         return None;
     }
-    let mut filled = Vec::with_capacity(parts.len());
+    let mut padded = Vec::with_capacity(parts.len());
     for (part, width) in parts.iter().zip(widths) {
         let fits = !part.is_empty() && part.len() <= *width && part.bytes().all(|byte| byte.is_ascii_digit());
-        // A year of two digits is not one of the first century.
+        // Padding a two-digit year would put it in the first century.
         let is_year = *width == 4;
         if !fits || (is_year && part.len() != 4) {
             return None;
         }
-        filled.push(format!("{part:0>width$}"));
+        padded.push(format!("{part:0>width$}"));
     }
-    Some(filled.join(&separator.to_string()))
+    Some(padded.join(&separator.to_string()))
 }
 
 #[cfg(test)]
@@ -95,16 +99,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_corrected_is_a_time_and_right_from_then_on(text in "[0-9]{1,4}[-/][0-9]{1,2}-[0-9]{1,2}[Tt ]?\\PC{0,12}") {
-            if let Some(right) = corrected(&text) {
-                prop_assert!(is_time(&right));
-                prop_assert_eq!(corrected(&right), Some(right));
+        fn correction_is_valid_and_idempotent(text in "[0-9]{1,4}[-/][0-9]{1,2}-[0-9]{1,2}[Tt ]?\\PC{0,12}") {
+            if let Some(fixed) = corrected(&text) {
+                prop_assert!(is_valid(&fixed));
+                prop_assert_eq!(corrected(&fixed), Some(fixed));
             }
         }
     }
 
     #[test]
-    fn what_a_date_was_meant_to_be_is_found() {
+    fn corrects_malformed_dates() {
         for (text, expect) in [
             ("2023-08-8T23:59:59Z", Some("2023-08-08T23:59:59Z")),
             ("2023-8-8T3:9:5Z", Some("2023-08-08T03:09:05Z")),
@@ -129,8 +133,8 @@ mod tests {
     }
 
     #[test]
-    fn the_later_date_holds_and_none_is_the_latest() {
-        let (early, late, wrong) =
+    fn later_date_wins() {
+        let (early, late, invalid) =
             (Date::new("2024-01-01T00:00:00Z"), Date::new("2025-01-01T00:00:00Z"), Date::new("x"));
         for (parent, private, expect) in [
             (None, None, None),
@@ -138,8 +142,8 @@ mod tests {
             (Some(&early), None, Some(&early)),
             (Some(&early), Some(&late), Some(&late)),
             (Some(&late), Some(&early), Some(&late)),
-            (Some(&early), Some(&wrong), Some(&early)),
-            (Some(&wrong), Some(&late), Some(&wrong)),
+            (Some(&early), Some(&invalid), Some(&early)),
+            (Some(&invalid), Some(&late), Some(&invalid)),
         ] {
             assert_eq!(later(parent, private), expect, "{parent:?} {private:?}");
         }

@@ -1,5 +1,7 @@
-//! In what two profiles differ, by entry: what is added, taken out or changed, each by the key of its entry. Meant for a
-//! CloudProfile and what a private one renders to over it, which share most of their entries: those are not looked into.
+//! Lists the entries that were added, removed or changed between two profiles.
+//!
+//! The typical inputs are a CloudProfile and a profile rendered from it. They share most entries, which are skipped by
+//! comparing pointers.
 
 use std::cell::LazyCell;
 
@@ -10,71 +12,70 @@ use allotment_api::catalog::{
 use serde::Serialize;
 use serde_json::Value;
 
-use super::keyed::Keyed;
+use super::keyed::KeyIndex;
 use super::versions::kubernetes_versions;
 
-/// What became of a field or an entry.
+/// A change to a field or list entry.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "change", rename_all = "camelCase")]
 pub enum Change {
-    /// It is new.
+    /// The field or entry was added.
     Added {
-        /// What it is.
+        /// The new value.
         value: Value,
     },
-    /// It is not there any more.
+    /// The field or entry was removed.
     Removed {
-        /// What it was.
+        /// The old value.
         value: Value,
     },
-    /// It has another value.
+    /// The value changed.
     Changed {
-        /// What it was.
+        /// The old value.
         before: Value,
-        /// What it is.
+        /// The new value.
         after: Value,
     },
 }
 
-/// One thing in which two profiles differ.
+/// A difference between two profiles.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Difference {
-    /// Which field or entry, by keys: `spec.machineTypes[m5.xlarge]`.
+    /// Path of the field or entry, such as `spec.machineTypes[m5.xlarge]`.
     pub path: String,
-    /// What became of it.
+    /// The change at that path.
     #[serde(flatten)]
     pub change: Change,
 }
 
-/// In what `after` differs from `before`, in the order of a profile's fields and of their entries. Where an entry stands in
-/// its list says nothing; quantities and dates are compared by value.
+/// Returns the differences between two profiles in field and entry order. Reordering a list is not a change. Quantities
+/// and dates are compared by value.
 pub fn diff(before: &CloudProfileSpec, after: &CloudProfileSpec) -> Vec<Difference> {
-    let mut found = Found::default();
-    found.field("spec", "type", some(&before.type_), some(&after.type_));
-    found.kubernetes(before.kubernetes.as_ref(), after.kubernetes.as_ref());
+    let mut differ = Differ::default();
+    differ.field("spec", "type", non_empty(&before.type_), non_empty(&after.type_));
+    differ.kubernetes(before.kubernetes.as_ref(), after.kubernetes.as_ref());
     let lists = (before.machine_images.as_slice(), after.machine_images.as_slice());
-    found.entries("spec.machineImages", lists, |entry| &entry.name, Found::image);
+    differ.entries("spec.machineImages", lists, |entry| &entry.name, Differ::image);
     let lists = (before.machine_types.as_slice(), after.machine_types.as_slice());
-    found.entries("spec.machineTypes", lists, |entry| &entry.name, Found::machine_type);
+    differ.entries("spec.machineTypes", lists, |entry| &entry.name, Differ::machine_type);
     let lists = (before.volume_types.as_slice(), after.volume_types.as_slice());
-    found.entries("spec.volumeTypes", lists, |entry| &entry.name, Found::volume_type);
+    differ.entries("spec.volumeTypes", lists, |entry| &entry.name, Differ::volume_type);
     let lists = (before.regions.as_slice(), after.regions.as_slice());
-    found.entries("spec.regions", lists, |entry| &entry.name, Found::region);
-    found.field("spec", "caBundle", before.ca_bundle.as_ref(), after.ca_bundle.as_ref());
-    found.field("spec", "seedSelector", before.seed_selector.as_ref(), after.seed_selector.as_ref());
-    found.field("spec", "providerConfig", before.provider_config.as_ref(), after.provider_config.as_ref());
-    found.field("spec", "bastion", before.bastion.as_ref(), after.bastion.as_ref());
-    found.limits(before.limits.as_ref(), after.limits.as_ref());
-    found.other("spec", &before.other, &after.other);
-    found.differences
+    differ.entries("spec.regions", lists, |entry| &entry.name, Differ::region);
+    differ.field("spec", "caBundle", before.ca_bundle.as_ref(), after.ca_bundle.as_ref());
+    differ.field("spec", "seedSelector", before.seed_selector.as_ref(), after.seed_selector.as_ref());
+    differ.field("spec", "providerConfig", before.provider_config.as_ref(), after.provider_config.as_ref());
+    differ.field("spec", "bastion", before.bastion.as_ref(), after.bastion.as_ref());
+    differ.limits(before.limits.as_ref(), after.limits.as_ref());
+    differ.other("spec", &before.other, &after.other);
+    differ.differences
 }
 
-/// A text that is there.
-fn some(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// A list that is there.
+/// Treats an empty list as unset.
 fn list<T>(list: &[T]) -> Option<&[T]> {
     Some(list).filter(|list| !list.is_empty())
 }
@@ -83,14 +84,14 @@ fn value(value: impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-/// What was found so far.
+/// Accumulator for differences.
 #[derive(Default)]
-struct Found {
+struct Differ {
     differences: Vec<Difference>,
 }
 
-impl Found {
-    fn differs(&mut self, path: String, before: Option<Value>, after: Option<Value>) {
+impl Differ {
+    fn record(&mut self, path: String, before: Option<Value>, after: Option<Value>) {
         let change = match (before, after) {
             (None, None) => return,
             (None, Some(value)) => Change::Added { value },
@@ -102,42 +103,43 @@ impl Found {
 
     fn field<T: PartialEq + Serialize>(&mut self, path: &str, name: &str, before: Option<T>, after: Option<T>) {
         if before != after {
-            self.differs(format!("{path}.{name}"), before.map(value), after.map(value));
+            self.record(format!("{path}.{name}"), before.map(value), after.map(value));
         }
     }
 
     fn other(&mut self, path: &str, before: &Other, after: &Other) {
-        for (name, own) in before {
-            self.field(path, name, Some(own), after.get(name));
+        for (name, old) in before {
+            self.field(path, name, Some(old), after.get(name));
         }
-        for (name, own) in after.iter().filter(|(name, _)| !before.contains_key(*name)) {
-            self.field(path, name, None, Some(own));
+        for (name, new) in after.iter().filter(|(name, _)| !before.contains_key(*name)) {
+            self.field(path, name, None, Some(new));
         }
     }
 
-    /// Two lists by key; `inside` looks into what both have.
+    /// Matches the entries of two lists by key, and calls `compare` for each pair.
     fn entries<T: Serialize>(
         &mut self,
         path: &str,
         (before, after): (&[T], &[T]),
         key: fn(&T) -> &str,
-        inside: fn(&mut Self, &str, &T, &T),
+        compare: fn(&mut Self, &str, &T, &T),
     ) {
-        let (were, are) = (LazyCell::new(|| Keyed::new(before, key)), LazyCell::new(|| Keyed::new(after, key)));
-        // Most stand where they stood.
-        let stands = |list: &[T], at: usize, wanted: &str| list.get(at).is_some_and(|entry| key(entry) == wanted);
-        for (at, own) in before.iter().enumerate() {
-            let wanted = key(own);
-            let counterpart = if stands(after, at, wanted) { Some(at) } else { are.find(after, key, wanted) };
-            match counterpart.and_then(|at| after.get(at)) {
-                Some(new) => inside(self, &format!("{path}[{wanted}]"), own, new),
-                None => self.differs(format!("{path}[{wanted}]"), Some(value(own)), None),
+        let (old_index, new_index) =
+            (LazyCell::new(|| KeyIndex::new(before, key)), LazyCell::new(|| KeyIndex::new(after, key)));
+        // Most entries keep their position, so check that before building an index.
+        let is_at = |list: &[T], index: usize, name: &str| list.get(index).is_some_and(|entry| key(entry) == name);
+        for (index, old) in before.iter().enumerate() {
+            let name = key(old);
+            let counterpart = if is_at(after, index, name) { Some(index) } else { new_index.find(after, key, name) };
+            match counterpart.and_then(|index| after.get(index)) {
+                Some(new) => compare(self, &format!("{path}[{name}]"), old, new),
+                None => self.record(format!("{path}[{name}]"), Some(value(old)), None),
             }
         }
-        for (at, new) in after.iter().enumerate() {
-            let wanted = key(new);
-            if !stands(before, at, wanted) && were.find(before, key, wanted).is_none() {
-                self.differs(format!("{path}[{wanted}]"), None, Some(value(new)));
+        for (index, new) in after.iter().enumerate() {
+            let name = key(new);
+            if !is_at(before, index, name) && old_index.find(before, key, name).is_none() {
+                self.record(format!("{path}[{name}]"), None, Some(value(new)));
             }
         }
     }
@@ -149,9 +151,9 @@ impl Found {
             return;
         }
         let lists = (kubernetes_versions(before), kubernetes_versions(after));
-        self.entries("spec.kubernetes.versions", lists, |entry| &entry.version, Found::kubernetes_version);
-        let none = Other::new();
-        let (before, after) = (before.map_or(&none, |own| &own.other), after.map_or(&none, |new| &new.other));
+        self.entries("spec.kubernetes.versions", lists, |entry| &entry.version, Differ::kubernetes_version);
+        let empty = Other::new();
+        let (before, after) = (before.map_or(&empty, |old| &old.other), after.map_or(&empty, |new| &new.other));
         self.other("spec.kubernetes", before, after);
     }
 
@@ -175,7 +177,7 @@ impl Found {
         }
         self.field(path, "updateStrategy", before.update_strategy.as_ref(), after.update_strategy.as_ref());
         let lists = (before.versions.as_slice(), after.versions.as_slice());
-        self.entries(&format!("{path}.versions"), lists, |entry| &entry.version, Found::image_version);
+        self.entries(&format!("{path}.versions"), lists, |entry| &entry.version, Differ::image_version);
         self.other(path, &before.other, &after.other);
     }
 
@@ -209,7 +211,7 @@ impl Found {
         if before.is_same(after) {
             return;
         }
-        self.field(path, "class", some(&before.class), some(&after.class));
+        self.field(path, "class", non_empty(&before.class), non_empty(&after.class));
         self.field(path, "usable", before.usable, after.usable);
         self.field(path, "minSize", before.min_size.as_ref(), after.min_size.as_ref());
         self.other(path, &before.other, &after.other);
@@ -220,7 +222,7 @@ impl Found {
             return;
         }
         let lists = (before.zones.as_slice(), after.zones.as_slice());
-        self.entries(&format!("{path}.zones"), lists, |zone| &zone.name, Found::zone);
+        self.entries(&format!("{path}.zones"), lists, |zone| &zone.name, Differ::zone);
         self.field(path, "labels", before.labels.as_ref(), after.labels.as_ref());
         let restrictions = |region: &Shared<Region>| region.access_restrictions.clone();
         self.field(path, "accessRestrictions", restrictions(before), restrictions(after));
@@ -228,18 +230,18 @@ impl Found {
     }
 
     fn zone(&mut self, path: &str, before: &Zone, after: &Zone) {
-        let (own, new) = (&before.unavailable_machine_types, &after.unavailable_machine_types);
-        self.field(path, "unavailableMachineTypes", list(own), list(new));
-        let (own, new) = (&before.unavailable_volume_types, &after.unavailable_volume_types);
-        self.field(path, "unavailableVolumeTypes", list(own), list(new));
+        let (old, new) = (&before.unavailable_machine_types, &after.unavailable_machine_types);
+        self.field(path, "unavailableMachineTypes", list(old), list(new));
+        let (old, new) = (&before.unavailable_volume_types, &after.unavailable_volume_types);
+        self.field(path, "unavailableVolumeTypes", list(old), list(new));
         self.other(path, &before.other, &after.other);
     }
 
     fn limits(&mut self, before: Option<&Limits>, after: Option<&Limits>) {
-        let most = |limits: Option<&Limits>| limits.and_then(|limits| limits.max_nodes_total);
-        self.field("spec.limits", "maxNodesTotal", most(before), most(after));
-        let none = Other::new();
-        let (before, after) = (before.map_or(&none, |own| &own.other), after.map_or(&none, |new| &new.other));
+        let max_nodes = |limits: Option<&Limits>| limits.and_then(|limits| limits.max_nodes_total);
+        self.field("spec.limits", "maxNodesTotal", max_nodes(before), max_nodes(after));
+        let empty = Other::new();
+        let (before, after) = (before.map_or(&empty, |old| &old.other), after.map_or(&empty, |new| &new.other));
         self.other("spec.limits", before, after);
     }
 }

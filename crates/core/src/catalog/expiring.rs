@@ -1,5 +1,5 @@
-//! Which versions of a catalog expire soon or have expired, in which profiles, and which Shoots use them: for people who
-//! plan. What the platform itself takes out, and when, is `expiry`'s.
+//! Reports expired and expiring versions with the profiles and Shoots that use them, for upgrade planning. Automatic
+//! removal is in `expiry`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,19 +11,19 @@ use super::index::{Catalog, ProfileKey};
 use super::parent::Parent;
 use super::reference::ProfileKind;
 use super::render::render;
-use super::usage::longest_meant;
-use super::versions::{VersionKey, dated, once_each};
+use super::usage::resolve_version;
+use super::versions::{VersionKey, dedup_versions, versions_with_dates};
 use crate::write::ObjectKey;
 
-/// A profile by its place, as programs read it.
+/// A machine-readable reference to a profile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ProfileName {
     /// `CloudProfile` or `PrivateCloudProfile`.
     pub kind: &'static str,
-    /// Namespace of a private one.
+    /// Namespace of a private profile. Empty for a CloudProfile.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// Its name.
+    /// Name of the profile.
     pub name: String,
 }
 
@@ -37,113 +37,112 @@ impl From<ProfileKey> for ProfileName {
     }
 }
 
-/// A version with its date: a private profile that extends it has it a second time.
+/// A report row for one version and expiration date. An extension in a private profile gets its own row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Expiring {
-    /// The CloudProfile that has it, or whose private profile adds it.
+    /// Name of the root CloudProfile.
     pub cloud_profile: String,
-    /// Name of the image; nothing for Kubernetes.
+    /// Name of the image, or `None` for a Kubernetes version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// The version.
     pub version: String,
-    /// Its entry in a profile.
+    /// Path of the version's entry in a profile.
     pub path: String,
-    /// Its date: the later one of a private profile and its parent. Nothing where it never expires.
+    /// Effective expiration date, or `None` if the version never expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires: Option<Date>,
-    /// Whether that has passed.
+    /// Whether the date has passed.
     pub expired: bool,
-    /// The profiles that it has that date in: private ones if they name it themselves, or Shoots on them use it.
+    /// Profiles in which this date applies. A private profile is included if it lists the version or its Shoots use it.
     pub profiles: Vec<ProfileName>,
-    /// The live Shoots on these that use it, by namespace and name.
+    /// `namespace/name` of the live Shoots that use the version through these profiles.
     pub shoots: Vec<String>,
 }
 
-/// The versions of a CloudProfile and of the private ones on it that have expired at `now` or will have at `until`, the
-/// earliest first.
+/// Returns the versions of a CloudProfile and its private profiles that expire by `until`, earliest first.
 pub fn expiring(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Timestamp) -> Vec<Expiring> {
     versions(catalog, parent, now, Some(until))
 }
 
-/// The versions of a CloudProfile and of the private ones on it that live Shoots use, the earliest to expire first.
+/// Returns the versions of a CloudProfile and its private profiles that live Shoots use, earliest expiration first.
 pub fn used_versions(catalog: &Catalog, parent: &Parent, now: Timestamp) -> Vec<Expiring> {
     let mut rows = versions(catalog, parent, now, None);
     rows.retain(|row| !row.shoots.is_empty());
     rows
 }
 
-/// The versions that expire until then, or all, by date.
+/// Returns the versions that expire by `until`, or all versions if it is `None`, sorted by date.
 fn versions(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Option<Timestamp>) -> Vec<Expiring> {
     let mut rows = Rows { parent: parent.name(), rows: BTreeMap::new(), now, until };
     let spec = parent.spec();
     let name = ProfileKey::Cloud(parent.name().to_owned());
-    let users = serve(live_users(catalog, &name), spec);
-    for (key, date) in once_each(dated(spec.kubernetes.as_ref(), &spec.machine_images)) {
-        rows.put(&key, date, &name, &users);
+    let usage = resolve_versions(shoots_by_version(catalog, &name), spec);
+    for (key, date) in dedup_versions(versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images)) {
+        rows.add(&key, date, &name, &usage);
     }
-    for (place, private) in catalog.children(parent.name()) {
-        let name = ProfileKey::Private(place.clone());
-        let own = dated(private.spec.kubernetes.as_ref(), &private.spec.machine_images);
-        let own = once_each(own.map(|(key, date)| (key, parent.effective(&key, date))));
-        let named = live_users(catalog, &name);
-        // What it comes to is of interest only to Shoots that leave something open.
-        let is_open = |key: &VersionKey<'_>| !own.contains_key(key) && parent.date(key).is_none();
-        let rendered = named.keys().any(is_open).then(|| render(parent, &private.spec).spec);
-        let users = match &rendered {
-            Some(rendered) => serve(named, rendered),
-            None => named,
+    for (object_key, private) in catalog.children(parent.name()) {
+        let name = ProfileKey::Private(object_key.clone());
+        let private_dates = versions_with_dates(private.spec.kubernetes.as_ref(), &private.spec.machine_images);
+        let private_dates = dedup_versions(private_dates.map(|(key, date)| (key, parent.effective(&key, date))));
+        let requested = shoots_by_version(catalog, &name);
+        // Render only if a Shoot has a partial version that must be resolved.
+        let is_unresolved = |key: &VersionKey<'_>| !private_dates.contains_key(key) && parent.date(key).is_none();
+        let rendered = requested.keys().any(is_unresolved).then(|| render(parent, &private.spec).spec);
+        let usage = match &rendered {
+            Some(rendered) => resolve_versions(requested, rendered),
+            None => requested,
         };
-        for (key, date) in &own {
-            rows.put(key, *date, &name, &users);
+        for (key, date) in &private_dates {
+            rows.add(key, *date, &name, &usage);
         }
-        for key in users.keys().filter(|key| !own.contains_key(key)) {
-            // What neither gives any more expires no more.
+        for key in usage.keys().filter(|key| !private_dates.contains_key(key)) {
+            // A version that neither profile lists has no date to report.
             if let Some(date) = parent.date(key) {
-                rows.put(key, date, &name, &users);
+                rows.add(key, date, &name, &usage);
             }
         }
     }
     rows.rows.into_values().collect()
 }
 
-/// The live Shoots on a profile, by the versions that they use.
-type Users<'a> = BTreeMap<VersionKey<'a>, BTreeSet<&'a ObjectKey>>;
+/// The live Shoots of a profile, grouped by the versions that they use.
+type ShootsByVersion<'a> = BTreeMap<VersionKey<'a>, BTreeSet<&'a ObjectKey>>;
 
-fn live_users<'a>(catalog: &'a Catalog, profile: &ProfileKey) -> Users<'a> {
-    let mut users = Users::new();
-    for (place, shoot) in catalog.shoots_on(profile).filter(|(_, shoot)| shoot.is_live()) {
+fn shoots_by_version<'a>(catalog: &'a Catalog, profile: &ProfileKey) -> ShootsByVersion<'a> {
+    let mut usage = ShootsByVersion::new();
+    for (object_key, shoot) in catalog.shoots_on(profile).filter(|(_, shoot)| shoot.is_live()) {
         for key in shoot.versions() {
-            users.entry(key).or_default().insert(place);
+            usage.entry(key).or_default().insert(object_key);
         }
     }
-    users
+    usage
 }
 
-/// The same where a Shoot that leaves its version open, by `1.30` or an image alone, counts for the one that lasts longest: the
-/// profile may drop the others, and that one last.
-fn serve<'a>(named: Users<'a>, profile: &'a CloudProfileSpec) -> Users<'a> {
-    let mut users = Users::new();
-    for (key, shoots) in named {
-        let served = longest_meant(profile, &key).map_or(key, |(served, _)| served);
-        users.entry(served).or_default().extend(shoots);
+/// Resolves partial versions (`1.30`, or an image without a version) to the match that expires last. The profile can
+/// drop the other matches without affecting those Shoots.
+fn resolve_versions<'a>(requested: ShootsByVersion<'a>, profile: &'a CloudProfileSpec) -> ShootsByVersion<'a> {
+    let mut usage = ShootsByVersion::new();
+    for (key, shoots) in requested {
+        let resolved = resolve_version(profile, &key).map_or(key, |(resolved, _)| resolved);
+        usage.entry(resolved).or_default().extend(shoots);
     }
-    users
+    usage
 }
 
-/// What was found so far.
+/// Accumulator for report rows.
 struct Rows<'a> {
     parent: &'a str,
-    /// By date, those without one last, and path.
+    /// Keyed by date and path. Versions without a date sort last.
     rows: BTreeMap<(Timestamp, String), Expiring>,
     now: Timestamp,
-    /// Nothing where all count.
+    /// The cutoff, or `None` to include all versions.
     until: Option<Timestamp>,
 }
 
 impl Rows<'_> {
-    fn put(&mut self, key: &VersionKey<'_>, date: Option<&Date>, profile: &ProfileKey, users: &Users<'_>) {
+    fn add(&mut self, key: &VersionKey<'_>, date: Option<&Date>, profile: &ProfileKey, usage: &ShootsByVersion<'_>) {
         let date = date.filter(|date| date.at().is_some());
         let at = date.and_then(Date::at);
         if self.until.is_some_and(|until| at.is_none_or(|at| at > until)) {
@@ -164,6 +163,6 @@ impl Rows<'_> {
             shoots: Vec::new(),
         });
         row.profiles.push(ProfileName::from(profile.clone()));
-        row.shoots.extend(users.get(key).into_iter().flatten().map(ToString::to_string));
+        row.shoots.extend(usage.get(key).into_iter().flatten().map(ToString::to_string));
     }
 }

@@ -1,4 +1,4 @@
-//! What expires: which versions go out of a profile now, which stay since Shoots use them, and when to look again.
+//! Decides which expired versions to remove from a profile, which to keep for Shoots, and when to requeue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,54 +7,57 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::dates::{has_passed, later};
 use super::parent::Parent;
-use super::versions::{VersionKey, dated, once_each, without};
+use super::versions::{VersionKey, dedup_versions, versions_with_dates, without_versions};
 
-/// Most removed versions that a profile remembers.
+/// Maximum number of removals recorded per profile.
 const MAX_REMOVED: usize = 1_000;
-/// Most bytes that these may take as JSON: they stand in an annotation and in the status.
+/// Maximum JSON size of the recorded removals, which are stored in both an annotation and the status.
 const MAX_REMOVED_BYTES: usize = 192 * 1024;
 
-/// How long after its date a version is kept that goes only where nobody uses it: a Shoot that was admitted in the last instant
-/// has been stored by then. On our own server it always has (turns of writes); beside another one it takes what lies between the
-/// webhook's answer and the store, milliseconds as a rule.
-const SETTLE: SignedDuration = SignedDuration::from_secs(2);
+/// Delay between the expiration and the removal of a version that must be unused to be removed.
+///
+/// It gives a Shoot that was admitted just before the expiration time to be stored. In embedded mode, the admission
+/// locks guarantee this. An external API server usually stores an object milliseconds after the webhook responds.
+const REMOVAL_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(2);
 
-/// Most Shoots that are named for one version that they keep.
-const MOST_SHOOTS: usize = 20;
+/// Maximum number of Shoots listed per expired version.
+const MAX_LISTED_SHOOTS: usize = 20;
 
-/// What of a profile's versions has expired.
+/// The result of checking a profile for expired versions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expiry<S> {
-    /// What is left of the profile; `None` where nothing goes.
+    /// The spec without the removed versions, or `None` if it is unchanged.
     pub spec: Option<S>,
-    /// What goes, by path.
+    /// Versions to remove, sorted by path.
     pub removed: Vec<RemovedVersion>,
-    /// What has expired and stays, by path.
+    /// Expired versions that are kept because Shoots use them, sorted by path.
     pub in_use: Vec<ExpiredInUse>,
-    /// When the next of its versions expires, if one does.
+    /// Time at which the next version expires, if any.
     pub next: Option<Timestamp>,
 }
 
-/// What goes out of a private profile at `now`. `shoots` names the live Shoots of its namespace that use a version of an
-/// image through it, with an empty version those that leave it open: such a version stays if the private profile alone has it, and in
-/// any case for the moment that it takes to know them.
+/// Computes the versions to remove from a private profile at `now`.
+///
+/// `shoots(image, version)` returns the live Shoots that use an image version through this profile. An empty version
+/// selects the Shoots that specify none. An image version that only the private profile defines is kept while it is in
+/// use, and always for a short grace period.
 pub fn expire_private_profile(
     spec: &PrivateCloudProfileSpec,
     parent: &Parent,
     shoots: impl Fn(&str, &str) -> Vec<String>,
     now: Timestamp,
 ) -> Expiry<PrivateCloudProfileSpec> {
-    let (mut gone, mut removed, mut in_use, mut next) = (BTreeSet::new(), Vec::new(), Vec::new(), None);
-    let entries = dated(spec.kubernetes.as_ref(), &spec.machine_images);
-    let holding = entries.map(|(key, date)| (key, parent.effective(&key, date)));
-    let own_dates = once_each(dated(spec.kubernetes.as_ref(), &spec.machine_images));
-    let holding = once_each(holding);
-    let has_users = |image: &str, version: &str| !shoots(image, version).is_empty();
-    for (key, holds) in &holding {
-        let (key, holds) = (*key, *holds);
+    let (mut expired, mut removed, mut in_use, mut next) = (BTreeSet::new(), Vec::new(), Vec::new(), None);
+    let entries = versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images);
+    let effective_dates = entries.map(|(key, date)| (key, parent.effective(&key, date)));
+    let own_dates = dedup_versions(versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images));
+    let effective_dates = dedup_versions(effective_dates);
+    let is_used = |image: &str, version: &str| !shoots(image, version).is_empty();
+    for (key, effective) in &effective_dates {
+        let (key, effective) = (*key, *effective);
         let inherited = parent.date(&key);
         let own = own_dates.get(&key).copied().flatten();
-        let Some((date, at)) = holds.and_then(|date| Some((date, date.at()?))) else { continue };
+        let Some((date, at)) = effective.and_then(|date| Some((date, date.at()?))) else { continue };
         if at > now {
             next = earlier(next, at);
             continue;
@@ -63,59 +66,61 @@ pub fn expire_private_profile(
             VersionKey::Image(image, version) if inherited.is_none() => Some((image, version)),
             VersionKey::Image(..) | VersionKey::Kubernetes(_) => None,
         };
-        let users = match own_image.map(|(image, version)| (image, shoots(image, version))) {
-            Some((image, named)) if named.is_empty() && is_last_to_mean(image, parent, &holding, has_users, now) => {
+        let dependents = match own_image.map(|(image, version)| (image, shoots(image, version))) {
+            Some((image, pinned))
+                if pinned.is_empty() && would_remove_all_versions(image, parent, &effective_dates, is_used, now) =>
+            {
                 shoots(image, "")
             }
-            Some((_, named)) => named,
+            Some((_, pinned)) => pinned,
             None => Vec::new(),
         };
-        if own_image.is_some() && users.is_empty() && !has_settled(at, now) {
-            next = earlier(next, settled_at(at));
+        if own_image.is_some() && dependents.is_empty() && !is_past_grace_period(at, now) {
+            next = earlier(next, grace_period_end(at));
             continue;
         }
-        if users.is_empty() {
+        if dependents.is_empty() {
             removed.push(removal(&key, date, own, now));
-            gone.insert(key);
+            expired.insert(key);
         } else {
             in_use.push(ExpiredInUse {
                 path: key.to_string(),
                 version: key.version().to_owned(),
                 expired_at: date.clone(),
-                more_shoots: users
+                more_shoots: dependents
                     .len()
-                    .checked_sub(MOST_SHOOTS)
+                    .checked_sub(MAX_LISTED_SHOOTS)
                     .filter(|more| *more > 0)
                     .and_then(|more| more.try_into().ok()),
-                shoots: users.into_iter().take(MOST_SHOOTS).collect(),
+                shoots: dependents.into_iter().take(MAX_LISTED_SHOOTS).collect(),
             });
         }
     }
-    let spec = (!gone.is_empty()).then(|| {
-        let (kubernetes, machine_images) = without(spec.kubernetes.as_ref(), &spec.machine_images, &gone);
+    let spec = (!expired.is_empty()).then(|| {
+        let (kubernetes, machine_images) = without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &expired);
         PrivateCloudProfileSpec { kubernetes, machine_images, ..spec.clone() }
     });
     Expiry { spec, removed: sorted(removed), in_use, next }
 }
 
-/// Whether of the image no version is left to Shoots that leave it open, once those go that have expired: its parent has none, and
-/// none stays for Shoots that name it. `holding` has the date that holds for each of the private profile's own.
-pub(super) fn is_last_to_mean(
+/// Returns whether removing the expired, unused versions of `image` would leave none for Shoots that specify no
+/// version. `effective_dates` covers the versions in the private profile.
+pub(super) fn would_remove_all_versions(
     image: &str,
     parent: &Parent,
-    holding: &BTreeMap<VersionKey<'_>, Option<&Date>>,
-    has_users: impl Fn(&str, &str) -> bool,
+    effective_dates: &BTreeMap<VersionKey<'_>, Option<&Date>>,
+    is_used: impl Fn(&str, &str) -> bool,
     now: Timestamp,
 ) -> bool {
-    let goes = |(key, holds): (&VersionKey<'_>, &Option<&Date>)| match key {
-        VersionKey::Image(name, version) if *name == image => has_passed(*holds, now) && !has_users(image, version),
+    let is_removable = |(key, effective): (&VersionKey<'_>, &Option<&Date>)| match key {
+        VersionKey::Image(name, version) if *name == image => has_passed(*effective, now) && !is_used(image, version),
         VersionKey::Image(..) | VersionKey::Kubernetes(_) => true,
     };
-    parent.image(image).is_none() && holding.iter().all(goes)
+    parent.image(image).is_none() && effective_dates.iter().all(is_removable)
 }
 
-/// What goes out of a CloudProfile at `now`, if its operator lets the platform do that: versions whose latest date, over
-/// the profile and all `private` ones on it, has passed, and that no live Shoot on any of them uses.
+/// Computes the versions to remove from a CloudProfile that has opted in to removal. A version is removed once it has
+/// expired in the profile and in all `private` profiles, and is unused.
 pub fn expire_cloud_profile<'a>(
     parent: &Parent,
     private: impl IntoIterator<Item = &'a PrivateCloudProfileSpec>,
@@ -124,44 +129,46 @@ pub fn expire_cloud_profile<'a>(
 ) -> Expiry<CloudProfileSpec> {
     let spec = parent.spec();
     let mut extended: BTreeMap<VersionKey<'_>, &Date> = BTreeMap::new();
-    for (key, date) in private.into_iter().flat_map(|one| dated(one.kubernetes.as_ref(), &one.machine_images)) {
+    for (key, date) in
+        private.into_iter().flat_map(|child| versions_with_dates(child.kubernetes.as_ref(), &child.machine_images))
+    {
         if let Some(date) = date.filter(|date| date.at().is_some()) {
             let latest = extended.entry(key).or_insert(date);
             *latest = later(Some(*latest), Some(date)).unwrap_or(date);
         }
     }
-    let (mut gone, mut removed, mut next) = (BTreeSet::new(), Vec::new(), None);
-    for (key, date) in once_each(dated(spec.kubernetes.as_ref(), &spec.machine_images)) {
+    let (mut expired, mut removed, mut next) = (BTreeSet::new(), Vec::new(), None);
+    for (key, date) in dedup_versions(versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images)) {
         let latest = later(date, extended.get(&key).copied());
         let Some((date, at)) = latest.and_then(|date| Some((date, date.at()?))) else { continue };
         if at > now {
             next = earlier(next, at);
         } else if is_used(&key) {
-            // Who uses it now may stop at any time; that is looked at then.
-        } else if !has_settled(at, now) {
-            next = earlier(next, settled_at(at));
+            // No timer is needed: a change to a dependent enqueues the profile.
+        } else if !is_past_grace_period(at, now) {
+            next = earlier(next, grace_period_end(at));
         } else {
             removed.push(removal(&key, date, None, now));
-            gone.insert(key);
+            expired.insert(key);
         }
     }
-    let left = (!gone.is_empty()).then(|| {
-        let (kubernetes, machine_images) = without(spec.kubernetes.as_ref(), &spec.machine_images, &gone);
+    let remaining = (!expired.is_empty()).then(|| {
+        let (kubernetes, machine_images) = without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &expired);
         CloudProfileSpec { kubernetes, machine_images, ..spec.clone() }
     });
-    Expiry { spec: left, removed: sorted(removed), in_use: Vec::new(), next }
+    Expiry { spec: remaining, removed: sorted(removed), in_use: Vec::new(), next }
 }
 
-/// Whether whoever was admitted before that date is known by `now`.
-pub(super) fn has_settled(date: Timestamp, now: Timestamp) -> bool {
-    settled_at(date) <= now
+/// Returns whether the grace period after `date` has elapsed.
+pub(super) fn is_past_grace_period(date: Timestamp, now: Timestamp) -> bool {
+    grace_period_end(date) <= now
 }
 
-fn settled_at(date: Timestamp) -> Timestamp {
-    date.checked_add(SETTLE).unwrap_or(Timestamp::MAX)
+fn grace_period_end(date: Timestamp) -> Timestamp {
+    date.checked_add(REMOVAL_GRACE_PERIOD).unwrap_or(Timestamp::MAX)
 }
 
-/// What is noted of an entry that goes by `date`, and had `own` itself.
+/// Returns the removal record for an entry with the effective date `date`, whose spec had the date `own`.
 pub(super) fn removal(key: &VersionKey<'_>, date: &Date, own: Option<&Date>, now: Timestamp) -> RemovedVersion {
     RemovedVersion {
         path: key.to_string(),
@@ -172,8 +179,8 @@ pub(super) fn removal(key: &VersionKey<'_>, date: &Date, own: Option<&Date>, now
     }
 }
 
-fn earlier(one: Option<Timestamp>, other: Timestamp) -> Option<Timestamp> {
-    Some(one.map_or(other, |one| one.min(other)))
+fn earlier(current: Option<Timestamp>, other: Timestamp) -> Option<Timestamp> {
+    Some(current.map_or(other, |current| current.min(other)))
 }
 
 fn sorted(mut removed: Vec<RemovedVersion>) -> Vec<RemovedVersion> {
@@ -182,24 +189,28 @@ fn sorted(mut removed: Vec<RemovedVersion>) -> Vec<RemovedVersion> {
     removed
 }
 
-/// What a profile remembers of its removed versions after more have gone: of each entry the last removal, and of more
-/// than a thousand, or than fit, those that went last.
-pub fn removed_versions(before: &[RemovedVersion], gone: &[RemovedVersion]) -> Vec<RemovedVersion> {
-    removed_within(MAX_REMOVED_BYTES, before, gone)
+/// Merges new removals into the recorded ones, keeping the latest per path. Drops the oldest records if there are more
+/// than 1,000 or they exceed the size limit.
+pub fn removed_versions(before: &[RemovedVersion], new: &[RemovedVersion]) -> Vec<RemovedVersion> {
+    removed_within(MAX_REMOVED_BYTES, before, new)
 }
 
-/// The same where there is room for so many bytes of JSON.
-pub(super) fn removed_within(room: usize, before: &[RemovedVersion], gone: &[RemovedVersion]) -> Vec<RemovedVersion> {
+/// Like [`removed_versions`], but also limits the JSON size to `max_bytes`.
+pub(super) fn removed_within(
+    max_bytes: usize,
+    before: &[RemovedVersion],
+    new: &[RemovedVersion],
+) -> Vec<RemovedVersion> {
     let mut latest: BTreeMap<&str, &RemovedVersion> = BTreeMap::new();
-    latest.extend(before.iter().chain(gone).map(|one| (one.path.as_str(), one)));
-    let mut kept: Vec<&RemovedVersion> = latest.into_values().collect();
-    kept.sort_by_key(|one| std::cmp::Reverse(one.removed_at.at()));
-    kept.truncate(MAX_REMOVED);
-    let (room, mut taken) = (room.min(MAX_REMOVED_BYTES), "[]".len());
-    let fits = |one: &&&RemovedVersion| {
-        taken += serde_json::to_string(one).map_or(0, |text| text.len() + 1);
-        taken <= room
+    latest.extend(before.iter().chain(new).map(|record| (record.path.as_str(), record)));
+    let mut records: Vec<&RemovedVersion> = latest.into_values().collect();
+    records.sort_by_key(|record| std::cmp::Reverse(record.removed_at.at()));
+    records.truncate(MAX_REMOVED);
+    let (max_bytes, mut bytes) = (max_bytes.min(MAX_REMOVED_BYTES), "[]".len());
+    let fits = |record: &&&RemovedVersion| {
+        bytes += serde_json::to_string(record).map_or(0, |text| text.len() + 1);
+        bytes <= max_bytes
     };
-    let fitting = kept.iter().take_while(fits).copied().cloned().collect();
-    sorted(fitting)
+    let retained = records.iter().take_while(fits).copied().cloned().collect();
+    sorted(retained)
 }

@@ -1,12 +1,14 @@
-//! All profiles and Shoots that are known, by what uses what: the children of a CloudProfile, the Shoots of either kind of
-//! profile. A change costs what it changes; nothing is searched, nor counted anew. Those that cannot be read count as using all that they may.
+//! An in-memory index of profiles and their dependents.
+//!
+//! Updates are incremental and never scan or recount the catalog. An undecodable object counts as a dependent of
+//! everything that it might use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use allotment_api::catalog::{
-    CloudProfile, CloudProfileStatus, KeptProfile, KeptStatus, Shoot, ShootSpec, Stored, Unread,
+    CachedProfile, CachedStatus, CloudProfile, CloudProfileStatus, Shoot, ShootSpec, Stored, Undecodable,
 };
 use allotment_api::reasons::{CatalogReason, ConditionType};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -14,58 +16,58 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::parent::Parent;
 use super::parts::{Part, used_parts};
 use super::reference::{ProfileKind, Reference, used_profile};
-use super::undecodable::{Unclear, UnreadProfile, profile_of, shown};
+use super::undecodable::{DecodeFailure, UndecodableProfile, display_name, profile_of};
 use super::usage::{used_images, used_kubernetes};
 use super::versions::VersionKey;
 use crate::requests::find_condition;
 use crate::write::ObjectKey;
 
-/// A CloudProfile, prepared for those who look at it again and again.
+/// A CloudProfile, indexed for repeated lookups.
 #[derive(Clone, Debug)]
-pub struct Offer {
-    /// Its metadata.
+pub struct IndexedCloudProfile {
+    /// Standard object metadata.
     pub metadata: ObjectMeta,
-    /// What it offers.
+    /// The indexed spec.
     pub parent: Parent,
-    /// What the platform says of it.
+    /// The stored status.
     pub status: CloudProfileStatus,
 }
 
-impl Offer {
-    /// Prepares a profile; costs about as much as reading through it.
+impl IndexedCloudProfile {
+    /// Indexes a profile, at roughly the cost of one pass over it.
     pub fn new(profile: CloudProfile) -> Self {
         let name = profile.metadata.name.clone().unwrap_or_default();
         let parent = Parent::new(name, profile.spec);
-        Offer { metadata: profile.metadata, parent, status: profile.status.unwrap_or_default() }
+        IndexedCloudProfile { metadata: profile.metadata, parent, status: profile.status.unwrap_or_default() }
     }
 
-    /// Whether its deletion has begun: nothing new may use it.
-    pub fn is_going(&self) -> bool {
+    /// Returns whether the profile is being deleted and therefore accepts no new dependents.
+    pub fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// Whether an annotation says `"true"`.
-    pub fn says(&self, annotation: &str) -> bool {
-        says(&self.metadata, annotation)
+    /// Returns whether the annotation is set to `"true"`.
+    pub fn is_annotation_true(&self, annotation: &str) -> bool {
+        is_annotation_true(&self.metadata, annotation)
     }
 }
 
-/// Whether an annotation says `"true"`.
-pub fn says(metadata: &ObjectMeta, annotation: &str) -> bool {
+/// Returns whether the annotation is set to `"true"`.
+pub fn is_annotation_true(metadata: &ObjectMeta, annotation: &str) -> bool {
     metadata.annotations.as_ref().and_then(|all| all.get(annotation)).is_some_and(|value| value == "true")
 }
 
-/// A profile of either kind.
+/// The key of a CloudProfile or PrivateCloudProfile.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProfileKey {
-    /// The CloudProfile of that name.
+    /// The name of a CloudProfile.
     Cloud(String),
-    /// The PrivateCloudProfile of that key.
+    /// The namespace and name of a PrivateCloudProfile.
     Private(ObjectKey),
 }
 
 impl ProfileKey {
-    /// What a Shoot of that namespace means by a reference.
+    /// Resolves a reference from a Shoot in `namespace`.
     pub fn of(reference: &Reference, namespace: &str) -> Self {
         match reference.kind {
             ProfileKind::CloudProfile => ProfileKey::Cloud(reference.name.clone()),
@@ -83,64 +85,64 @@ impl fmt::Display for ProfileKey {
     }
 }
 
-/// A Shoot as profiles see it: which one it uses, and which versions of it.
+/// The cached form of a Shoot: its profile and the entries that it uses.
 #[derive(Clone, Debug)]
-pub struct KeptShoot {
-    /// Of its metadata what it is called, its UID and resource version, whether it goes and what holds it.
+pub struct CachedShoot {
+    /// The name, namespace, UID, resource version, deletion timestamp and finalizers.
     pub metadata: ObjectMeta,
-    /// The profile that it uses; nothing where it names none that can be.
+    /// The Shoot's profile, or `None` if it has no valid reference.
     pub profile: Option<ProfileKey>,
-    /// What is not known of it, where it cannot be read.
-    pub unclear: Option<Unclear>,
+    /// Set if the spec is undecodable.
+    pub unclear: Option<DecodeFailure>,
     kubernetes: BTreeSet<String>,
     images: BTreeSet<(String, String)>,
     parts: BTreeSet<(Part, String)>,
 }
 
-impl KeptShoot {
-    /// What there is to know of a Shoot.
+impl CachedShoot {
+    /// Extracts the cached fields from a Shoot.
     pub fn read(shoot: &Shoot) -> Self {
-        let metadata = kept(&shoot.metadata);
+        let metadata = trim_metadata(&shoot.metadata);
         let namespace = metadata.namespace.as_deref().unwrap_or_default();
-        let profile = used_profile(&shoot.spec).map(|named| ProfileKey::of(&named, namespace));
+        let profile = used_profile(&shoot.spec).map(|reference| ProfileKey::of(&reference, namespace));
         let (kubernetes, images) = versions_of(&shoot.spec);
         let parts = used_parts(&shoot.spec).map(|(part, name)| (part, name.to_owned())).collect();
-        KeptShoot { metadata, profile, unclear: None, kubernetes, images, parts }
+        CachedShoot { metadata, profile, unclear: None, kubernetes, images, parts }
     }
 
-    /// What there is to know of a Shoot that cannot be read.
-    pub fn unread(shoot: &Unread) -> Self {
-        let metadata = kept(&shoot.metadata);
+    /// Extracts the fields that are still available from an undecodable Shoot.
+    pub fn from_undecodable(shoot: &Undecodable) -> Self {
+        let metadata = trim_metadata(&shoot.metadata);
         let profile = profile_of(&shoot.spec, metadata.namespace.as_deref().unwrap_or_default());
-        let unclear = Some(Unclear { why: shoot.why.clone(), profile: profile.is_err() });
+        let unclear = Some(DecodeFailure { why: shoot.why.clone(), profile: profile.is_err() });
         let (kubernetes, images) = (BTreeSet::new(), BTreeSet::new());
         let profile = profile.unwrap_or_default();
-        KeptShoot { metadata, profile, unclear, kubernetes, images, parts: BTreeSet::new() }
+        CachedShoot { metadata, profile, unclear, kubernetes, images, parts: BTreeSet::new() }
     }
 
-    /// Whether it uses that profile, or may.
+    /// Returns whether the Shoot uses or might use `profile`.
     pub fn may_use(&self, profile: &ProfileKey) -> bool {
-        let is_of_namespace = || match profile {
+        let is_visible = || match profile {
             ProfileKey::Cloud(_) => true,
             ProfileKey::Private(key) => Some(&key.namespace) == self.metadata.namespace.as_ref(),
         };
         match &self.unclear {
-            Some(Unclear { profile: true, .. }) => is_of_namespace(),
+            Some(DecodeFailure { profile: true, .. }) => is_visible(),
             _ => self.profile.as_ref() == Some(profile),
         }
     }
 
-    /// Whether it keeps that version of that image where its private profile alone has it.
+    /// Returns whether the Shoot prevents the removal of an image version that only its private profile defines.
     pub fn keeps_image(&self, image: &str, version: &str) -> bool {
         self.is_live() && self.uses(&VersionKey::Image(image, version))
     }
 
-    /// Its name, as texts tell it.
-    pub fn shown(&self) -> String {
-        shown(self.metadata.name.as_deref().unwrap_or_default(), self.unclear.is_some())
+    /// Returns the Shoot's name for messages, marked if the Shoot is undecodable.
+    pub fn display_name(&self) -> String {
+        display_name(self.metadata.name.as_deref().unwrap_or_default(), self.unclear.is_some())
     }
 
-    /// Whether it uses that version, or may.
+    /// Returns whether the Shoot uses or might use a version.
     pub fn uses(&self, key: &VersionKey<'_>) -> bool {
         if self.unclear.is_some() {
             return true;
@@ -153,48 +155,48 @@ impl KeptShoot {
         }
     }
 
-    /// Whether another state of it is the same to profiles.
-    pub fn uses_the_same(&self, other: &Self) -> bool {
+    /// Returns whether two states of a Shoot are equivalent for the reconciliation of profiles.
+    pub fn has_same_usage(&self, other: &Self) -> bool {
         (&self.profile, &self.unclear, &self.kubernetes, &self.images, self.is_live(), &self.metadata.uid)
             == (&other.profile, &other.unclear, &other.kubernetes, &other.images, other.is_live(), &other.metadata.uid)
     }
 
-    /// The versions that it is known to use.
+    /// Returns the versions that the Shoot is known to use.
     pub fn versions(&self) -> impl Iterator<Item = VersionKey<'_>> {
         let kubernetes = self.kubernetes.iter().map(|version| VersionKey::Kubernetes(version));
         kubernetes.chain(self.images.iter().map(|(image, version)| VersionKey::Image(image, version)))
     }
 
-    /// What else of its profile it is known to use.
+    /// Returns the machine types, volume types and region that the Shoot is known to use.
     pub fn parts(&self) -> impl Iterator<Item = (Part, &str)> {
         self.parts.iter().map(|(part, name)| (*part, name.as_str()))
     }
 
-    /// Whether its deletion has not begun. Of those that go nothing keeps a version.
+    /// Returns whether the Shoot is not terminating. Only live Shoots prevent the removal of versions.
     pub fn is_live(&self) -> bool {
         self.metadata.deletion_timestamp.is_none()
     }
 }
 
-impl From<Stored<Shoot>> for KeptShoot {
+impl From<Stored<Shoot>> for CachedShoot {
     fn from(shoot: Stored<Shoot>) -> Self {
         match shoot {
-            Stored::Read(shoot) => KeptShoot::read(&shoot),
-            Stored::Unread(shoot) => KeptShoot::unread(&shoot),
+            Stored::Read(shoot) => CachedShoot::read(&shoot),
+            Stored::Unread(shoot) => CachedShoot::from_undecodable(&shoot),
         }
     }
 }
 
-/// What is kept of a Shoot's metadata: what owners note on it is many times what a profile has to know.
-fn kept(whole: &ObjectMeta) -> ObjectMeta {
+/// Copies only the metadata that the catalog needs. Annotations and managed fields are many times larger.
+fn trim_metadata(metadata: &ObjectMeta) -> ObjectMeta {
     ObjectMeta {
-        name: whole.name.clone(),
-        namespace: whole.namespace.clone(),
-        uid: whole.uid.clone(),
-        resource_version: whole.resource_version.clone(),
-        deletion_timestamp: whole.deletion_timestamp.clone(),
-        // One that goes is there until its last finalizer is off.
-        finalizers: whole.finalizers.clone(),
+        name: metadata.name.clone(),
+        namespace: metadata.namespace.clone(),
+        uid: metadata.uid.clone(),
+        resource_version: metadata.resource_version.clone(),
+        deletion_timestamp: metadata.deletion_timestamp.clone(),
+        // A terminating Shoot exists until its last finalizer is removed.
+        finalizers: metadata.finalizers.clone(),
         ..ObjectMeta::default()
     }
 }
@@ -205,94 +207,91 @@ fn versions_of(spec: &ShootSpec) -> (BTreeSet<String>, BTreeSet<(String, String)
     (kubernetes, images)
 }
 
-/// A profile, or what is known of it in spite of its spec.
+/// A profile in the index.
 #[derive(Clone, Debug)]
-enum Held<T> {
-    Read(Arc<T>),
-    Unread(Arc<UnreadProfile>),
+enum Entry<T> {
+    Decoded(Arc<T>),
+    Undecodable(Arc<UndecodableProfile>),
 }
 
-impl<T> Held<T> {
-    fn read(&self) -> Option<&Arc<T>> {
+impl<T> Entry<T> {
+    fn decoded(&self) -> Option<&Arc<T>> {
         match self {
-            Held::Read(profile) => Some(profile),
-            Held::Unread(_) => None,
+            Entry::Decoded(profile) => Some(profile),
+            Entry::Undecodable(_) => None,
         }
     }
 
-    fn unread(&self) -> Option<&Arc<UnreadProfile>> {
+    fn undecodable(&self) -> Option<&Arc<UndecodableProfile>> {
         match self {
-            Held::Read(_) => None,
-            Held::Unread(profile) => Some(profile),
+            Entry::Decoded(_) => None,
+            Entry::Undecodable(profile) => Some(profile),
         }
     }
 }
 
-impl Held<KeptProfile> {
-    /// The parent, if it is known.
+impl Entry<CachedProfile> {
+    /// Returns the name of the parent, if known.
     fn parent(&self) -> Option<&String> {
         match self {
-            Held::Read(profile) => Some(&profile.spec.parent.name),
-            Held::Unread(profile) => profile.parent.as_ref(),
+            Entry::Decoded(profile) => Some(&profile.spec.parent.name),
+            Entry::Undecodable(profile) => profile.parent.as_ref(),
         }
     }
 
-    /// What it adds to its family; so many Shoots use it.
-    fn counted(&self, shoots: usize) -> Family {
-        let is_whole = self.read().is_some_and(|profile| !is_invalid(&profile.status));
-        Family { invalid: usize::from(!is_whole), shoots }
+    /// Returns this profile's contribution to its parent's counters, given the number of its Shoots.
+    fn counts(&self, shoots: usize) -> ChildCounts {
+        let is_valid = self.decoded().is_some_and(|profile| !is_invalid(&profile.status));
+        ChildCounts { invalid: usize::from(!is_valid), shoots }
     }
 }
 
-/// All that is known.
+/// All known profiles and Shoots, indexed by dependency.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    profiles: BTreeMap<String, Held<Offer>>,
-    private: BTreeMap<ObjectKey, Held<KeptProfile>>,
-    shoots: BTreeMap<ObjectKey, Arc<KeptShoot>>,
-    /// By the name of a CloudProfile, be it there or not.
+    profiles: BTreeMap<String, Entry<IndexedCloudProfile>>,
+    private: BTreeMap<ObjectKey, Entry<CachedProfile>>,
+    shoots: BTreeMap<ObjectKey, Arc<CachedShoot>>,
+    /// Private profiles by the name of their parent, which might not exist.
     children: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// Private profiles that cannot be read. Of these, and of such Shoots, there are few, and they are searched.
-    unread_private: BTreeSet<ObjectKey>,
-    /// By the profile that they use, be it there or not.
-    users: BTreeMap<ProfileKey, BTreeSet<ObjectKey>>,
-    /// Shoots that cannot be read.
-    unread_shoots: BTreeSet<ObjectKey>,
-    /// By the name of a CloudProfile, be it there or not: of those that have children.
-    families: BTreeMap<String, Family>,
+    /// Undecodable objects are rare, so queries scan this set and `undecodable_shoots`.
+    undecodable_private: BTreeSet<ObjectKey>,
+    /// Shoots by their profile, which might not exist.
+    shoots_by_profile: BTreeMap<ProfileKey, BTreeSet<ObjectKey>>,
+    undecodable_shoots: BTreeSet<ObjectKey>,
+    /// Counters for each key of `children`.
+    child_counts: BTreeMap<String, ChildCounts>,
 }
 
-/// What is counted of the children of a CloudProfile.
+/// Counters over the private profiles of one CloudProfile.
 #[derive(Clone, Copy, Debug, Default)]
-struct Family {
-    /// Those that are not rendered whole.
+struct ChildCounts {
+    /// Number of private profiles that are not fully rendered.
     invalid: usize,
-    /// Shoots that use one of them.
+    /// Number of Shoots that use one of the private profiles.
     shoots: usize,
 }
 
-/// Who depends on a CloudProfile. Those that may, since they cannot be read, are counted in.
+/// The number of dependents of a CloudProfile, including undecodable objects that might depend on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Uses {
-    /// Its children.
+pub(super) struct DependentCounts {
     pub(super) children: usize,
-    /// Those that are known as its children, and of which it is written that they cannot be rendered whole or not be shown, or
-    /// that cannot be read.
+    /// Known children that are undecodable, or whose status reports `Invalid` or `TooLarge`.
     pub(super) invalid: usize,
-    /// The Shoots that use it or one of its children.
+    /// Shoots that use the profile or one of its children.
     pub(super) shoots: usize,
-    /// How many of both cannot be read.
-    pub(super) unread: usize,
+    /// Undecodable objects among `children` and `shoots`.
+    pub(super) undecodable: usize,
 }
 
-/// Whether what is written says that a private profile cannot be rendered whole, or not be shown.
-fn is_invalid(status: &KeptStatus) -> bool {
+/// Returns whether the stored status reports the private profile as invalid or too large.
+fn is_invalid(status: &CachedStatus) -> bool {
     let rendered = find_condition(&status.conditions, ConditionType::Rendered);
     let reasons = [CatalogReason::Invalid, CatalogReason::TooLarge].map(CatalogReason::as_str);
-    rendered.is_some_and(|said| reasons.contains(&said.reason.as_str()))
+    rendered.is_some_and(|condition| reasons.contains(&condition.reason.as_str()))
 }
 
-/// Moves `member` from one group to another; a group without members goes.
+/// Moves `member` between groups, and drops the old group if it becomes empty.
 fn regroup<K: Ord>(groups: &mut BTreeMap<K, BTreeSet<ObjectKey>>, from: Option<&K>, to: Option<K>, member: &ObjectKey) {
     if from == to.as_ref() {
         return;
@@ -309,194 +308,195 @@ fn regroup<K: Ord>(groups: &mut BTreeMap<K, BTreeSet<ObjectKey>>, from: Option<&
 }
 
 impl Catalog {
-    /// That CloudProfile is so from now on, or gone.
-    pub fn set_profile(&mut self, name: &str, profile: Option<Arc<Offer>>) {
+    /// Inserts or replaces a CloudProfile. `None` removes it.
+    pub fn set_profile(&mut self, name: &str, profile: Option<Arc<IndexedCloudProfile>>) {
         match profile {
-            Some(profile) => _ = self.profiles.insert(name.to_owned(), Held::Read(profile)),
+            Some(profile) => _ = self.profiles.insert(name.to_owned(), Entry::Decoded(profile)),
             None => _ = self.profiles.remove(name),
         }
     }
 
-    /// That CloudProfile cannot be read from now on.
-    pub fn set_unread_profile(&mut self, name: &str, profile: Arc<UnreadProfile>) {
-        self.profiles.insert(name.to_owned(), Held::Unread(profile));
+    /// Inserts or replaces a CloudProfile as undecodable.
+    pub fn set_undecodable_profile(&mut self, name: &str, profile: Arc<UndecodableProfile>) {
+        self.profiles.insert(name.to_owned(), Entry::Undecodable(profile));
     }
 
-    /// That PrivateCloudProfile is so from now on, or gone.
-    pub fn set_private(&mut self, key: &ObjectKey, profile: Option<Arc<KeptProfile>>) {
-        self.hold_private(key, profile.map(Held::Read));
+    /// Inserts or replaces a PrivateCloudProfile. `None` removes it.
+    pub fn set_private(&mut self, key: &ObjectKey, profile: Option<Arc<CachedProfile>>) {
+        self.update_private(key, profile.map(Entry::Decoded));
     }
 
-    /// That PrivateCloudProfile cannot be read from now on.
-    pub fn set_unread_private(&mut self, key: &ObjectKey, profile: Arc<UnreadProfile>) {
-        self.hold_private(key, Some(Held::Unread(profile)));
+    /// Inserts or replaces a PrivateCloudProfile as undecodable.
+    pub fn set_undecodable_private(&mut self, key: &ObjectKey, profile: Arc<UndecodableProfile>) {
+        self.update_private(key, Some(Entry::Undecodable(profile)));
     }
 
-    fn hold_private(&mut self, key: &ObjectKey, profile: Option<Held<KeptProfile>>) {
-        let shoots = self.users.get(&ProfileKey::Private(key.clone())).map_or(0, BTreeSet::len);
-        let parent = profile.as_ref().and_then(Held::parent).cloned();
+    fn update_private(&mut self, key: &ObjectKey, profile: Option<Entry<CachedProfile>>) {
+        let shoots = self.shoots_by_profile.get(&ProfileKey::Private(key.clone())).map_or(0, BTreeSet::len);
+        let parent = profile.as_ref().and_then(Entry::parent).cloned();
         if let (Some(profile), Some(parent)) = (&profile, &parent) {
-            let (own, family) = (profile.counted(shoots), self.families.entry(parent.clone()).or_default());
-            *family = Family { invalid: family.invalid + own.invalid, shoots: family.shoots + own.shoots };
+            let (delta, counts) = (profile.counts(shoots), self.child_counts.entry(parent.clone()).or_default());
+            *counts = ChildCounts { invalid: counts.invalid + delta.invalid, shoots: counts.shoots + delta.shoots };
         }
-        if profile.as_ref().is_some_and(|profile| profile.unread().is_some()) {
-            self.unread_private.insert(key.clone());
+        if profile.as_ref().is_some_and(|profile| profile.undecodable().is_some()) {
+            self.undecodable_private.insert(key.clone());
         } else {
-            self.unread_private.remove(key);
+            self.undecodable_private.remove(key);
         }
         let before = match profile {
             Some(profile) => self.private.insert(key.clone(), profile),
             None => self.private.remove(key),
         };
-        regroup(&mut self.children, before.as_ref().and_then(Held::parent), parent, key);
+        regroup(&mut self.children, before.as_ref().and_then(Entry::parent), parent, key);
         let Some((before, name)) = before.as_ref().and_then(|before| Some((before, before.parent()?))) else { return };
-        let own = before.counted(shoots);
+        let delta = before.counts(shoots);
         if !self.children.contains_key(name) {
-            self.families.remove(name);
-        } else if let Some(family) = self.families.get_mut(name) {
-            *family = Family { invalid: family.invalid - own.invalid, shoots: family.shoots - own.shoots };
+            self.child_counts.remove(name);
+        } else if let Some(counts) = self.child_counts.get_mut(name) {
+            *counts = ChildCounts { invalid: counts.invalid - delta.invalid, shoots: counts.shoots - delta.shoots };
         }
     }
 
-    /// That Shoot is so from now on, or gone.
-    pub fn set_shoot(&mut self, key: &ObjectKey, shoot: Option<Arc<KeptShoot>>) {
-        let uses = shoot.as_ref().and_then(|shoot| shoot.profile.clone());
+    /// Inserts or replaces a Shoot. `None` removes it.
+    pub fn set_shoot(&mut self, key: &ObjectKey, shoot: Option<Arc<CachedShoot>>) {
+        let new_profile = shoot.as_ref().and_then(|shoot| shoot.profile.clone());
         if shoot.as_ref().is_some_and(|shoot| shoot.unclear.is_some()) {
-            self.unread_shoots.insert(key.clone());
+            self.undecodable_shoots.insert(key.clone());
         } else {
-            self.unread_shoots.remove(key);
+            self.undecodable_shoots.remove(key);
         }
         let before = match shoot {
             Some(shoot) => self.shoots.insert(key.clone(), shoot),
             None => self.shoots.remove(key),
         };
-        let used = before.as_ref().and_then(|before| before.profile.as_ref());
-        // First the one that is added, so that no count is ever less than nothing.
-        if let Some(family) = uses.as_ref().and_then(|uses| self.family_of(uses)) {
-            family.shoots += 1;
+        let old_profile = before.as_ref().and_then(|before| before.profile.as_ref());
+        // Increment first, so that the counter cannot underflow.
+        if let Some(counts) = new_profile.as_ref().and_then(|new_profile| self.parent_counts(new_profile)) {
+            counts.shoots += 1;
         }
-        if let Some(family) = used.and_then(|used| self.family_of(used)) {
-            family.shoots -= 1;
+        if let Some(counts) = old_profile.and_then(|old_profile| self.parent_counts(old_profile)) {
+            counts.shoots -= 1;
         }
-        regroup(&mut self.users, used, uses, key);
+        regroup(&mut self.shoots_by_profile, old_profile, new_profile, key);
     }
 
-    /// The family that a profile is known as a child of.
-    fn family_of(&mut self, profile: &ProfileKey) -> Option<&mut Family> {
+    /// Returns the counters of a private profile's parent, if known.
+    fn parent_counts(&mut self, profile: &ProfileKey) -> Option<&mut ChildCounts> {
         let ProfileKey::Private(key) = profile else { return None };
-        self.families.get_mut(self.private.get(key)?.parent()?)
+        self.child_counts.get_mut(self.private.get(key)?.parent()?)
     }
 
-    /// The CloudProfile of that name, if it can be read.
-    pub fn profile(&self, name: &str) -> Option<&Arc<Offer>> {
-        self.profiles.get(name)?.read()
+    /// Returns the CloudProfile if it exists and is decodable.
+    pub fn profile(&self, name: &str) -> Option<&Arc<IndexedCloudProfile>> {
+        self.profiles.get(name)?.decoded()
     }
 
-    /// The PrivateCloudProfile of that key, if it can be read.
-    pub fn private(&self, key: &ObjectKey) -> Option<&Arc<KeptProfile>> {
-        self.private.get(key)?.read()
+    /// Returns the PrivateCloudProfile if it exists and is decodable.
+    pub fn private(&self, key: &ObjectKey) -> Option<&Arc<CachedProfile>> {
+        self.private.get(key)?.decoded()
     }
 
-    /// A profile that is there and cannot be read.
-    pub fn unread(&self, profile: &ProfileKey) -> Option<&Arc<UnreadProfile>> {
+    /// Returns the profile if it exists but is undecodable.
+    pub fn undecodable(&self, profile: &ProfileKey) -> Option<&Arc<UndecodableProfile>> {
         match profile {
-            ProfileKey::Cloud(name) => self.profiles.get(name)?.unread(),
-            ProfileKey::Private(key) => self.private.get(key)?.unread(),
+            ProfileKey::Cloud(name) => self.profiles.get(name)?.undecodable(),
+            ProfileKey::Private(key) => self.private.get(key)?.undecodable(),
         }
     }
 
-    /// The Shoot of that key.
-    pub fn shoot(&self, key: &ObjectKey) -> Option<&Arc<KeptShoot>> {
+    /// Returns the Shoot if it exists.
+    pub fn shoot(&self, key: &ObjectKey) -> Option<&Arc<CachedShoot>> {
         self.shoots.get(key)
     }
 
-    /// The names of all CloudProfiles.
+    /// Returns the names of all CloudProfiles.
     pub fn profile_names(&self) -> impl Iterator<Item = &String> {
         self.profiles.keys()
     }
 
-    /// All profiles that a Shoot of that namespace could name.
-    pub fn open_to(&self, namespace: &str) -> Vec<ProfileKey> {
-        let own = self.private.keys().filter(|key| key.namespace == namespace).cloned().map(ProfileKey::Private);
-        self.profiles.keys().cloned().map(ProfileKey::Cloud).chain(own).collect()
+    /// Returns all profiles that a Shoot in `namespace` can reference.
+    pub fn visible_to(&self, namespace: &str) -> Vec<ProfileKey> {
+        let private = self.private.keys().filter(|key| key.namespace == namespace).cloned().map(ProfileKey::Private);
+        self.profiles.keys().cloned().map(ProfileKey::Cloud).chain(private).collect()
     }
 
-    /// The private profiles of which not even the parent is known.
-    fn lost_children(&self) -> impl Iterator<Item = &ObjectKey> {
-        let is_lost = |key: &&ObjectKey| self.private.get(key).is_some_and(|profile| profile.parent().is_none());
-        self.unread_private.iter().filter(is_lost)
+    fn children_with_unknown_parent(&self) -> impl Iterator<Item = &ObjectKey> {
+        let is_unknown = |key: &&ObjectKey| self.private.get(key).is_some_and(|profile| profile.parent().is_none());
+        self.undecodable_private.iter().filter(is_unknown)
     }
 
-    /// The Shoots of which not even the profile is known.
-    fn lost_shoots(&self) -> impl Iterator<Item = (&ObjectKey, &Arc<KeptShoot>)> {
-        let is_lost = |shoot: &KeptShoot| shoot.unclear.as_ref().is_some_and(|unclear| unclear.profile);
-        self.unread_shoots().filter(move |(_, shoot)| is_lost(shoot))
+    fn shoots_with_unknown_profile(&self) -> impl Iterator<Item = (&ObjectKey, &Arc<CachedShoot>)> {
+        let is_unknown = |shoot: &CachedShoot| shoot.unclear.as_ref().is_some_and(|unclear| unclear.profile);
+        self.undecodable_shoots().filter(move |(_, shoot)| is_unknown(shoot))
     }
 
-    fn unread_shoots(&self) -> impl Iterator<Item = (&ObjectKey, &Arc<KeptShoot>)> {
-        self.unread_shoots.iter().filter_map(|key| Some((key, self.shoots.get(key)?)))
+    fn undecodable_shoots(&self) -> impl Iterator<Item = (&ObjectKey, &Arc<CachedShoot>)> {
+        self.undecodable_shoots.iter().filter_map(|key| Some((key, self.shoots.get(key)?)))
     }
 
-    /// The PrivateCloudProfiles on the CloudProfile of that name that can be read, in the order of their keys.
-    pub fn children(&self, parent: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<KeptProfile>)> {
+    /// Returns the decodable private profiles of a CloudProfile, sorted by key.
+    pub fn children(&self, parent: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<CachedProfile>)> {
         let keys = self.children.get(parent).into_iter().flatten();
         keys.filter_map(|key| Some((key, self.private(key)?)))
     }
 
-    /// The PrivateCloudProfiles that cannot be read and are on the CloudProfile of that name, or may be.
-    pub fn unread_children(&self, parent: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<UnreadProfile>)> {
-        let all = self.unread_private.iter().filter_map(|key| Some((key, self.private.get(key)?.unread()?)));
-        all.filter(move |(_, profile)| profile.parent.as_deref().is_none_or(|own| own == parent))
+    /// Returns the undecodable private profiles that have or might have this parent.
+    pub fn undecodable_children(&self, parent: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<UndecodableProfile>)> {
+        let all = self.undecodable_private.iter().filter_map(|key| Some((key, self.private.get(key)?.undecodable()?)));
+        all.filter(move |(_, profile)| profile.parent.as_deref().is_none_or(|name| name == parent))
     }
 
-    /// The Shoots that use exactly that profile, in the order of their keys; behind them those of which it is not known.
-    pub fn shoots_on(&self, profile: &ProfileKey) -> impl Iterator<Item = (&ObjectKey, &Arc<KeptShoot>)> {
-        let users = self.users.get(profile).into_iter().flatten();
-        let known = users.filter_map(|key| Some((key, self.shoots.get(key)?)));
-        let lost: Vec<_> = self.lost_shoots().filter(|(_, shoot)| shoot.may_use(profile)).collect();
-        known.chain(lost)
+    /// Returns the Shoots that use `profile` directly, sorted by key, followed by undecodable Shoots that might use it.
+    pub fn shoots_on(&self, profile: &ProfileKey) -> impl Iterator<Item = (&ObjectKey, &Arc<CachedShoot>)> {
+        let keys = self.shoots_by_profile.get(profile).into_iter().flatten();
+        let known = keys.filter_map(|key| Some((key, self.shoots.get(key)?)));
+        let possible: Vec<_> = self.shoots_with_unknown_profile().filter(|(_, shoot)| shoot.may_use(profile)).collect();
+        known.chain(possible)
     }
 
-    /// The Shoots that use a CloudProfile or one of its children, or may.
-    pub fn shoots_of_family(&self, parent: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<KeptShoot>)> {
-        let of_child = |key: &ObjectKey| ProfileKey::Private(key.clone());
-        let children = self.children.get(parent).into_iter().flatten().chain(self.lost_children()).map(of_child);
-        let family = std::iter::once(ProfileKey::Cloud(parent.to_owned())).chain(children);
-        let users = family.flat_map(|profile| self.users.get(&profile).into_iter().flatten());
-        users.filter_map(|key| Some((key, self.shoots.get(key)?))).chain(self.lost_shoots())
+    /// Returns the Shoots that use or might use a CloudProfile, directly or through a private profile.
+    pub fn dependent_shoots(&self, parent: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<CachedShoot>)> {
+        let child_key = |key: &ObjectKey| ProfileKey::Private(key.clone());
+        let children =
+            self.children.get(parent).into_iter().flatten().chain(self.children_with_unknown_parent()).map(child_key);
+        let profiles = std::iter::once(ProfileKey::Cloud(parent.to_owned())).chain(children);
+        let keys = profiles.flat_map(|profile| self.shoots_by_profile.get(&profile).into_iter().flatten());
+        keys.filter_map(|key| Some((key, self.shoots.get(key)?))).chain(self.shoots_with_unknown_profile())
     }
 
-    /// The private profiles that Shoots use and that are not known.
-    pub fn used_and_unknown(&self) -> BTreeSet<ObjectKey> {
-        let private = self.users.keys().filter_map(|profile| match profile {
+    /// Returns the private profiles that Shoots reference but that are not in the index.
+    pub fn missing_private_profiles(&self) -> BTreeSet<ObjectKey> {
+        let private = self.shoots_by_profile.keys().filter_map(|profile| match profile {
             ProfileKey::Private(key) => Some(key),
             ProfileKey::Cloud(_) => None,
         });
         private.filter(|key| !self.private.contains_key(key)).cloned().collect()
     }
 
-    /// How many depend on a CloudProfile; at no cost for each of them but those that cannot be read.
-    pub(super) fn uses_of(&self, parent: &str) -> Uses {
-        let on = |profile: ProfileKey| self.users.get(&profile).map_or(0, BTreeSet::len);
-        let Family { invalid, shoots } = self.families.get(parent).copied().unwrap_or_default();
-        let of_lost: usize = self.lost_children().map(|key| on(ProfileKey::Private(key.clone()))).sum();
-        let own = on(ProfileKey::Cloud(parent.to_owned()));
-        let unread_shoots = self.unread_shoots().filter(|(_, shoot)| self.may_be_of_family(shoot, parent)).count();
-        Uses {
-            children: self.children.get(parent).map_or(0, BTreeSet::len) + self.lost_children().count(),
+    /// Counts the dependents of a CloudProfile. The cost grows only with the number of undecodable objects.
+    pub(super) fn count_dependents(&self, parent: &str) -> DependentCounts {
+        let count_shoots = |profile: ProfileKey| self.shoots_by_profile.get(&profile).map_or(0, BTreeSet::len);
+        let ChildCounts { invalid, shoots } = self.child_counts.get(parent).copied().unwrap_or_default();
+        let possible: usize =
+            self.children_with_unknown_parent().map(|key| count_shoots(ProfileKey::Private(key.clone()))).sum();
+        let direct = count_shoots(ProfileKey::Cloud(parent.to_owned()));
+        let undecodable_shoots =
+            self.undecodable_shoots().filter(|(_, shoot)| self.may_depend_on(shoot, parent)).count();
+        DependentCounts {
+            children: self.children.get(parent).map_or(0, BTreeSet::len) + self.children_with_unknown_parent().count(),
             invalid,
-            shoots: own + shoots + of_lost + self.lost_shoots().count(),
-            unread: self.unread_children(parent).count() + unread_shoots,
+            shoots: direct + shoots + possible + self.shoots_with_unknown_profile().count(),
+            undecodable: self.undecodable_children(parent).count() + undecodable_shoots,
         }
     }
 
-    /// Whether a Shoot that cannot be read uses a CloudProfile or one of its children, or may.
-    fn may_be_of_family(&self, shoot: &KeptShoot, parent: &str) -> bool {
+    /// Returns whether an undecodable Shoot uses or might use a CloudProfile or one of its children.
+    fn may_depend_on(&self, shoot: &CachedShoot, parent: &str) -> bool {
         if shoot.may_use(&ProfileKey::Cloud(parent.to_owned())) {
             return true;
         }
         let Some(ProfileKey::Private(key)) = &shoot.profile else { return false };
-        self.private.get(key).is_some_and(|profile| profile.parent().is_none_or(|own| own == parent))
+        self.private.get(key).is_some_and(|profile| profile.parent().is_none_or(|name| name == parent))
     }
 }
 

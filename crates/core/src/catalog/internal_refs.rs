@@ -1,4 +1,4 @@
-//! What a profile names of its own entries: the machine that bastions run on, what its zones lack.
+//! Validates references within a profile: the bastion's machine type and image, and the unavailable types of zones.
 
 use std::collections::BTreeSet;
 
@@ -6,28 +6,28 @@ use allotment_api::catalog::{Bastion, BastionImage, CloudProfileSpec, ImageVersi
 use allotment_machinery::field::{FieldError, Path};
 
 use super::compare::DEFAULT_ARCHITECTURE;
-use super::entries::Found;
-use super::name_list::listed;
+use super::entries::ValidationResult;
+use super::name_list::join_truncated;
 use super::usage::has_architecture;
 use super::versions::VersionKey;
 
-/// Most names that one warning lists.
-const MOST_NAMED: usize = 8;
+/// Maximum number of names in one warning.
+const MAX_LISTED: usize = 8;
 
-/// That the machine type and the image of bastions are of the profile, and go together.
-pub(super) fn bastion(profile: &CloudProfileSpec, found: &mut Found) {
+/// Checks that the bastion's machine type and image exist in the profile and are compatible.
+pub(super) fn bastion(profile: &CloudProfileSpec, result: &mut ValidationResult) {
     let Some(bastion) = &profile.bastion else { return };
     let path = Path::new("spec").child("bastion");
     if bastion.machine_type.is_none() && bastion.machine_image.is_none() {
-        found.error(FieldError::required(&path, "name a machineType, a machineImage or both, or leave bastion out"));
+        result.error(FieldError::required(&path, "set machineType, machineImage or both, or remove bastion"));
     }
-    let machine = machine_type(profile, bastion, &path, found);
+    let machine = machine_type(profile, bastion, &path, result);
     if let Some(image) = &bastion.machine_image {
-        machine_image(profile, image, machine, &path.child("machineImage"), found);
+        machine_image(profile, image, machine, &path.child("machineImage"), result);
     }
 }
 
-/// The version of an image that bastions run on; the last one where the profile leaves that open.
+/// Returns the bastion's image version. The version is empty if the profile specifies none.
 pub(super) fn bastion_version(profile: &CloudProfileSpec) -> Option<VersionKey<'_>> {
     let image = profile.bastion.as_ref()?.machine_image.as_ref()?;
     Some(VersionKey::Image(&image.name, image.version.as_deref().unwrap_or_default()))
@@ -37,48 +37,52 @@ fn machine_type<'p>(
     profile: &'p CloudProfileSpec,
     bastion: &Bastion,
     path: &Path,
-    found: &mut Found,
+    result: &mut ValidationResult,
 ) -> Option<&'p MachineType> {
-    let wanted = &bastion.machine_type.as_ref()?.name;
-    let known = profile.machine_types.iter().find(|known| known.name == *wanted);
+    let requested = &bastion.machine_type.as_ref()?.name;
+    let known = profile.machine_types.iter().find(|known| known.name == *requested);
     if known.is_none() {
-        let detail = "is not in spec.machineTypes: add it there, or name one that is";
-        found.error(FieldError::invalid(&path.child("machineType").child("name"), wanted, detail));
+        let detail = "is not in spec.machineTypes: add it there or choose a listed one";
+        result.error(FieldError::invalid(&path.child("machineType").child("name"), requested, detail));
     }
     known.map(|known| &**known)
 }
 
 fn machine_image(
     profile: &CloudProfileSpec,
-    wanted: &BastionImage,
+    requested: &BastionImage,
     machine: Option<&MachineType>,
     path: &Path,
-    found: &mut Found,
+    result: &mut ValidationResult,
 ) {
-    let Some(image) = profile.machine_images.iter().find(|image| image.name == wanted.name) else {
-        let detail = "is not in spec.machineImages: add it there, or name one that is";
-        return found.error(FieldError::invalid(&path.child("name"), &wanted.name, detail));
+    let Some(image) = profile.machine_images.iter().find(|image| image.name == requested.name) else {
+        let detail = "is not in spec.machineImages: add it there or choose a listed one";
+        return result.error(FieldError::invalid(&path.child("name"), &requested.name, detail));
     };
-    let is_meant = |version: &&Shared<ImageVersion>| wanted.version.as_ref().is_none_or(|own| version.version == *own);
-    let mut versions = image.versions.iter().filter(is_meant).peekable();
-    let (path, shown) = match &wanted.version {
+    let matches =
+        |version: &&Shared<ImageVersion>| requested.version.as_ref().is_none_or(|name| version.version == *name);
+    let mut versions = image.versions.iter().filter(matches).peekable();
+    let (path, value) = match &requested.version {
         Some(version) => (path.child("version"), version),
-        None => (path.child("name"), &wanted.name),
+        None => (path.child("name"), &requested.name),
     };
     if versions.peek().is_none() {
-        let detail = "has no entry in spec.machineImages: add it there, name one that has, or leave it open";
-        return found.error(FieldError::invalid(&path, shown, detail));
+        let detail = "has no entry in spec.machineImages: add it there, choose a listed version, or omit the version";
+        return result.error(FieldError::invalid(&path, value, detail));
     }
     let Some(machine) = machine else { return };
     let architecture = machine.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE);
     if !versions.any(|version| has_architecture(version, architecture)) {
-        let detail = format!("is not for {architecture}, which machine type {:?} has: name another one", machine.name);
-        found.error(FieldError::invalid(&path, shown, detail));
+        let detail = format!(
+            "does not support {architecture}, which machine type {:?} requires: choose another one",
+            machine.name
+        );
+        result.error(FieldError::invalid(&path, value, detail));
     }
 }
 
-/// Warns of types that zones of `regions` are said to lack, and that `profile` has not at all.
-pub(super) fn unavailable(regions: &[Shared<Region>], profile: &CloudProfileSpec, found: &mut Found) {
+/// Warns about unavailable types in the zones of `regions` that `profile` does not define.
+pub(super) fn unavailable(regions: &[Shared<Region>], profile: &CloudProfileSpec, result: &mut ValidationResult) {
     let zones = || regions.iter().flat_map(|region| region.zones.iter().map(move |zone| (region, zone)));
     if zones().all(|(_, zone)| zone.unavailable_machine_types.is_empty() && zone.unavailable_volume_types.is_empty()) {
         return;
@@ -86,12 +90,12 @@ pub(super) fn unavailable(regions: &[Shared<Region>], profile: &CloudProfileSpec
     let machines: BTreeSet<&str> = profile.machine_types.iter().map(|entry| entry.name.as_str()).collect();
     let volumes: BTreeSet<&str> = profile.volume_types.iter().map(|entry| entry.name.as_str()).collect();
     for (region, zone) in zones() {
-        let mut check = |field: &str, names: &[String], known: &BTreeSet<&str>, what: &str| {
+        let mut check = |field: &str, names: &[String], known: &BTreeSet<&str>, kind: &str| {
             let unknown: Vec<&str> = names.iter().map(String::as_str).filter(|name| !known.contains(name)).collect();
             if !unknown.is_empty() {
                 let path = Path::new("spec").child("regions").key(&region.name).child("zones").key(&zone.name);
-                let names = listed(unknown, MOST_NAMED);
-                found.warn(|| format!("{}: the profile has no {what} {names}", path.child(field)));
+                let names = join_truncated(unknown, MAX_LISTED);
+                result.warn(|| format!("{}: the profile has no {kind} {names}", path.child(field)));
             }
         };
         check("unavailableMachineTypes", &zone.unavailable_machine_types, &machines, "machine type");

@@ -1,24 +1,25 @@
-//! Finds entries of a list by their keys without copying these.
+//! Looks up list entries by key without copying the keys.
 
-/// The places of a list's entries in the order of their keys.
+/// The positions of a list's entries, sorted by key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Keyed {
+pub(super) struct KeyIndex {
     order: Vec<u32>,
 }
 
-impl Keyed {
-    /// Of the first `u32::MAX` entries; of equal keys the first one is found.
+impl KeyIndex {
+    /// Indexes the first `u32::MAX` entries. Among equal keys, lookups return the first.
     pub(super) fn new<T>(list: &[T], key: impl Fn(&T) -> &str) -> Self {
         let mut order: Vec<u32> = (0..u32::try_from(list.len()).unwrap_or(u32::MAX)).collect();
         order.sort_by(|left, right| key(&list[*left as usize]).cmp(key(&list[*right as usize])));
-        Keyed { order }
+        KeyIndex { order }
     }
 
-    /// Where `wanted` stands in the list that this was made from.
-    pub(super) fn find<T>(&self, list: &[T], key: impl Fn(&T) -> &str, wanted: &str) -> Option<usize> {
-        let at = self.order.partition_point(|place| list.get(*place as usize).is_some_and(|entry| key(entry) < wanted));
-        let place = *self.order.get(at)? as usize;
-        (key(list.get(place)?) == wanted).then_some(place)
+    /// Returns the position of `target` in `list`, which must be the indexed list.
+    pub(super) fn find<T>(&self, list: &[T], key: impl Fn(&T) -> &str, target: &str) -> Option<usize> {
+        let rank =
+            self.order.partition_point(|index| list.get(*index as usize).is_some_and(|entry| key(entry) < target));
+        let index = *self.order.get(rank)? as usize;
+        (key(list.get(index)?) == target).then_some(index)
     }
 }
 
@@ -27,10 +28,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_of_equal_keys_is_found_and_nothing_else() {
+    fn finds_first_of_equal_keys() {
         let list = ["c", "a", "b", "a", "c"];
-        let keyed = Keyed::new(&list, |text| text);
-        let find = |wanted| keyed.find(&list, |text| text, wanted);
+        let index = KeyIndex::new(&list, |text| text);
+        let find = |target| index.find(&list, |text| text, target);
         assert_eq!([find("a"), find("b"), find("c")], [Some(1), Some(2), Some(0)]);
         assert_eq!([find(""), find("aa"), find("d")], [None, None, None]);
     }

@@ -1,7 +1,6 @@
-//! What a catalog means: how a private profile is rendered over its parent, what is wrong with either, who may use
-//! which version, which Shoot may change its profile, what expires when.
+//! Catalog logic: rendering and validating profiles, checking Shoots against them, and expiring versions.
 //!
-//! All pure; the time is an argument. Where profiles and Shoots come from, and who is told, is left to others.
+//! All functions are pure and take the current time as an argument. Callers load the objects and apply the results.
 
 mod autocorrect;
 mod certificates;
@@ -9,6 +8,7 @@ mod compare;
 mod compatibility;
 mod constraint;
 mod dates;
+mod deprecated;
 mod diff;
 mod effects;
 mod entries;
@@ -34,27 +34,30 @@ mod usage;
 mod verbs;
 mod versions;
 
-pub use autocorrect::{Slip, correct};
+pub use autocorrect::{Correction, correct};
 pub use dates::{corrected as corrected_date, later};
+pub use deprecated::*;
 pub use diff::{Change, Difference, diff};
 pub use effects::{Effect, effects};
-pub use entries::Found;
+pub use entries::ValidationResult;
 pub use expiring::{Expiring, ProfileName, expiring, used_versions};
 pub use expiry::{Expiry, expire_cloud_profile, expire_private_profile, removed_versions};
-pub use explain::{Candidate, Dates, Offered, Used, Verdict, candidates, explain_usage};
-pub use index::{Catalog, KeptShoot, Offer, ProfileKey, says};
-pub use lineage::{NoParent, why_no_parent};
-pub use name_list::listed;
+pub use explain::{Candidate, Dates, ResolvedProfile, UsedEntry, Verdict, candidates, explain_usage};
+pub use index::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, is_annotation_true};
+pub use lineage::{NoParent, missing_parent_error};
+pub use name_list::join_truncated;
 pub use parent::Parent;
 pub use parts::{Part, dropped_in_use};
-pub use plan::{ProfilePlan, ProfileWrite, StatusBody, StatusWrite, Told, decide_profile};
-pub use private::{PrivateWrite, gone_with, over, settled, validate_private_profile};
+pub use plan::{PendingEvent, ProfilePlan, ProfileWrite, StatusBody, StatusWrite, decide_profile};
+pub use private::{PrivateWrite, expired_entries, removed_by_write, validate_private_profile, without_expired};
 pub use profile::validate_cloud_profile;
-pub use reference::{Going, ProfileKind, Reference, SwitchError, check_switch, reference, used_profile, written};
-pub use render::{Rendered, faults_of_change, render, stands_alone};
-pub use size_limit::lacks_room;
-pub use status::{ParentView, PrivateView, private_status, recorded};
-pub use undecodable::{Unclear, UnreadProfile};
-pub use usage::{check_switch_usage, check_usage, last_meant, offers, used_kubernetes};
-pub use verbs::{Verb, denial, needed};
+pub use reference::{
+    ProfileKind, Reference, SwitchError, TerminatingProfile, check_switch, reference, reference_fields, used_profile,
+};
+pub use render::{Rendered, errors_from_parent_change, is_self_contained, render};
+pub use size_limit::size_limit_error;
+pub use status::{ParentView, PrivateView, private_status, recorded_removals};
+pub use undecodable::{DecodeFailure, UndecodableProfile};
+pub use usage::{check_switch_usage, check_usage, last_matching_versions, offers, used_kubernetes};
+pub use verbs::{Verb, denial, required_verbs};
 pub use versions::{VersionKey, dropped_versions};

@@ -1,10 +1,10 @@
-//! Long lists in short texts.
+//! Formats long lists for messages.
 
-/// The first `most` of some things, and how many more there are: `team/a, team/b and 3 more`. No more than these are held.
-pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>, most: usize) -> String {
-    let mut things = things.into_iter();
-    let shown = things.by_ref().take(most).map(|one| one.to_string()).collect::<Vec<_>>().join(", ");
-    match things.count() {
+/// Joins the first `max` items and counts the rest: `team/a, team/b and 3 more`. Buffers at most `max` items.
+pub fn join_truncated<T: ToString>(items: impl IntoIterator<Item = T>, max: usize) -> String {
+    let mut items = items.into_iter();
+    let shown = items.by_ref().take(max).map(|item| item.to_string()).collect::<Vec<_>>().join(", ");
+    match items.count() {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
@@ -12,12 +12,12 @@ pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>, most: usize) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::listed;
+    use super::join_truncated;
 
     #[test]
-    fn of_many_the_first_are_named_and_the_rest_is_counted() {
+    fn counts_omitted_items() {
         let check = |count: usize, expect: &str| {
-            assert_eq!(listed((0..count).map(|number| number.to_string()), 2), expect);
+            assert_eq!(join_truncated((0..count).map(|number| number.to_string()), 2), expect);
         };
         check(0, "");
         check(1, "0");

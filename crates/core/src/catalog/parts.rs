@@ -1,16 +1,17 @@
-//! What Shoots use of a profile beside versions: machine types, volume types, regions. A profile may drop them while they are
-//! used, since Shoots keep what they have; whoever drops them is told.
+//! Tracks the machine types, volume types and regions that Shoots use.
+//!
+//! A profile can drop these while they are in use, because existing Shoots keep their values. Admission only warns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec, Worker};
 
-use super::index::KeptShoot;
+use super::index::CachedShoot;
 use super::usage::offers;
 use super::versions::VersionKey;
 
-/// A list of a profile that Shoots choose from.
+/// A list in a profile that Shoots select entries from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     /// `spec.machineTypes`.
@@ -22,7 +23,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// The names that a profile has in that list.
+    /// Returns the names in this list of `profile`.
     fn names(self, profile: &CloudProfileSpec) -> BTreeSet<&str> {
         match self {
             Part::MachineType => profile.machine_types.iter().map(|entry| entry.name.as_str()).collect(),
@@ -42,52 +43,55 @@ impl fmt::Display for Part {
     }
 }
 
-/// What a Shoot uses beside versions.
+/// Returns the region, machine types and volume types that a Shoot uses.
 pub(super) fn used_parts(shoot: &ShootSpec) -> impl Iterator<Item = (Part, &str)> {
-    fn of_worker(worker: &Worker) -> impl Iterator<Item = (Part, &str)> {
+    fn worker_parts(worker: &Worker) -> impl Iterator<Item = (Part, &str)> {
         let volumes = worker.volume.iter().chain(&worker.data_volumes).filter_map(|volume| volume.type_.as_deref());
         let volumes = volumes.map(|name| (Part::VolumeType, name));
         std::iter::once((Part::MachineType, worker.machine.type_.as_str())).chain(volumes)
     }
-    let workers = shoot.provider.iter().flat_map(|provider| &provider.workers).flat_map(of_worker);
+    let workers = shoot.provider.iter().flat_map(|provider| &provider.workers).flat_map(worker_parts);
     let region = shoot.region.as_deref().map(|name| (Part::Region, name));
     region.into_iter().chain(workers).filter(|(_, name)| !name.is_empty())
 }
 
-/// Of the machine types, volume types, regions and image versions that live Shoots use those that a change from `old` to `new`
-/// takes out of what they are offered, by path, each with its users. A Shoot that finds it elsewhere is left out.
+/// Returns the paths of the entries that a change from `old` to `new` removes, each with the live Shoots that use it.
+///
+/// Skips a Shoot if `is_available_elsewhere` returns true. Checks image versions only if `include_images` is set.
 pub fn dropped_in_use<'s, T>(
     old: &CloudProfileSpec,
     new: &CloudProfileSpec,
-    shoots: impl IntoIterator<Item = (T, &'s KeptShoot)>,
-    finds_elsewhere: impl Fn(&KeptShoot, Part, &str) -> bool,
-    heeds_images: bool,
+    shoots: impl IntoIterator<Item = (T, &'s CachedShoot)>,
+    is_available_elsewhere: impl Fn(&CachedShoot, Part, &str) -> bool,
+    include_images: bool,
 ) -> BTreeMap<String, Vec<T>>
 where
     T: Copy,
 {
     let all = [Part::MachineType, Part::VolumeType, Part::Region];
-    let lost: BTreeMap<Part, BTreeSet<&str>> = all
+    let dropped: BTreeMap<Part, BTreeSet<&str>> = all
         .map(|part| {
-            let left = part.names(new);
-            (part, part.names(old).into_iter().filter(|name| !left.contains(name)).collect())
+            let remaining = part.names(new);
+            (part, part.names(old).into_iter().filter(|name| !remaining.contains(name)).collect())
         })
         .into();
-    let mut users: BTreeMap<String, Vec<T>> = BTreeMap::new();
-    for (user, shoot) in shoots.into_iter().filter(|(_, shoot)| shoot.is_live()) {
+    let mut dependents: BTreeMap<String, Vec<T>> = BTreeMap::new();
+    for (id, shoot) in shoots.into_iter().filter(|(_, shoot)| shoot.is_live()) {
         for (part, name) in shoot.parts() {
-            if lost.get(&part).is_some_and(|lost| lost.contains(name)) && !finds_elsewhere(shoot, part, name) {
-                users.entry(format!("{part}[{name}]")).or_default().push(user);
+            if dropped.get(&part).is_some_and(|dropped| dropped.contains(name))
+                && !is_available_elsewhere(shoot, part, name)
+            {
+                dependents.entry(format!("{part}[{name}]")).or_default().push(id);
             }
         }
-        let images = shoot.versions().filter(|key| heeds_images && matches!(key, VersionKey::Image(..)));
+        let images = shoot.versions().filter(|key| include_images && matches!(key, VersionKey::Image(..)));
         for key in images.filter(|key| offers(old, key) && !offers(new, key)) {
             let path = match key {
                 VersionKey::Image(image, "") => format!("spec.machineImages[{image}]"),
                 key => key.to_string(),
             };
-            users.entry(path).or_default().push(user);
+            dependents.entry(path).or_default().push(id);
         }
     }
-    users
+    dependents
 }

@@ -1,11 +1,13 @@
-//! What is to be done next about a profile: its finalizer, the versions that expired, its status, its end. One write at a
-//! time, each upon what was observed; deciding again after it comes to the next one, and in the end to none.
+//! Plans the next write for a profile: finalizer changes, removal of expired versions and status updates.
+//!
+//! A plan contains at most one conditional write. The controller applies it and decides again until nothing is left to
+//! do.
 
 use std::collections::BTreeSet;
 
 use allotment_api::catalog::{
-    API_VERSION, CloudProfileSpec, CloudProfileStatus, FINALIZER, KeptProfile, KeptStatus, Kubernetes, MachineImage,
-    PrivateCloudProfileStatus, REMOVE_EXPIRED_VERSIONS, REMOVED_VERSIONS, RemovedVersion, Shared,
+    API_VERSION, CachedProfile, CachedStatus, CloudProfileSpec, CloudProfileStatus, FINALIZER, Kubernetes,
+    MachineImage, PrivateCloudProfileStatus, REMOVE_EXPIRED_VERSIONS, REMOVED_VERSIONS, RemovedVersion, Shared,
 };
 use allotment_api::reasons::{CatalogReason, ConditionType, EventReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -14,96 +16,98 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::expiry::{Expiry, expire_cloud_profile, expire_private_profile, removed_within};
-use super::index::{Catalog, KeptShoot, Offer, ProfileKey, Uses};
+use super::index::{CachedShoot, Catalog, DependentCounts, IndexedCloudProfile, ProfileKey};
 use super::internal_refs::bastion_version;
-use super::name_list::listed;
+use super::name_list::join_truncated;
 use super::status::{
-    CloudView, ParentView, PrivateView, cloud_status, kept, private_status, recorded, unread_private_status,
+    CloudView, ParentView, PrivateView, cached_status, cloud_status, private_status, recorded_removals,
+    undecodable_private_status,
 };
-use super::undecodable::UnreadProfile;
-use super::usage::last_meant;
-use super::versions::{VersionKey, dated};
+use super::undecodable::UndecodableProfile;
+use super::usage::last_matching_versions;
+use super::versions::{VersionKey, versions_with_dates};
 use crate::requests::find_condition;
 use crate::write::ObjectKey;
 
-/// A merge patch of a profile that fails where somebody wrote since it was observed.
+/// A merge patch of a profile, with UID and resourceVersion preconditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfileWrite {
-    /// Which profile.
+    /// The profile to patch.
     pub profile: ProfileKey,
-    /// The patch, JSON.
+    /// The patch, as JSON.
     pub patch: String,
 }
 
-/// A status that takes the place of the one that is there, and fails where somebody wrote since it was observed.
+/// A status update, with UID and resourceVersion preconditions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatusWrite {
-    /// Which profile.
+    /// The profile to update.
     pub profile: ProfileKey,
-    /// What is sent to `/status`.
+    /// The request body for the status subresource.
     pub body: StatusBody,
-    /// The status as it is kept once it is written; of CloudProfiles the conditions say it all.
-    pub kept: KeptStatus,
+    /// The status to cache after the write. For a CloudProfile, only the generation and conditions are set.
+    pub kept: CachedStatus,
 }
 
-/// How a status is written.
+/// The body of a status update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatusBody {
-    /// An object with the whole of it, JSON, to be put.
+    /// A JSON object with the complete status, for a PUT request.
     Whole(String),
-    /// A merge patch, JSON, of all but `cloudProfile`: that is a hundred times the rest, and is what it should be already.
+    /// A JSON merge patch that omits `cloudProfile`, which is already current and a hundred times larger than the rest.
     AllButRendered(String),
 }
 
-/// What to tell of a profile, as an Event.
+/// An Event to emit for a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
-    /// Its reason.
+pub struct PendingEvent {
+    /// The Event's reason.
     pub reason: EventReason,
-    /// Its text.
+    /// The Event's message.
     pub message: String,
 }
 
-/// What to do about a profile.
+/// The next step in reconciling a profile.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ProfilePlan {
-    /// Nothing, before that time.
+    /// The profile is up to date.
     Done {
-        /// When its next version expires, if one does.
+        /// Time to requeue: the next expiration, if any.
         again: Option<Timestamp>,
     },
-    /// It is from before finalizers were put on with the creation.
+    /// Adds the finalizer to a profile that did not get it at creation.
     AddFinalizer(ProfileWrite),
-    /// It is to go, and nobody is known who uses it: once the API itself says so, the finalizer goes.
+    /// Removes the finalizer from a terminating profile. The caller must first confirm with the API server that the
+    /// profile has no dependents.
     Release(ProfileWrite),
-    /// Versions expired, and nobody is known whom that would harm: once the API itself says so, they go.
+    /// Removes expired versions. The caller must first confirm with the API server that no dependent needs them.
     TakeOut {
-        /// The write that takes them out, and notes them.
+        /// The patch that removes and records the versions.
         write: ProfileWrite,
-        /// What to tell of it.
+        /// The message of the Event to emit.
         told: String,
     },
-    /// Its status is not what it should be.
+    /// Updates an outdated status.
     WriteStatus {
-        /// The write.
+        /// The status update.
         write: Box<StatusWrite>,
-        /// What to tell of what begins with it.
-        told: Vec<Told>,
-        /// When its next version expires, if one does.
+        /// Events for the condition transitions in this update.
+        told: Vec<PendingEvent>,
+        /// Time to requeue: the next expiration, if any.
         again: Option<Timestamp>,
     },
 }
 
 impl ProfilePlan {
-    /// Whether it is to do what another plan, which was carried out, was to do already.
-    pub fn repeats(&self, carried_out: &Self) -> bool {
-        match (self, carried_out) {
+    /// Returns whether this plan repeats one that was already applied.
+    pub fn repeats(&self, applied: &Self) -> bool {
+        match (self, applied) {
             (ProfilePlan::AddFinalizer(_), ProfilePlan::AddFinalizer(_)) => true,
-            (ProfilePlan::TakeOut { told: again, .. }, ProfilePlan::TakeOut { told, .. }) => again == told,
-            // Whether it is done hangs on what the API says of users; the next look goes by that.
+            (ProfilePlan::TakeOut { told: next, .. }, ProfilePlan::TakeOut { told: previous, .. }) => next == previous,
+            // A release is skipped if the API server reports dependents. The next reconcile takes them into account.
             (ProfilePlan::Release(_), _) => false,
-            (ProfilePlan::WriteStatus { write: again, .. }, ProfilePlan::WriteStatus { write, .. }) => {
-                again.kept == write.kept
+            (ProfilePlan::WriteStatus { write: next, .. }, ProfilePlan::WriteStatus { write, .. }) => {
+                next.kept == write.kept
             }
             (
                 ProfilePlan::Done { .. }
@@ -116,7 +120,7 @@ impl ProfilePlan {
     }
 }
 
-/// Decides about a profile. One that is not there needs nothing.
+/// Plans the next step for a profile. Returns [`ProfilePlan::Done`] if the profile does not exist.
 pub fn decide_profile(catalog: &Catalog, profile: &ProfileKey, now: Timestamp) -> ProfilePlan {
     let plan = match profile {
         ProfileKey::Cloud(name) => decide_cloud(catalog, name, now),
@@ -127,278 +131,296 @@ pub fn decide_profile(catalog: &Catalog, profile: &ProfileKey, now: Timestamp) -
 
 fn decide_private(catalog: &Catalog, key: &ObjectKey, now: Timestamp) -> Option<ProfilePlan> {
     let id = ProfileKey::Private(key.clone());
-    let shoots: Vec<&KeptShoot> = catalog.shoots_on(&id).map(|(_, shoot)| shoot.as_ref()).collect();
-    if let Some(profile) = catalog.unread(&id) {
-        return Some(decide_unread_private(profile, id, &shoots, now));
+    let shoots: Vec<&CachedShoot> = catalog.shoots_on(&id).map(|(_, shoot)| shoot.as_ref()).collect();
+    if let Some(profile) = catalog.undecodable(&id) {
+        return Some(decide_undecodable_private(profile, id, &shoots, now));
     }
     let profile = catalog.private(key)?;
-    let named = ProfileKey::Cloud(profile.spec.parent.name.clone());
+    let parent_key = ProfileKey::Cloud(profile.spec.parent.name.clone());
     let view = PrivateView {
         metadata: &profile.metadata,
         generation: profile.metadata.generation,
         spec: &profile.spec,
         conditions: &profile.status.conditions,
-        parent: catalog.profile(&profile.spec.parent.name).map(|offer| ParentView::from(offer.as_ref())),
-        is_parent_unread: catalog.unread(&named).is_some(),
+        parent: catalog.profile(&profile.spec.parent.name).map(|indexed| ParentView::from(indexed.as_ref())),
+        is_parent_unread: catalog.undecodable(&parent_key).is_some(),
         shoots: &shoots,
         now,
     };
-    if let Some(plan) = finalizer(&id, &profile.metadata, shoots.is_empty()) {
+    if let Some(plan) = decide_finalizer(&id, &profile.metadata, shoots.is_empty()) {
         return Some(plan);
     }
-    // Which date holds hangs on the parent: without it nothing expires.
-    let parent = view.parent.filter(|_| view.names_a_cloud_profile());
-    let users = |image: &str, version: &str| view.image_users(image, version);
-    let expiry = parent.map(|parent| expire_private_profile(view.spec, parent.parent, users, now));
+    // Effective dates depend on the parent, so nothing expires without it.
+    let parent = view.parent.filter(|_| view.refers_to_cloud_profile());
+    let shoots_using = |image: &str, version: &str| view.shoots_using_image(image, version);
+    let expiry = parent.map(|parent| expire_private_profile(view.spec, parent.parent, shoots_using, now));
     if let Some((expiry, spec)) = expiry.as_ref().and_then(|expiry| Some((expiry, expiry.spec.as_ref()?))) {
-        let removed = removed_within(room(&profile.metadata), &recorded(&profile.metadata), &expiry.removed);
-        let versions = left_over(spec.kubernetes.as_ref(), &spec.machine_images);
-        let mut patch = json!({"metadata": identity(&profile.metadata), "spec": versions});
+        let removed = removed_within(
+            annotation_budget(&profile.metadata),
+            &recorded_removals(&profile.metadata),
+            &expiry.removed,
+        );
+        let versions = versions_patch(spec.kubernetes.as_ref(), &spec.machine_images);
+        let mut patch = json!({"metadata": preconditions(&profile.metadata), "spec": versions});
         patch["metadata"]["annotations"] = json!({REMOVED_VERSIONS: json!(removed).to_string()});
-        let told = format!("expired versions are taken out: {}", paths(&expiry.removed));
-        return Some(ProfilePlan::TakeOut { write: ProfileWrite { profile: id, patch: patch.to_string() }, told });
+        let message = format!("removed expired versions: {}", paths(&expiry.removed));
+        return Some(ProfilePlan::TakeOut {
+            write: ProfileWrite { profile: id, patch: patch.to_string() },
+            told: message,
+        });
     }
-    let again = expiry.and_then(|expiry| expiry.next);
+    let requeue_at = expiry.and_then(|expiry| expiry.next);
     Some(match private_status_write(&view, id, profile) {
-        Some(write) => ProfilePlan::WriteStatus { told: begins(view.conditions, &write), write, again },
-        None => ProfilePlan::Done { again },
+        Some(write) => {
+            ProfilePlan::WriteStatus { told: transition_events(view.conditions, &write), write, again: requeue_at }
+        }
+        None => ProfilePlan::Done { again: requeue_at },
     })
 }
 
-fn private_status_write(view: &PrivateView<'_>, profile: ProfileKey, was: &KeptProfile) -> Option<Box<StatusWrite>> {
+fn private_status_write(
+    view: &PrivateView<'_>,
+    profile: ProfileKey,
+    current: &CachedProfile,
+) -> Option<Box<StatusWrite>> {
     let status = private_status(view);
     let rendered = status.cloud_profile.as_ref().and_then(|rendered| serde_json::to_string(rendered).ok());
-    let kept = kept(&status, rendered.as_deref());
-    if kept == was.status {
+    let cached = cached_status(&status, rendered.as_deref());
+    if cached == current.status {
         return None;
     }
     let rest = PrivateCloudProfileStatus { cloud_profile: None, ..status };
-    let is_rendered = kept.cloud_profile.is_some() && kept.cloud_profile == was.status.cloud_profile;
+    let is_rendered = cached.cloud_profile.is_some() && cached.cloud_profile == current.status.cloud_profile;
     let body = match is_rendered {
-        true => StatusBody::AllButRendered(all_but_rendered(&was.metadata, &rest)),
-        false => StatusBody::Whole(whole(&was.metadata, &rest, rendered.as_deref())),
+        true => StatusBody::AllButRendered(status_patch(&current.metadata, &rest)),
+        false => StatusBody::Whole(full_status_body(&current.metadata, &rest, rendered.as_deref())),
     };
-    Some(Box::new(StatusWrite { profile, body, kept }))
+    Some(Box::new(StatusWrite { profile, body, kept: cached }))
 }
 
-/// Of what cannot be read only that is decided which its metadata say.
-fn decide_unread_private(
-    profile: &UnreadProfile,
+/// Plans the finalizer and status of an undecodable private profile, using only its metadata and dependents.
+fn decide_undecodable_private(
+    profile: &UndecodableProfile,
     id: ProfileKey,
-    shoots: &[&KeptShoot],
+    shoots: &[&CachedShoot],
     now: Timestamp,
 ) -> ProfilePlan {
-    if let Some(plan) = finalizer(&id, &profile.metadata, shoots.is_empty()) {
+    if let Some(plan) = decide_finalizer(&id, &profile.metadata, shoots.is_empty()) {
         return plan;
     }
-    let status = unread_private_status(profile, shoots, now);
-    let kept = kept(&status, None);
-    if kept == profile.status {
+    let status = undecodable_private_status(profile, shoots, now);
+    let cached = cached_status(&status, None);
+    if cached == profile.status {
         return ProfilePlan::Done { again: None };
     }
-    let body = StatusBody::Whole(whole(&profile.metadata, &status, None));
-    let write = Box::new(StatusWrite { profile: id, body, kept });
-    ProfilePlan::WriteStatus { told: begins(&profile.status.conditions, &write), write, again: None }
+    let body = StatusBody::Whole(full_status_body(&profile.metadata, &status, None));
+    let write = Box::new(StatusWrite { profile: id, body, kept: cached });
+    ProfilePlan::WriteStatus { told: transition_events(&profile.status.conditions, &write), write, again: None }
 }
 
-/// The status of a CloudProfile, be it readable or not.
+/// Plans the status of a CloudProfile, which may be undecodable.
 fn decide_cloud_status(
     catalog: &Catalog,
     name: &str,
     metadata: &ObjectMeta,
-    was: &CloudProfileStatus,
-    why_unread: Option<&str>,
-    again: Option<Timestamp>,
+    current: &CloudProfileStatus,
+    decode_error: Option<&str>,
+    requeue_at: Option<Timestamp>,
     now: Timestamp,
 ) -> ProfilePlan {
-    let Uses { children, invalid, shoots, unread } = catalog.uses_of(name);
+    let DependentCounts { children, invalid, shoots, undecodable } = catalog.count_dependents(name);
     let status = cloud_status(&CloudView {
         metadata,
         generation: metadata.generation,
-        conditions: &was.conditions,
+        conditions: &current.conditions,
         children,
         invalid,
         shoots,
-        unread,
-        why_unread,
+        undecodable,
+        decode_error,
         now,
     });
-    if status == *was {
-        return ProfilePlan::Done { again };
+    if status == *current {
+        return ProfilePlan::Done { again: requeue_at };
     }
-    let kept = KeptStatus {
+    let cached = CachedStatus {
         observed_generation: status.observed_generation,
         conditions: status.conditions.clone(),
-        ..KeptStatus::default()
+        ..CachedStatus::default()
     };
     let profile = ProfileKey::Cloud(name.to_owned());
-    let write = Box::new(StatusWrite { profile, body: StatusBody::Whole(whole(metadata, &status, None)), kept });
-    ProfilePlan::WriteStatus { told: begins(&was.conditions, &write), write, again }
+    let write = Box::new(StatusWrite {
+        profile,
+        body: StatusBody::Whole(full_status_body(metadata, &status, None)),
+        kept: cached,
+    });
+    ProfilePlan::WriteStatus { told: transition_events(&current.conditions, &write), write, again: requeue_at }
 }
 
 fn decide_cloud(catalog: &Catalog, name: &str, now: Timestamp) -> Option<ProfilePlan> {
     let id = ProfileKey::Cloud(name.to_owned());
-    let Uses { children, shoots, .. } = catalog.uses_of(name);
-    if let Some(profile) = catalog.unread(&id) {
-        let free = finalizer(&id, &profile.metadata, children + shoots == 0);
-        let was = CloudProfileStatus {
+    let DependentCounts { children, shoots, .. } = catalog.count_dependents(name);
+    if let Some(profile) = catalog.undecodable(&id) {
+        let plan = decide_finalizer(&id, &profile.metadata, children + shoots == 0);
+        let current = CloudProfileStatus {
             observed_generation: profile.status.observed_generation,
             conditions: profile.status.conditions.clone(),
         };
-        let why = Some(profile.why.as_str());
+        let error = Some(profile.why.as_str());
         return Some(
-            free.unwrap_or_else(|| decide_cloud_status(catalog, name, &profile.metadata, &was, why, None, now)),
+            plan.unwrap_or_else(|| decide_cloud_status(catalog, name, &profile.metadata, &current, error, None, now)),
         );
     }
-    let offer = catalog.profile(name)?;
-    if let Some(plan) = finalizer(&id, &offer.metadata, children + shoots == 0) {
+    let indexed = catalog.profile(name)?;
+    if let Some(plan) = decide_finalizer(&id, &indexed.metadata, children + shoots == 0) {
         return Some(plan);
     }
-    let expiry = offer.says(REMOVE_EXPIRED_VERSIONS).then(|| expire_cloud(catalog, offer, now));
+    let expiry = indexed.is_annotation_true(REMOVE_EXPIRED_VERSIONS).then(|| expire_cloud(catalog, indexed, now));
     if let Some((expiry, spec)) = expiry.as_ref().and_then(|expiry| Some((expiry, expiry.spec.as_ref()?))) {
-        let versions = left_over(spec.kubernetes.as_ref(), &spec.machine_images);
-        let patch = json!({"metadata": identity(&offer.metadata), "spec": versions}).to_string();
-        let mut told = format!("expired versions are taken out: {}", paths(&expiry.removed));
+        let versions = versions_patch(spec.kubernetes.as_ref(), &spec.machine_images);
+        let patch = json!({"metadata": preconditions(&indexed.metadata), "spec": versions}).to_string();
+        let mut message = format!("removed expired versions: {}", paths(&expiry.removed));
         if spec.provider_config.is_some() {
-            told.push_str("; spec.providerConfig is left as it is: take them out there");
+            message.push_str("; spec.providerConfig was not changed: remove these versions from it manually");
         }
-        return Some(ProfilePlan::TakeOut { write: ProfileWrite { profile: id, patch }, told });
+        return Some(ProfilePlan::TakeOut { write: ProfileWrite { profile: id, patch }, told: message });
     }
-    let again = expiry.and_then(|expiry| expiry.next);
-    Some(decide_cloud_status(catalog, name, &offer.metadata, &offer.status, None, again, now))
+    let requeue_at = expiry.and_then(|expiry| expiry.next);
+    Some(decide_cloud_status(catalog, name, &indexed.metadata, &indexed.status, None, requeue_at, now))
 }
 
-/// How many bytes the annotations of an object leave for what was removed: without room for that, nothing could be.
-fn room(metadata: &ObjectMeta) -> usize {
-    /// Of all annotations of an object (`ValidateAnnotationsSize` of k8s.io/apimachinery), keys and values.
-    const MOST_BYTES: usize = 256 * 1024;
+/// Returns the annotation bytes available for removal records. Exceeding them would make the removal patch fail.
+fn annotation_budget(metadata: &ObjectMeta) -> usize {
+    /// Limit for all keys and values (`ValidateAnnotationsSize` in k8s.io/apimachinery).
+    const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
     let others = metadata.annotations.iter().flatten().filter(|(key, _)| *key != REMOVED_VERSIONS);
-    let taken: usize = others.map(|(key, value)| key.len() + value.len()).sum();
-    MOST_BYTES.saturating_sub(taken + REMOVED_VERSIONS.len())
+    let used: usize = others.map(|(key, value)| key.len() + value.len()).sum();
+    MAX_ANNOTATION_BYTES.saturating_sub(used + REMOVED_VERSIONS.len())
 }
 
-/// What of a CloudProfile's versions has expired. One that a private profile still names stays: that takes it out by
-/// itself, and would be wrong without it until then.
-fn expire_cloud(catalog: &Catalog, offer: &Offer, now: Timestamp) -> Expiry<CloudProfileSpec> {
-    let name = offer.parent.name();
+/// Computes the versions to remove from a CloudProfile. A version is kept while a private profile lists it, because
+/// that profile would be invalid until it removed its own entry.
+fn expire_cloud(catalog: &Catalog, indexed: &IndexedCloudProfile, now: Timestamp) -> Expiry<CloudProfileSpec> {
+    let name = indexed.parent.name();
     let specs = || catalog.children(name).map(|(_, child)| &child.spec);
-    let named = specs().flat_map(|spec| dated(spec.kubernetes.as_ref(), &spec.machine_images)).map(|(key, _)| key);
-    let live = catalog.shoots_of_family(name).filter(|(_, shoot)| shoot.is_live());
-    // Of one that cannot be read it is not known what it uses.
-    let is_unclear = catalog.uses_of(name).unread > 0;
-    let mut used: BTreeSet<VersionKey<'_>> = named.chain(live.flat_map(|(_, shoot)| shoot.versions())).collect();
-    // Without it the profile would be refused by whoever looks at it next.
-    used.extend(bastion_version(offer.parent.spec()));
-    used.extend(last_meant(offer.parent.spec(), &used, now));
-    expire_cloud_profile(&offer.parent, specs(), |key| is_unclear || used.contains(key), now)
+    let listed = specs()
+        .flat_map(|spec| versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images))
+        .map(|(key, _)| key);
+    let live = catalog.dependent_shoots(name).filter(|(_, shoot)| shoot.is_live());
+    // An undecodable dependent might use any version.
+    let has_undecodable = catalog.count_dependents(name).undecodable > 0;
+    let mut used: BTreeSet<VersionKey<'_>> = listed.chain(live.flat_map(|(_, shoot)| shoot.versions())).collect();
+    // Removing the bastion's image would make the profile invalid.
+    used.extend(bastion_version(indexed.parent.spec()));
+    used.extend(last_matching_versions(indexed.parent.spec(), &used, now));
+    expire_cloud_profile(&indexed.parent, specs(), |key| has_undecodable || used.contains(key), now)
 }
 
-fn finalizer(profile: &ProfileKey, metadata: &ObjectMeta, is_free: bool) -> Option<ProfilePlan> {
-    let is_going = metadata.deletion_timestamp.is_some();
+fn decide_finalizer(profile: &ProfileKey, metadata: &ObjectMeta, is_unused: bool) -> Option<ProfilePlan> {
+    let is_terminating = metadata.deletion_timestamp.is_some();
     let mut finalizers = metadata.finalizers.clone().unwrap_or_default();
-    let has_ours = finalizers.iter().any(|one| one == FINALIZER);
-    match (is_going, has_ours) {
+    let has_finalizer = finalizers.iter().any(|name| name == FINALIZER);
+    match (is_terminating, has_finalizer) {
         (false, false) => finalizers.push(FINALIZER.to_owned()),
-        (true, true) if is_free => finalizers.retain(|one| one != FINALIZER),
-        // It waits for what somebody else put on.
+        (true, true) if is_unused => finalizers.retain(|name| name != FINALIZER),
+        // Only the finalizers of other controllers remain.
         (true, false) => return Some(ProfilePlan::Done { again: None }),
         (false, true) | (true, true) => return None,
     }
-    let mut patch = json!({"metadata": identity(metadata)});
+    let mut patch = json!({"metadata": preconditions(metadata)});
     patch["metadata"]["finalizers"] = json!(finalizers);
     let write = ProfileWrite { profile: profile.clone(), patch: patch.to_string() };
-    Some(if is_going { ProfilePlan::Release(write) } else { ProfilePlan::AddFinalizer(write) })
+    Some(if is_terminating { ProfilePlan::Release(write) } else { ProfilePlan::AddFinalizer(write) })
 }
 
-/// Which object in which state a write is upon.
-fn identity(metadata: &ObjectMeta) -> Value {
+/// Returns the metadata that makes a write conditional on the observed state.
+fn preconditions(metadata: &ObjectMeta) -> Value {
     json!({"name": metadata.name, "uid": metadata.uid, "resourceVersion": metadata.resource_version})
 }
 
-/// The versions that are left, as a merge patch says it: what it does not name stays as it is, so lists that are left
-/// empty have to be named.
-fn left_over(kubernetes: Option<&Shared<Kubernetes>>, images: &[Shared<MachineImage>]) -> Value {
+/// Returns a merge patch with the remaining versions. Empty lists must be `null`, because omitted fields are unchanged.
+fn versions_patch(kubernetes: Option<&Shared<Kubernetes>>, images: &[Shared<MachineImage>]) -> Value {
     let mut kubernetes = json!(kubernetes);
-    if let Some(members) = kubernetes.as_object_mut() {
-        members.entry("versions").or_insert(Value::Null);
+    if let Some(fields) = kubernetes.as_object_mut() {
+        fields.entry("versions").or_insert(Value::Null);
     }
     json!({"kubernetes": kubernetes, "machineImages": if images.is_empty() { Value::Null } else { json!(images) }})
 }
 
 fn paths(removed: &[RemovedVersion]) -> String {
-    /// Most that are told; an event takes a kilobyte.
-    const MOST_PATHS: usize = 8;
-    listed(removed.iter().map(|one| format!("{} ({})", one.path, one.expired_at)), MOST_PATHS)
+    /// Keeps the Event message within its limit of 1 KB.
+    const MAX_PATHS: usize = 8;
+    join_truncated(removed.iter().map(|entry| format!("{} ({})", entry.path, entry.expired_at)), MAX_PATHS)
 }
 
-/// What to tell of what a status says first: that a deletion waits, that the profile cannot be read, that it is wrong under
-/// what its parent became, or how many are.
-fn begins(before: &[Condition], write: &StatusWrite) -> Vec<Told> {
-    let waits = newly(before, write, ConditionType::InUse, CatalogReason::DeletionBlocked);
-    let waits = waits.map(|said| Told {
+/// Returns the Events for a status change: a blocked deletion, an undecodable spec, or newly invalid private profiles.
+fn transition_events(before: &[Condition], write: &StatusWrite) -> Vec<PendingEvent> {
+    let blocked = transitioned(before, write, ConditionType::InUse, CatalogReason::DeletionBlocked);
+    let blocked = blocked.map(|condition| PendingEvent {
         reason: EventReason::DeletionBlocked,
-        message: format!("its deletion waits: {}", said.message),
+        message: format!("deletion is blocked by {}", condition.message),
     });
-    let says = match &write.profile {
+    let kind = match &write.profile {
         ProfileKey::Cloud(_) => ConditionType::ChildrenValid,
         ProfileKey::Private(_) => ConditionType::Rendered,
     };
-    let unread = newly(before, write, says, CatalogReason::Unreadable);
-    let unread = unread.map(|said| Told { reason: EventReason::Unreadable, message: said.message.clone() });
+    let undecodable = transitioned(before, write, kind, CatalogReason::Unreadable);
+    let undecodable = undecodable
+        .map(|condition| PendingEvent { reason: EventReason::Unreadable, message: condition.message.clone() });
     let invalid = match &write.profile {
-        ProfileKey::Private(_) => newly(before, write, says, CatalogReason::Invalid)
-            .map(|said| format!("some of it is wrong under what its CloudProfile is now: {}", said.message)),
-        // They become so one after another.
-        ProfileKey::Cloud(_) => find_condition(&write.kept.conditions, says)
-            .filter(|said| invalid_told(Some(said)) > invalid_told(find_condition(before, says)))
-            .map(|said| said.message.clone()),
+        ProfileKey::Private(_) => transitioned(before, write, kind, CatalogReason::Invalid).map(|condition| {
+            format!("the profile is no longer valid for its parent CloudProfile: {}", condition.message)
+        }),
+        // Private profiles become invalid one at a time, so report each increase.
+        ProfileKey::Cloud(_) => find_condition(&write.kept.conditions, kind)
+            .filter(|condition| invalid_count(Some(condition)) > invalid_count(find_condition(before, kind)))
+            .map(|condition| condition.message.clone()),
     };
-    let invalid = invalid.map(|message| Told { reason: EventReason::Invalid, message });
-    waits.into_iter().chain(unread).chain(invalid).collect()
+    let invalid = invalid.map(|message| PendingEvent { reason: EventReason::Invalid, message });
+    blocked.into_iter().chain(undecodable).chain(invalid).collect()
 }
 
-/// How many private profiles a condition says are invalid; its text begins with that.
-fn invalid_told(said: Option<&Condition>) -> usize {
-    let said = said.filter(|said| said.reason == CatalogReason::Invalid.as_str());
-    said.and_then(|said| said.message.split(' ').next()?.parse().ok()).unwrap_or(0)
+/// Parses the number of invalid private profiles from the start of a condition's message.
+fn invalid_count(condition: Option<&Condition>) -> usize {
+    let condition = condition.filter(|condition| condition.reason == CatalogReason::Invalid.as_str());
+    condition.and_then(|condition| condition.message.split(' ').next()?.parse().ok()).unwrap_or(0)
 }
 
-/// A condition that a status gives that reason, where it had another one before.
-fn newly<'a>(
+/// Returns the condition if `write` changes its reason to `reason`.
+fn transitioned<'a>(
     before: &[Condition],
     write: &'a StatusWrite,
     kind: ConditionType,
     reason: CatalogReason,
 ) -> Option<&'a Condition> {
-    fn said(all: &[Condition], kind: ConditionType, reason: CatalogReason) -> Option<&Condition> {
-        find_condition(all, kind).filter(|said| said.reason == reason.as_str())
+    fn find(all: &[Condition], kind: ConditionType, reason: CatalogReason) -> Option<&Condition> {
+        find_condition(all, kind).filter(|condition| condition.reason == reason.as_str())
     }
-    let now = said(&write.kept.conditions, kind, reason)?;
-    said(before, kind, reason).is_none().then_some(now)
+    let current = find(&write.kept.conditions, kind, reason)?;
+    find(before, kind, reason).is_none().then_some(current)
 }
 
-/// A merge patch that leaves this status, and what is rendered as it is.
-fn all_but_rendered(metadata: &ObjectMeta, status: &PrivateCloudProfileStatus) -> String {
-    let mut members = json!(status);
-    if let Some(members) = members.as_object_mut() {
-        // What a patch does not name stays: what is empty now has to be named.
-        for member in ["observedGeneration", "conflicts", "removed", "expiredInUse", "conditions"] {
-            members.entry(member).or_insert(Value::Null);
+/// Returns a merge patch that sets every status field except `cloudProfile`.
+fn status_patch(metadata: &ObjectMeta, status: &PrivateCloudProfileStatus) -> String {
+    let mut fields = json!(status);
+    if let Some(fields) = fields.as_object_mut() {
+        // A merge patch keeps omitted fields, so empty ones must be set to `null`.
+        for field in ["observedGeneration", "conflicts", "removed", "expiredInUse", "conditions"] {
+            fields.entry(field).or_insert(Value::Null);
         }
     }
-    json!({"metadata": identity(metadata), "status": members}).to_string()
+    json!({"metadata": preconditions(metadata), "status": fields}).to_string()
 }
 
-/// An object of a profile's identity and this status; what it is rendered to is text already, and copied once.
-fn whole(metadata: &ObjectMeta, status: &impl Serialize, rendered: Option<&str>) -> String {
+/// Returns the body of a status PUT. `rendered` is already serialized and is spliced in with a single copy.
+fn full_status_body(metadata: &ObjectMeta, status: &impl Serialize, rendered: Option<&str>) -> String {
     let status = serde_json::to_string(status).unwrap_or_default();
     let kind = if metadata.namespace.is_some() { "PrivateCloudProfile" } else { "CloudProfile" };
-    let mut identity = identity(metadata);
+    let mut target = preconditions(metadata);
     if let Some(namespace) = &metadata.namespace {
-        identity["namespace"] = json!(namespace);
+        target["namespace"] = json!(namespace);
     }
-    let head =
-        format!("{{\"apiVersion\":{},\"kind\":\"{kind}\",\"metadata\":{identity},\"status\":", json!(API_VERSION));
+    let head = format!("{{\"apiVersion\":{},\"kind\":\"{kind}\",\"metadata\":{target},\"status\":", json!(API_VERSION));
     match rendered {
         None => format!("{head}{status}}}"),
         Some(rendered) => {

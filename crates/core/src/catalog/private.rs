@@ -1,4 +1,4 @@
-//! What is wrong with a private profile, and which of its entries are over and done with.
+//! Validates private profiles and drops their expired entries during admission.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,28 +7,28 @@ use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::jiff::Timestamp;
 
 use super::dates::{has_passed, later};
-use super::entries::{self, Found};
-use super::expiry::{has_settled, is_last_to_mean, removal};
+use super::entries::{self, ValidationResult};
+use super::expiry::{is_past_grace_period, removal, would_remove_all_versions};
 use super::internal_refs;
-use super::lineage::faults_of_reference;
+use super::lineage::validate_parent_ref;
 use super::parent::Parent;
 use super::profile;
 use super::render::render;
-use super::versions::{VersionKey, dated, once_each, without};
+use super::versions::{VersionKey, dedup_versions, versions_with_dates, without_versions};
 
-/// What a write of a private profile is judged by.
+/// The context for admitting a write to a private profile.
 #[derive(Clone, Copy)]
 pub struct PrivateWrite<'a> {
-    /// The CloudProfile that it names.
+    /// The parent CloudProfile.
     pub parent: &'a Parent,
-    /// What was stored; `None` for a create.
+    /// The stored spec, or `None` for a create.
     pub old: Option<&'a PrivateCloudProfileSpec>,
-    /// What was taken out of it before, as its annotation says.
+    /// Earlier removals, from the profile's annotation.
     pub removed: &'a [RemovedVersion],
-    /// Whether a live Shoot of the namespace uses that version of that image through this profile; with an empty version, whether one
-    /// leaves it open.
+    /// Returns whether a live Shoot uses the given image and version through this profile. An empty version selects the
+    /// Shoots that specify none.
     pub in_use: &'a dyn Fn(&str, &str) -> bool,
-    /// When it is written.
+    /// Time of the write.
     pub now: Timestamp,
 }
 
@@ -36,36 +36,42 @@ type Dates<'a> = BTreeMap<VersionKey<'a>, Option<&'a Date>>;
 
 impl<'a> PrivateWrite<'a> {
     fn stored(&self) -> Dates<'a> {
-        once_each(self.old.into_iter().flat_map(|old| dated(old.kubernetes.as_ref(), &old.machine_images)))
+        dedup_versions(
+            self.old.into_iter().flat_map(|old| versions_with_dates(old.kubernetes.as_ref(), &old.machine_images)),
+        )
     }
 
-    /// Whether an entry was taken out that had this date, or none, or went by this one, which was its parent's.
+    /// Returns whether a removal is recorded for the entry. If `date` is set, it must equal the record's own or
+    /// effective date.
     fn was_removed(&self, key: &VersionKey<'_>, date: Option<&Date>) -> bool {
         let path = key.to_string();
-        let had = |gone: &RemovedVersion, date: &Date| gone.expired_at == *date || gone.own_date.as_ref() == Some(date);
-        self.removed.iter().any(|gone| gone.path == path && date.is_none_or(|date| had(gone, date)))
+        let has_date =
+            |record: &RemovedVersion, date: &Date| record.expired_at == *date || record.own_date.as_ref() == Some(date);
+        self.removed.iter().any(|record| record.path == path && date.is_none_or(|date| has_date(record, date)))
     }
 
-    /// Whether Shoots keep that version of an image of the private profile's own: they name it, or mean it since there is no other.
-    fn keeps(&self, image: &str, version: &str, stored: &Dates<'_>) -> bool {
-        // Of what is stored without a date of its own the parent, which lacks it, has none either.
-        let is_last = || is_last_to_mean(image, self.parent, stored, self.in_use, self.now);
+    /// Returns whether Shoots need an image version that only the private profile defines, because they pin it or no
+    /// other version would remain.
+    fn is_needed(&self, image: &str, version: &str, stored: &Dates<'_>) -> bool {
+        // The parent lacks this image, so the stored dates are the effective dates.
+        let is_last = || would_remove_all_versions(image, self.parent, stored, self.in_use, self.now);
         (self.in_use)(image, version) || (self.in_use)(image, "") && is_last()
     }
 
-    /// Whether an entry has expired and is not new in this write. What stands there stays as long as it is given, as long as
-    /// the parent says; what was taken out does not come back for a parent's later date.
-    fn is_over(&self, key: &VersionKey<'_>, date: Option<&Date>, stored: &Dates<'_>) -> bool {
+    /// Returns whether an entry has expired and was not introduced by this write. A stored entry lasts until its
+    /// effective date. A removed entry does not return, even if the parent later extends the version.
+    fn is_expired(&self, key: &VersionKey<'_>, date: Option<&Date>, stored: &Dates<'_>) -> bool {
         let inherited = self.parent.date(key);
         match stored.get(key) {
             Some(before) if *before == date => {
-                let holds = self.parent.effective(key, date);
+                let effective = self.parent.effective(key, date);
                 match key {
                     VersionKey::Image(image, version) if inherited.is_none() => {
-                        let at = holds.and_then(Date::at);
-                        at.is_some_and(|at| has_settled(at, self.now)) && !self.keeps(image, version, stored)
+                        let at = effective.and_then(Date::at);
+                        at.is_some_and(|at| is_past_grace_period(at, self.now))
+                            && !self.is_needed(image, version, stored)
                     }
-                    VersionKey::Image(..) | VersionKey::Kubernetes(_) => has_passed(holds, self.now),
+                    VersionKey::Image(..) | VersionKey::Kubernetes(_) => has_passed(effective, self.now),
                 }
             }
             _ => has_passed(date.or(inherited.flatten()), self.now) && self.was_removed(key, date),
@@ -73,113 +79,113 @@ impl<'a> PrivateWrite<'a> {
     }
 }
 
-/// The entries of `spec` that have expired and are not new in this write. The private profile's own image versions stay
-/// while Shoots use them.
-pub fn over<'s>(spec: &'s PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> BTreeSet<VersionKey<'s>> {
+/// Returns the expired entries of `spec` that this write did not introduce. Excludes image versions that only the
+/// private profile defines while Shoots use them.
+pub fn expired_entries<'s>(spec: &'s PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> BTreeSet<VersionKey<'s>> {
     let stored = write.stored();
-    let (mut over, mut given) = (BTreeSet::new(), BTreeSet::new());
-    for (key, date) in dated(spec.kubernetes.as_ref(), &spec.machine_images) {
-        if write.is_over(&key, date, &stored) {
-            over.insert(key)
+    let (mut expired, mut active) = (BTreeSet::new(), BTreeSet::new());
+    for (key, date) in versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images) {
+        if write.is_expired(&key, date, &stored) {
+            expired.insert(key)
         } else {
-            given.insert(key)
+            active.insert(key)
         };
     }
-    // One that stands twice is over if both entries are.
-    over.difference(&given).copied().collect()
+    // A duplicated version expires only if all of its entries have expired.
+    expired.difference(&active).copied().collect()
 }
 
-/// What this write takes out of what was stored since it expired, to be noted beside what went before: a manifest that
-/// still has it is known by that.
-pub fn gone_with(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> Vec<RemovedVersion> {
+/// Returns removal records for the stored, expired entries that this write drops. The records let admission recognize
+/// an old manifest that still contains those entries.
+pub fn removed_by_write(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> Vec<RemovedVersion> {
     let stored = write.stored();
-    let going = over(spec, write);
-    let all = dated(spec.kubernetes.as_ref(), &spec.machine_images).map(|(key, _)| key);
-    let left: BTreeSet<VersionKey<'_>> = all.filter(|key| !going.contains(key)).collect();
-    let gone = stored.iter().filter(|(key, date)| !left.contains(key) && write.is_over(key, **date, &stored));
-    let note = |(key, date): (&VersionKey<'_>, &Option<&Date>)| {
+    let expired = expired_entries(spec, write);
+    let all = versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images).map(|(key, _)| key);
+    let remaining: BTreeSet<VersionKey<'_>> = all.filter(|key| !expired.contains(key)).collect();
+    let removed =
+        stored.iter().filter(|(key, date)| !remaining.contains(key) && write.is_expired(key, **date, &stored));
+    let to_record = |(key, date): (&VersionKey<'_>, &Option<&Date>)| {
         Some(removal(key, write.parent.effective(key, *date)?, *date, write.now))
     };
-    gone.filter_map(note).collect()
+    removed.filter_map(to_record).collect()
 }
 
-/// What is left of `spec` without what is [`over`]: a tool that applies an old manifest again and again neither fails nor
-/// brings it back. `None` where all stays.
-pub fn settled(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> Option<PrivateCloudProfileSpec> {
-    let gone = over(spec, write);
-    if gone.is_empty() {
+/// Returns `spec` without its [`expired_entries`], or `None` if it has none. This lets a GitOps tool reapply an old
+/// manifest without failing or restoring the entries.
+pub fn without_expired(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> Option<PrivateCloudProfileSpec> {
+    let removed = expired_entries(spec, write);
+    if removed.is_empty() {
         return None;
     }
-    let (kubernetes, machine_images) = without(spec.kubernetes.as_ref(), &spec.machine_images, &gone);
+    let (kubernetes, machine_images) = without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &removed);
     Some(PrivateCloudProfileSpec { kubernetes, machine_images, ..spec.clone() })
 }
 
-/// Checks a private profile, after [`settled`]. What was wrong with what was stored, be it that rules or the parent changed
-/// since, is warned of. That its parent is there, is not going, and is no private profile, is for those to say who look it
-/// up.
-pub fn validate_private_profile(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> Found {
-    Found::of_change(spec, write.old, |spec, found| check(spec, write, found))
+/// Validates a private profile after [`without_expired`]. Errors that the stored spec already has become warnings.
+///
+/// The caller must check that the parent exists, is a CloudProfile and is not terminating.
+pub fn validate_private_profile(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> ValidationResult {
+    ValidationResult::ratcheted(spec, write.old, |spec, result| check(spec, write, result))
 }
 
-fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, found: &mut Found) {
-    let faults = faults_of_reference(&spec.parent, write.old.map(|old| &old.parent));
-    faults.into_iter().for_each(|fault| found.error(fault));
-    inherited(spec, found);
-    entries::kubernetes(spec.kubernetes.as_ref(), found);
-    only_dates(spec, found);
-    entries::images(&spec.machine_images, found);
+fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut ValidationResult) {
+    let errors = validate_parent_ref(&spec.parent, write.old.map(|old| &old.parent));
+    errors.into_iter().for_each(|error| result.error(error));
+    check_inherited_fields(spec, result);
+    entries::kubernetes(spec.kubernetes.as_ref(), result);
+    check_only_dates_set(spec, result);
+    entries::images(&spec.machine_images, result);
     for image in spec.machine_images.iter().filter(|image| image.versions.is_empty()) {
         let path = Path::new("spec").child("machineImages").key(&image.name).child("versions");
-        found
-            .error(FieldError::required(&path, "name the versions that are added or extended, or leave the image out"));
+        result.error(FieldError::required(&path, "list the versions to add or extend, or remove the image"));
     }
-    entries::machine_types(&spec.machine_types, found);
-    entries::volume_types(&spec.volume_types, found);
-    entries::regions(&spec.regions, found);
-    entries::limits(spec.limits.as_ref(), found);
-    found.other(&spec.other, || Path::new("spec"));
-    dates(spec, write, found);
+    entries::machine_types(&spec.machine_types, result);
+    entries::volume_types(&spec.volume_types, result);
+    entries::regions(&spec.regions, result);
+    entries::limits(spec.limits.as_ref(), result);
+    result.other(&spec.other, || Path::new("spec"));
+    check_dates(spec, write, result);
 
     let rendered = render(write.parent, spec);
-    rendered.faults.into_iter().for_each(|fault| found.error(fault));
+    rendered.faults.into_iter().for_each(|error| result.error(error));
     for conflict in rendered.conflicts {
-        found.warn(|| {
+        result.warn(|| {
             format!(
-                "{}: {} (parent {}, here {})",
+                "{}: {} (parent: {}, private: {})",
                 conflict.path, conflict.reason, conflict.parent_value, conflict.child_value
             )
         });
     }
-    let own: BTreeSet<&str> = super::versions::kubernetes_versions(spec.kubernetes.as_ref())
+    let listed: BTreeSet<&str> = super::versions::kubernetes_versions(spec.kubernetes.as_ref())
         .iter()
         .map(|entry| entry.version.as_str())
         .collect();
-    internal_refs::unavailable(&spec.regions, &rendered.spec, found);
-    profile::warn_of_newest(&rendered.spec, |version| own.contains(version), found);
+    internal_refs::unavailable(&spec.regions, &rendered.spec, result);
+    profile::warn_if_newest_expires(&rendered.spec, |version| listed.contains(version), result);
 }
 
-fn inherited(spec: &PrivateCloudProfileSpec, found: &mut Found) {
+fn check_inherited_fields(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {
     for field in profile::INHERITED.iter().filter(|field| spec.other.contains_key(**field)) {
-        let detail = format!("{field} is inherited from the parent CloudProfile: leave it out");
-        found.error(FieldError::forbidden(&Path::new("spec").child(field), detail));
+        let detail = format!("{field} is inherited from the parent CloudProfile: remove this field");
+        result.error(FieldError::forbidden(&Path::new("spec").child(field), detail));
     }
 }
 
-fn only_dates(spec: &PrivateCloudProfileSpec, found: &mut Found) {
+fn check_only_dates_set(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {
     for entry in super::versions::kubernetes_versions(spec.kubernetes.as_ref()) {
         let path = || Path::new("spec").child("kubernetes").child("versions").key(&entry.version);
         let known = entry.classification.as_ref().map(|_| "classification");
         for field in known.into_iter().chain(entry.other.keys().map(String::as_str)) {
-            let detail = "only expirationDate may be set for a version of the parent: leave it out";
-            found.error(FieldError::forbidden(&path().child(field), detail));
+            let detail = "only expirationDate may be set for a version of the parent: remove this field";
+            result.error(FieldError::forbidden(&path().child(field), detail));
         }
     }
 }
 
-/// Dates that are new in this write neither lie in the past nor shorten what the parent gives.
-fn dates(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, found: &mut Found) {
+/// Checks that new dates are in the future and do not shorten the parent's dates.
+fn check_dates(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut ValidationResult) {
     let stored = write.stored();
-    for (key, date) in dated(spec.kubernetes.as_ref(), &spec.machine_images) {
+    for (key, date) in versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images) {
         let Some((date, at)) = date.and_then(|date| Some((date, date.at()?))) else { continue };
         if stored.get(&key) == Some(&Some(date)) {
             continue;
@@ -189,26 +195,29 @@ fn dates(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, found: &mut F
         match inherited {
             Some(None) => {
                 let detail = format!(
-                    "CloudProfile {:?} gives {} without a date, so it never expires: leave the date out",
+                    "CloudProfile {:?} lists {} without a date, so it never expires: remove the date",
                     write.parent.name(),
                     key.version()
                 );
-                found.error(FieldError::invalid(&path(), date.text(), detail));
+                result.error(FieldError::invalid(&path(), date.text(), detail));
                 continue;
             }
-            Some(Some(own)) if later(Some(own), Some(date)) == Some(own) && own != date => {
+            Some(Some(parent_date))
+                if later(Some(parent_date), Some(date)) == Some(parent_date) && parent_date != date =>
+            {
                 let detail = format!(
-                    "CloudProfile {:?} gives it until {own}, and a date can only be extended: choose a later one",
+                    "CloudProfile {:?} offers this version until {parent_date}, and a date can only be extended: \
+                     choose a later one",
                     write.parent.name()
                 );
-                found.error(FieldError::invalid(&path(), date.text(), detail));
+                result.error(FieldError::invalid(&path(), date.text(), detail));
                 continue;
             }
             Some(Some(_)) | None => {}
         }
         if at <= write.now {
-            let detail = "is in the past: choose a date to come, or leave the version out";
-            found.error(FieldError::invalid(&path(), date.text(), detail));
+            let detail = "is in the past: choose a future date or remove the version";
+            result.error(FieldError::invalid(&path(), date.text(), detail));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which profile a Shoot uses, in either form that Shoots say it, and which other one it may change to.
+//! Resolves a Shoot's profile from `cloudProfile` or `cloudProfileName`, and validates profile switches.
 
 use std::fmt;
 
@@ -7,19 +7,19 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::index::Offer;
+use super::index::IndexedCloudProfile;
 
-/// The two kinds of profiles.
+/// The kind of a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProfileKind {
-    /// One for everybody.
+    /// A cluster-scoped profile, available to all Shoots.
     CloudProfile,
-    /// One for the Shoots of its namespace.
+    /// A profile for the Shoots in one namespace.
     PrivateCloudProfile,
 }
 
 impl ProfileKind {
-    /// As `kind` has it.
+    /// Returns the value of the `kind` field.
     pub fn as_str(self) -> &'static str {
         match self {
             ProfileKind::CloudProfile => "CloudProfile",
@@ -28,22 +28,22 @@ impl ProfileKind {
     }
 }
 
-/// A profile; a private one is of the Shoot's namespace.
+/// A reference to a profile. A private profile is looked up in the Shoot's namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reference {
-    /// Its kind.
+    /// Kind of the profile.
     pub kind: ProfileKind,
-    /// Its name.
+    /// Name of the profile.
     pub name: String,
 }
 
 impl Reference {
-    /// A CloudProfile.
+    /// Creates a reference to a CloudProfile.
     pub fn cloud_profile(name: impl Into<String>) -> Self {
         Reference { kind: ProfileKind::CloudProfile, name: name.into() }
     }
 
-    /// A PrivateCloudProfile.
+    /// Creates a reference to a PrivateCloudProfile.
     pub fn private(name: impl Into<String>) -> Self {
         Reference { kind: ProfileKind::PrivateCloudProfile, name: name.into() }
     }
@@ -67,7 +67,7 @@ fn declared(spec: &ShootSpec) -> Result<Option<Reference>, FieldError> {
         }
     };
     if reference.name.is_empty() {
-        return Err(FieldError::required(&path.child("name"), "name the profile that the Shoot uses"));
+        return Err(FieldError::required(&path.child("name"), "specify the profile that the Shoot uses"));
     }
     Ok(Some(Reference { kind, name: reference.name.clone() }))
 }
@@ -76,33 +76,33 @@ fn legacy(spec: &ShootSpec) -> Option<Reference> {
     spec.cloud_profile_name.as_deref().filter(|name| !name.is_empty()).map(Reference::cloud_profile)
 }
 
-/// The profile that a stored Shoot uses, be its name one that no profile can have; nothing where it names none.
+/// Returns the profile that a stored Shoot references, if any, without validating the name.
 pub fn used_profile(stored: &ShootSpec) -> Option<Reference> {
     declared(stored).ok().flatten().or_else(|| legacy(stored))
 }
 
-/// What is wrong with the name of a profile that is referred to at `path`: one that no profile can have is found nowhere,
-/// and as part of an API server's paths it would mean another one.
+/// Validates a profile name. An invalid name can never be found, and could address another object in a request path.
 pub(super) fn check_name(path: &Path, name: &str) -> Result<(), FieldError> {
-    let fault = names::dns1123_subdomain(name).into_iter().next();
-    fault.map_or(Ok(()), |fault| Err(FieldError::invalid(path, name, fault)))
+    let message = names::dns1123_subdomain(name).into_iter().next();
+    message.map_or(Ok(()), |message| Err(FieldError::invalid(path, name, message)))
 }
 
-/// Which profile a write of a Shoot means; `old` is what was stored. What a write does not touch, or leaves out as clients
-/// do that know one of the two fields only, is no change.
+/// Resolves the profile of a Shoot that is created, or updated from `old`. An unchanged or omitted field is not a
+/// change, because some clients know only one of the two fields.
 ///
 /// # Errors
-/// It names none, two, or one that cannot be and was not stored.
+/// Fails if the reference is missing, the two fields conflict, or a new reference is invalid.
 pub fn reference(new: &ShootSpec, old: Option<&ShootSpec>) -> Result<Reference, FieldError> {
-    let (named, legacy_name) = (declared(new)?, legacy(new));
+    let (explicit, legacy_name) = (declared(new)?, legacy(new));
     let before = old.and_then(used_profile);
     let before_legacy = before.as_ref().filter(|before| before.kind == ProfileKind::CloudProfile);
-    let changed = named.as_ref().filter(|named| before.as_ref() != Some(named));
+    let changed = explicit.as_ref().filter(|explicit| before.as_ref() != Some(explicit));
     let changed_legacy = legacy_name.as_ref().filter(|name| before_legacy != Some(name));
     match (changed, changed_legacy) {
-        (Some(named), Some(legacy)) if named != legacy => {
-            let detail = format!("names {named}, and spec.cloudProfileName {:?}: set one of the two", legacy.name);
-            Err(FieldError::invalid(&Path::new("spec").child("cloudProfile").child("name"), &named.name, detail))
+        (Some(explicit), Some(legacy)) if explicit != legacy => {
+            let detail =
+                format!("refers to {explicit}, but spec.cloudProfileName is {:?}: set only one of them", legacy.name);
+            Err(FieldError::invalid(&Path::new("spec").child("cloudProfile").child("name"), &explicit.name, detail))
         }
         (Some(changed), _) => {
             check_name(&Path::new("spec").child("cloudProfile").child("name"), &changed.name)?;
@@ -112,31 +112,32 @@ pub fn reference(new: &ShootSpec, old: Option<&ShootSpec>) -> Result<Reference, 
             check_name(&Path::new("spec").child("cloudProfileName"), &changed.name)?;
             Ok(changed.clone())
         }
-        (None, None) if named.is_none() && legacy_name.is_none() => {
-            let detail = "name the CloudProfile or PrivateCloudProfile that the Shoot uses";
+        (None, None) if explicit.is_none() && legacy_name.is_none() => {
+            let detail = "specify the CloudProfile or PrivateCloudProfile that the Shoot uses";
             Err(FieldError::required(&Path::new("spec").child("cloudProfile"), detail))
         }
-        (None, None) => before.or(named).or(legacy_name).ok_or_else(|| {
-            FieldError::required(&Path::new("spec").child("cloudProfile"), "name the profile that the Shoot uses")
+        (None, None) => before.or(explicit).or(legacy_name).ok_or_else(|| {
+            FieldError::required(&Path::new("spec").child("cloudProfile"), "specify the profile that the Shoot uses")
         }),
     }
 }
 
-/// How a reference stands in a Shoot: as `cloudProfile`, and as `cloudProfileName` where that can say it.
-pub fn written(reference: &Reference) -> (CloudProfileReference, Option<String>) {
+/// Returns the values of `cloudProfile` and `cloudProfileName` for a reference. The latter is set only for a
+/// CloudProfile.
+pub fn reference_fields(reference: &Reference) -> (CloudProfileReference, Option<String>) {
     let kind = Some(reference.kind.as_str().to_owned());
     let legacy = (reference.kind == ProfileKind::CloudProfile).then(|| reference.name.clone());
     (CloudProfileReference { kind, name: reference.name.clone() }, legacy)
 }
 
-/// That a profile, or the CloudProfile that it is made from, is being deleted: who came to it would hold up its end.
+/// The error for a profile that accepts no new Shoots, because they would delay a deletion.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Going {
-    /// The profile itself.
+pub enum TerminatingProfile {
+    /// The profile is terminating.
     #[error("{0} is being deleted")]
     Itself(Reference),
-    /// The CloudProfile that it is made from.
-    #[error("{}, which {profile} is made from, is being deleted", Reference::cloud_profile(.parent))]
+    /// The profile's parent is terminating.
+    #[error("{}, the parent of {profile}, is being deleted", Reference::cloud_profile(.parent))]
     Parent {
         /// The private profile.
         profile: Reference,
@@ -145,45 +146,45 @@ pub enum Going {
     },
 }
 
-impl Going {
-    /// Whether `profile` goes: by its own metadata if it is a private one, and by the CloudProfile at its root.
-    pub fn of(profile: &Reference, private: Option<&ObjectMeta>, root: &Offer) -> Option<Self> {
+impl TerminatingProfile {
+    /// Returns an error if `profile` or its `root` is terminating. `private` is the metadata of a private profile.
+    pub fn of(profile: &Reference, private: Option<&ObjectMeta>, root: &IndexedCloudProfile) -> Option<Self> {
         let is_private = profile.kind == ProfileKind::PrivateCloudProfile;
-        let itself = match is_private {
+        let is_terminating = match is_private {
             true => private.is_some_and(|private| private.deletion_timestamp.is_some()),
-            false => root.is_going(),
+            false => root.is_terminating(),
         };
-        if itself {
-            return Some(Going::Itself(profile.clone()));
+        if is_terminating {
+            return Some(TerminatingProfile::Itself(profile.clone()));
         }
-        let parent = || Going::Parent { profile: profile.clone(), parent: root.parent.name().to_owned() };
-        (is_private && root.is_going()).then(parent)
+        let parent = || TerminatingProfile::Parent { profile: profile.clone(), parent: root.parent.name().to_owned() };
+        (is_private && root.is_terminating()).then(parent)
     }
 }
 
-/// Why a Shoot cannot change to a profile.
+/// The error for a switch between profiles with different root CloudProfiles.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a Shoot on {from} ({}) cannot change to {to} ({}): only to the CloudProfile that its profile is made from, or to a \
-     PrivateCloudProfile of the same one; make a new Shoot", root(.old_root.as_deref()), root(.new_root.as_deref())
+    "a Shoot on {from} ({}) cannot change to {to} ({}): both profiles must have the same root CloudProfile; create a \
+     new Shoot instead", root(.old_root.as_deref()), root(.new_root.as_deref())
 )]
 pub struct SwitchError {
-    /// The profile that it uses.
+    /// The current profile.
     pub from: Reference,
-    /// The profile that it is to use.
+    /// The requested profile.
     pub to: Reference,
-    /// The CloudProfile that the former is made from, if that is there.
+    /// The root CloudProfile of `from`, if known.
     pub old_root: Option<String>,
-    /// The CloudProfile that the latter is made from, if that is there.
+    /// The root CloudProfile of `to`, if known.
     pub new_root: Option<String>,
 }
 
 fn root(name: Option<&str>) -> String {
-    name.map_or_else(|| "which is not there".to_owned(), |name| format!("of CloudProfile {name:?}"))
+    name.map_or_else(|| "not found".to_owned(), |name| format!("root CloudProfile {name:?}"))
 }
 
-/// Whether a Shoot may change from one profile to another: from parent to child, back, and between children of one parent.
-/// `parent_of` gives the parent of a private profile of the Shoot's namespace by name.
+/// Checks that a Shoot switches only between a parent and its child, or between children of one parent. `parent_of`
+/// returns the parent of a private profile in the Shoot's namespace.
 pub fn check_switch(
     from: &Reference,
     to: &Reference,

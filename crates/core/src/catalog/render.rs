@@ -1,5 +1,7 @@
-//! Renders a private profile over its parent: the parent's entries in their order, what is added behind them, the later
-//! of two dates. Entries are shared with both. It never fails: what cannot be meant is told as a fault, and left out.
+//! Renders a private profile by merging it into its parent.
+//!
+//! The parent's entries come first, followed by the additions, and the later of two dates applies. The result shares
+//! its entries with both inputs. Rendering never fails: invalid entries are omitted and reported.
 
 use std::collections::BTreeSet;
 
@@ -13,23 +15,23 @@ use serde_json::Value;
 
 use super::compare::{self, Differences};
 use super::dates::{has_passed, later};
-use super::keyed::Keyed;
+use super::keyed::KeyIndex;
 use super::parent::Parent;
 use super::versions::{VersionKey, kubernetes_versions};
 use super::{certificates, profile};
 
-/// What comes of a private profile and its parent.
+/// The result of rendering a private profile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rendered {
-    /// What is offered.
+    /// The merged spec.
     pub spec: CloudProfileSpec,
-    /// What both have and mean differently, by path; the parent's stands in `spec`.
+    /// Entries that the two profiles define differently, sorted by path. `spec` has the parent's definition.
     pub conflicts: Vec<Conflict>,
-    /// What makes the private profile invalid under this parent; left out of `spec`.
+    /// Errors for the entries that are invalid for this parent and were omitted from `spec`.
     pub faults: Vec<FieldError>,
 }
 
-/// Renders `private` over `parent`. The result depends on these two alone.
+/// Merges `private` into `parent`. The result depends only on these arguments.
 pub fn render(parent: &Parent, private: &PrivateCloudProfileSpec) -> Rendered {
     let mut rendered = Rendered { spec: parent.spec().clone(), ..Rendered::default() };
     rendered.kubernetes(parent, private);
@@ -51,42 +53,42 @@ impl Rendered {
         self.conflicts.extend(differences.conflict(path));
     }
 
-    /// A field that nobody knows how to add to: the parent's holds, or none.
+    /// Records a conflict if an unknown field differs from the parent's. Unknown fields cannot be merged.
     fn unknown(&mut self, path: String, parent: Option<&Value>, private: &Value) {
         if parent != Some(private) {
-            let reason = "the field is not one that is added to: what the parent says holds".to_owned();
-            let parent_value = compare::shown(parent.unwrap_or(&Value::Null));
-            self.conflicts.push(Conflict { path, parent_value, child_value: compare::shown(private), reason });
+            let reason = "this field cannot be merged, so the parent's value takes precedence".to_owned();
+            let parent_value = compare::truncated_json(parent.unwrap_or(&Value::Null));
+            self.conflicts.push(Conflict { path, parent_value, child_value: compare::truncated_json(private), reason });
         }
     }
 
     fn kubernetes(&mut self, parent: &Parent, private: &PrivateCloudProfileSpec) {
         let Some(kubernetes) = &private.kubernetes else { return };
         for (name, value) in &kubernetes.other {
-            let own = parent.spec().kubernetes.as_ref().and_then(|kubernetes| kubernetes.other.get(name));
-            self.unknown(format!("spec.kubernetes.{name}"), own, value);
+            let base = parent.spec().kubernetes.as_ref().and_then(|kubernetes| kubernetes.other.get(name));
+            self.unknown(format!("spec.kubernetes.{name}"), base, value);
         }
         let mut versions: Option<Vec<Shared<KubernetesVersion>>> = None;
         for entry in &kubernetes.versions {
             let key = VersionKey::Kubernetes(&entry.version);
-            let Some(place) = parent.kubernetes_version(&entry.version) else {
-                // Each that is told in full reads through all of the parent's.
+            let Some(index) = parent.kubernetes_version(&entry.version) else {
+                // A detailed error scans all of the parent's versions, so limit their number.
                 self.faults.push(match self.faults.len() < MAX_ERRORS {
-                    true => profile::lacks_kubernetes(parent, &entry.version),
-                    false => profile::lacks_kubernetes_too(parent, &entry.version),
+                    true => profile::unknown_version_error(parent, &entry.version),
+                    false => profile::brief_unknown_version_error(parent, &entry.version),
                 });
                 continue;
             };
             let versions = versions.get_or_insert_with(|| parent.kubernetes_versions().to_vec());
-            self.compare(compare::kubernetes_versions(&versions[place], entry), || key.to_string());
-            let date = later(versions[place].expiration_date.as_ref(), entry.expiration_date.as_ref());
-            if date != versions[place].expiration_date.as_ref() {
-                let extended = KubernetesVersion { expiration_date: date.cloned(), ..(*versions[place]).clone() };
-                versions[place] = Shared::new(extended);
+            self.compare(compare::kubernetes_versions(&versions[index], entry), || key.to_string());
+            let date = later(versions[index].expiration_date.as_ref(), entry.expiration_date.as_ref());
+            if date != versions[index].expiration_date.as_ref() {
+                let extended = KubernetesVersion { expiration_date: date.cloned(), ..(*versions[index]).clone() };
+                versions[index] = Shared::new(extended);
             }
         }
-        if let (Some(versions), Some(own)) = (versions, &self.spec.kubernetes) {
-            self.spec.kubernetes = Some(Shared::new(Kubernetes { versions, other: own.other.clone() }));
+        if let (Some(versions), Some(base)) = (versions, &self.spec.kubernetes) {
+            self.spec.kubernetes = Some(Shared::new(Kubernetes { versions, other: base.other.clone() }));
         }
     }
 
@@ -94,11 +96,11 @@ impl Rendered {
         let mut added = BTreeSet::new();
         for image in &private.machine_images {
             match parent.image(&image.name) {
-                Some(place) => {
-                    let own = self.spec.machine_images[place].clone();
-                    self.compare(compare::images(&own, image), || format!("spec.machineImages[{}]", image.name));
-                    if let Some(versions) = self.image_versions(parent, place, image) {
-                        self.spec.machine_images[place] = Shared::new(MachineImage { versions, ..(*own).clone() });
+                Some(index) => {
+                    let base = self.spec.machine_images[index].clone();
+                    self.compare(compare::images(&base, image), || format!("spec.machineImages[{}]", image.name));
+                    if let Some(versions) = self.image_versions(parent, index, image) {
+                        self.spec.machine_images[index] = Shared::new(MachineImage { versions, ..(*base).clone() });
                     }
                 }
                 None if added.insert(image.name.as_str()) => self.spec.machine_images.push(image.clone()),
@@ -107,41 +109,41 @@ impl Rendered {
         }
     }
 
-    /// The versions of the parent's image at that place with those of the private one; `None` where they are the parent's.
+    /// Merges the versions of `image` into the parent's image at `index`. Returns `None` if nothing changes.
     fn image_versions(
         &mut self,
         parent: &Parent,
-        place: usize,
+        index: usize,
         image: &MachineImage,
     ) -> Option<Vec<Shared<ImageVersion>>> {
-        let own = self.spec.machine_images[place].clone();
+        let base = self.spec.machine_images[index].clone();
         let mut versions: Option<Vec<Shared<ImageVersion>>> = None;
         let mut added = BTreeSet::new();
         for entry in &image.versions {
-            let Some((at, inherited)) = parent.image_version(place, &entry.version) else {
+            let Some((position, inherited)) = parent.image_version(index, &entry.version) else {
                 if added.insert(entry.version.as_str()) {
-                    versions.get_or_insert_with(|| own.versions.clone()).push(entry.clone());
+                    versions.get_or_insert_with(|| base.versions.clone()).push(entry.clone());
                 }
                 continue;
             };
             let path = || VersionKey::Image(&image.name, &entry.version).to_string();
             self.compare(compare::image_versions(inherited, entry), path);
-            let so_far = versions.as_ref().and_then(|versions| versions.get(at)).unwrap_or(inherited);
-            let date = later(so_far.expiration_date.as_ref(), entry.expiration_date.as_ref());
-            if date != so_far.expiration_date.as_ref() {
+            let current = versions.as_ref().and_then(|versions| versions.get(position)).unwrap_or(inherited);
+            let date = later(current.expiration_date.as_ref(), entry.expiration_date.as_ref());
+            if date != current.expiration_date.as_ref() {
                 let extended = ImageVersion { expiration_date: date.cloned(), ..(**inherited).clone() };
-                versions.get_or_insert_with(|| own.versions.clone())[at] = Shared::new(extended);
+                versions.get_or_insert_with(|| base.versions.clone())[position] = Shared::new(extended);
             }
         }
         versions
     }
 
     fn machine_types(&mut self, parent: &Parent, private: &PrivateCloudProfileSpec) {
-        let own = &parent.spec().machine_types;
+        let base = &parent.spec().machine_types;
         let mut added = BTreeSet::new();
         for entry in &private.machine_types {
-            match parent.machine_types.find(own, |entry| &entry.name, &entry.name) {
-                Some(place) => self.compare(compare::machine_types(&own[place], entry), || {
+            match parent.machine_types.find(base, |entry| &entry.name, &entry.name) {
+                Some(index) => self.compare(compare::machine_types(&base[index], entry), || {
                     format!("spec.machineTypes[{}]", entry.name)
                 }),
                 None if added.insert(entry.name.as_str()) => self.spec.machine_types.push(entry.clone()),
@@ -151,12 +153,12 @@ impl Rendered {
     }
 
     fn volume_types(&mut self, parent: &Parent, private: &PrivateCloudProfileSpec) {
-        let own = &parent.spec().volume_types;
+        let base = &parent.spec().volume_types;
         let mut added = BTreeSet::new();
         for entry in &private.volume_types {
-            match parent.volume_types.find(own, |entry| &entry.name, &entry.name) {
-                Some(place) => {
-                    self.compare(compare::volume_types(&own[place], entry), || {
+            match parent.volume_types.find(base, |entry| &entry.name, &entry.name) {
+                Some(index) => {
+                    self.compare(compare::volume_types(&base[index], entry), || {
                         format!("spec.volumeTypes[{}]", entry.name)
                     });
                 }
@@ -167,13 +169,13 @@ impl Rendered {
     }
 
     fn regions(&mut self, parent: &Parent, private: &PrivateCloudProfileSpec) {
-        let own = &parent.spec().regions;
+        let base = &parent.spec().regions;
         let mut added = BTreeSet::new();
         for entry in &private.regions {
-            match parent.regions.find(own, |entry| &entry.name, &entry.name) {
-                Some(place) => {
-                    self.compare(compare::regions(&own[place], entry), || format!("spec.regions[{}]", entry.name));
-                    self.zones(place, entry);
+            match parent.regions.find(base, |entry| &entry.name, &entry.name) {
+                Some(index) => {
+                    self.compare(compare::regions(&base[index], entry), || format!("spec.regions[{}]", entry.name));
+                    self.zones(index, entry);
                 }
                 None if added.insert(entry.name.as_str()) => self.spec.regions.push(entry.clone()),
                 None => {}
@@ -181,32 +183,32 @@ impl Rendered {
         }
     }
 
-    fn zones(&mut self, place: usize, private: &Region) {
-        let own = self.spec.regions[place].clone();
-        let keyed = Keyed::new(&own.zones, |zone| &zone.name);
+    fn zones(&mut self, index: usize, private: &Region) {
+        let base = self.spec.regions[index].clone();
+        let by_name = KeyIndex::new(&base.zones, |zone| &zone.name);
         let mut zones = Vec::new();
         let mut added = BTreeSet::new();
         for zone in &private.zones {
-            match keyed.find(&own.zones, |zone| &zone.name, &zone.name) {
-                Some(at) => self.compare(compare::zones(&own.zones[at], zone), || {
-                    format!("spec.regions[{}].zones[{}]", own.name, zone.name)
+            match by_name.find(&base.zones, |zone| &zone.name, &zone.name) {
+                Some(position) => self.compare(compare::zones(&base.zones[position], zone), || {
+                    format!("spec.regions[{}].zones[{}]", base.name, zone.name)
                 }),
                 None if added.insert(zone.name.as_str()) => zones.push(zone.clone()),
                 None => {}
             }
         }
         if !zones.is_empty() {
-            let zones = [own.zones.as_slice(), zones.as_slice()].concat();
-            self.spec.regions[place] = Shared::new(Region { zones, ..(*own).clone() });
+            let zones = [base.zones.as_slice(), zones.as_slice()].concat();
+            self.spec.regions[index] = Shared::new(Region { zones, ..(*base).clone() });
         }
     }
 
     fn ca_bundle(&mut self, parent: &Parent, private: &PrivateCloudProfileSpec) {
         let Some(bundle) = &private.ca_bundle else { return };
-        let own = parent.spec().ca_bundle.as_ref().map(|text| (text.as_str(), parent.certificates.as_slice()));
-        match certificates::read(bundle) {
+        let base = parent.spec().ca_bundle.as_ref().map(|text| (text.as_str(), parent.certificates.as_slice()));
+        match certificates::parse(bundle) {
             Ok(added) => {
-                if let Some(joined) = certificates::joined(own, &added) {
+                if let Some(joined) = certificates::merge(base, &added) {
                     self.spec.ca_bundle = Some(Shared::new(joined));
                 }
             }
@@ -233,16 +235,17 @@ impl Rendered {
     }
 }
 
-/// What a change of a parent from `before` to `after` makes wrong with a private profile that was right: dates of versions
-/// that go, the first hundred. Entries of it that have expired are not counted: they go by themselves. It costs what the private profile
-/// names of Kubernetes.
-pub fn faults_of_change(
+/// Returns the errors that changing the parent from `before` to `after` introduces in a private profile.
+///
+/// Reports up to 100 Kubernetes versions that the private profile lists and the parent drops. Expired entries are
+/// ignored, because the controller removes them. The cost is linear in the private profile's Kubernetes versions.
+pub fn errors_from_parent_change(
     before: &Parent,
     after: &Parent,
     private: &PrivateCloudProfileSpec,
     now: Timestamp,
 ) -> Vec<FieldError> {
-    let is_lost = |entry: &&Shared<KubernetesVersion>| {
+    let is_dropped = |entry: &&Shared<KubernetesVersion>| {
         let key = VersionKey::Kubernetes(&entry.version);
         if before.date(&key).is_none() {
             return false;
@@ -250,33 +253,36 @@ pub fn faults_of_change(
         after.date(&key).is_none() && !has_passed(before.effective(&key, entry.expiration_date.as_ref()), now)
     };
     let versions = kubernetes_versions(private.kubernetes.as_ref());
-    let lost = versions.iter().filter(is_lost).take(MAX_ERRORS);
-    lost.map(|entry| profile::lacks_kubernetes(after, &entry.version)).collect()
+    let dropped = versions.iter().filter(is_dropped).take(MAX_ERRORS);
+    dropped.map(|entry| profile::unknown_version_error(after, &entry.version)).collect()
 }
 
-/// Whether a private profile has a version of an image, or where that is empty any, that means the same once its parent has it
-/// no more: what it only extends by a date is nothing then. Nor is what has expired at `now`: the controller, to whom the parent
-/// still has it, may be about to take it out.
-pub fn stands_alone(
+/// Returns whether a private profile's image version stays equivalent if the parent drops it. An empty `version`
+/// matches any version.
+///
+/// An entry that relies on inherited fields does not qualify. Neither does an expired entry: a controller that still
+/// sees the old parent may be about to remove it.
+pub fn is_self_contained(
     parent: &Parent,
     private: &PrivateCloudProfileSpec,
     image: &str,
     version: &str,
     now: Timestamp,
 ) -> bool {
-    let images = private.machine_images.iter().filter(|own| own.name == image);
-    let mut versions = images.flat_map(|own| &own.versions).filter(|own| version.is_empty() || own.version == version);
-    versions.any(|own| {
-        let key = VersionKey::Image(image, &own.version);
-        if has_passed(parent.effective(&key, own.expiration_date.as_ref()), now) {
+    let images = private.machine_images.iter().filter(|entry| entry.name == image);
+    let mut versions =
+        images.flat_map(|entry| &entry.versions).filter(|entry| version.is_empty() || entry.version == version);
+    versions.any(|entry| {
+        let key = VersionKey::Image(image, &entry.version);
+        if has_passed(parent.effective(&key, entry.expiration_date.as_ref()), now) {
             return false;
         }
-        let inherited = parent.image(image).and_then(|place| parent.image_version(place, &own.version));
-        inherited.is_none_or(|(_, inherited)| compare::is_whole_image_version(inherited, own))
+        let inherited = parent.image(image).and_then(|index| parent.image_version(index, &entry.version));
+        inherited.is_none_or(|(_, inherited)| compare::is_complete_image_version(inherited, entry))
     })
 }
 
-/// The versions of a rendered or plain profile, for those who look one up.
+/// Returns the Kubernetes versions of a profile.
 pub(super) fn kubernetes_of(spec: &CloudProfileSpec) -> &[Shared<KubernetesVersion>] {
     kubernetes_versions(spec.kubernetes.as_ref())
 }
@@ -287,9 +293,9 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(own: Option<&str>, added: &str, expect: Option<&str>) {
+    fn check(base: Option<&str>, added: &str, expect: Option<&str>) {
         let bundle = |text: &str| Shared::new(text.to_owned());
-        let spec = CloudProfileSpec { ca_bundle: own.map(bundle), ..CloudProfileSpec::default() };
+        let spec = CloudProfileSpec { ca_bundle: base.map(bundle), ..CloudProfileSpec::default() };
         let private = PrivateCloudProfileSpec { ca_bundle: Some(bundle(added)), ..PrivateCloudProfileSpec::default() };
         let rendered = render(&Parent::new("central", spec.clone()), &private);
         match expect {
@@ -297,7 +303,7 @@ mod tests {
                 let found = rendered.spec.ca_bundle.as_ref().map(|text| text.as_str());
                 assert_eq!((found, rendered.faults), (Some(expect), Vec::new()));
                 let again = Parent::new("central", rendered.spec.clone());
-                assert_eq!(render(&again, &private).spec, rendered.spec, "once is enough");
+                assert_eq!(render(&again, &private).spec, rendered.spec, "rendering is idempotent");
             }
             None => {
                 let faults: Vec<String> = rendered.faults.iter().map(ToString::to_string).collect();
@@ -308,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn bundles_are_joined_in_their_order_without_what_is_there_already() {
+    fn merges_ca_bundles_without_duplicates() {
         let (one, two) = (certificate(1), certificate(2));
         check(None, &one, Some(&one));
         check(Some(&one), &two, Some(&format!("{one}{two}")));

@@ -1,5 +1,5 @@
-//! Whether an object has room for what a private profile is rendered to: API servers take no larger ones, and Shoots would use
-//! what nobody is shown.
+//! Checks that a private profile and its rendered status fit within the API server's object size limit. Otherwise
+//! Shoots would use a profile that clients cannot inspect.
 
 use allotment_api::catalog::{Conflict, PrivateCloudProfileSpec, RenderedProfile};
 use allotment_machinery::field::{FieldError, Path};
@@ -8,91 +8,96 @@ use serde::Serialize;
 
 use super::parent::Parent;
 use super::render::render;
-use super::status::recorded;
+use super::status::recorded_removals;
 
-/// Most conflicts, and most versions that expired and stay, that a status lists.
-pub(super) const MOST_CONFLICTS: usize = 100;
-/// Most bytes of an object: what etcd takes by default.
-pub(super) const MOST_BYTES: usize = 1_572_864;
-/// Of these, what is left for those who own its fields and what API servers add.
-const SPARE_BYTES: usize = 64 * 1024;
-/// More than the conflicts of a status take: of each a path and a reason, and of both values a kilobyte.
-const MOST_TOLD_BYTES: usize = MOST_CONFLICTS * 4 * 1024;
+/// Maximum length of `status.conflicts` and of `status.expiredInUse`.
+pub(super) const MAX_CONFLICTS: usize = 100;
+/// Maximum object size: etcd's default request limit.
+pub(super) const MAX_OBJECT_BYTES: usize = 1_572_864;
+/// Bytes reserved for `managedFields` and other fields that the API server adds.
+const RESERVED_BYTES: usize = 64 * 1024;
+/// Upper bound for the size of `status.conflicts`. Each conflict has a path, a reason and two values of up to 1 KB.
+const MAX_CONFLICTS_BYTES: usize = MAX_CONFLICTS * 4 * 1024;
 
-/// What of an object's size hangs on a private profile and its parent alone, neither on the time nor on Shoots: whether what it
-/// is rendered to is shown goes by that. What else a status tells has to fit beside it.
+/// The part of an object's size that depends only on the private profile and its parent, not on time or Shoots.
+///
+/// It determines whether the status includes the rendered profile. Other status fields must fit in the remainder.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
-    /// All but what it is rendered to.
+    /// Bytes without the rendered profile.
     rest: usize,
-    /// What it is rendered to.
+    /// Bytes of the rendered profile.
     rendering: usize,
 }
 
 impl Size {
-    /// Measures what was rendered of a private profile.
     pub(super) fn of(
         metadata: &ObjectMeta,
         spec: &PrivateCloudProfileSpec,
         conflicts: &[Conflict],
-        whole: &RenderedProfile,
+        profile: &RenderedProfile,
     ) -> Self {
-        let told = &conflicts[..conflicts.len().min(MOST_CONFLICTS)];
-        Size { rest: taken(metadata, spec) + bytes_of(&told), rendering: bytes_of(whole) }
+        let listed = &conflicts[..conflicts.len().min(MAX_CONFLICTS)];
+        Size { rest: base_size(metadata, spec) + json_size(&listed), rendering: json_size(profile) }
     }
 
     fn bytes(self) -> usize {
         self.rest + self.rendering
     }
 
-    /// Whether API servers take no such object.
     pub(super) fn is_too_large(self) -> bool {
-        self.bytes() > MOST_BYTES
+        self.bytes() > MAX_OBJECT_BYTES
     }
 
-    /// How many bytes are left for what else a status tells; one that is too large is not shown.
-    pub(super) fn left(self) -> usize {
-        MOST_BYTES.saturating_sub(if self.is_too_large() { self.rest } else { self.bytes() })
+    /// Returns the bytes available for other status fields. An oversized rendered profile is omitted and takes none.
+    pub(super) fn remaining(self) -> usize {
+        MAX_OBJECT_BYTES.saturating_sub(if self.is_too_large() { self.rest } else { self.bytes() })
     }
 }
 
-/// What is taken whatever it is rendered to. Of metadata what is written of them counts, which is there before the object is.
-fn taken(metadata: &ObjectMeta, spec: &PrivateCloudProfileSpec) -> usize {
-    let names = bytes_of(&(&metadata.name, &metadata.namespace, &metadata.finalizers));
-    let written = names + bytes_of(&(&metadata.labels, &metadata.annotations, &metadata.owner_references));
-    SPARE_BYTES + written + bytes_of(spec) + bytes_of(&recorded(metadata))
+/// Returns the size without the rendered profile. Counts only client-supplied metadata, which is known before creation.
+fn base_size(metadata: &ObjectMeta, spec: &PrivateCloudProfileSpec) -> usize {
+    let names = json_size(&(&metadata.name, &metadata.namespace, &metadata.finalizers));
+    let metadata_bytes = names + json_size(&(&metadata.labels, &metadata.annotations, &metadata.owner_references));
+    RESERVED_BYTES + metadata_bytes + json_size(spec) + json_size(&recorded_removals(metadata))
 }
 
-/// Whether there is room for whatever a private profile may be rendered to over that parent, and for `told` bytes beside it: then
-/// nothing has to be measured.
-pub(super) fn has_room(metadata: &ObjectMeta, spec: &PrivateCloudProfileSpec, parent: &Parent, told: usize) -> bool {
-    taken(metadata, spec) + parent.bytes() + bytes_of(spec) + SPARE_BYTES + MOST_TOLD_BYTES + told <= MOST_BYTES
+/// Returns whether the worst-case rendered profile plus `extra_bytes` fits. If so, exact measurement is unnecessary.
+pub(super) fn fits_worst_case(
+    metadata: &ObjectMeta,
+    spec: &PrivateCloudProfileSpec,
+    parent: &Parent,
+    extra_bytes: usize,
+) -> bool {
+    base_size(metadata, spec) + parent.bytes() + json_size(spec) + RESERVED_BYTES + MAX_CONFLICTS_BYTES + extra_bytes
+        <= MAX_OBJECT_BYTES
 }
 
-/// That a private profile would be too large an object with what it is rendered to over that parent. Rendered only where
-/// it may be.
-pub fn lacks_room(metadata: &ObjectMeta, spec: &PrivateCloudProfileSpec, parent: &Parent) -> Option<FieldError> {
-    if has_room(metadata, spec, parent, 0) {
+/// Returns an error if the private profile and its rendered status would exceed the object size limit. Renders the
+/// profile only if a worst-case estimate does not fit.
+pub fn size_limit_error(metadata: &ObjectMeta, spec: &PrivateCloudProfileSpec, parent: &Parent) -> Option<FieldError> {
+    if fits_worst_case(metadata, spec, parent, 0) {
         return None;
     }
     let rendered = render(parent, spec);
-    let whole = RenderedProfile::new(metadata.name.clone().unwrap_or_default(), rendered.spec);
-    let size = Size::of(metadata, spec, &rendered.conflicts, &whole);
+    let profile = RenderedProfile::new(metadata.name.clone().unwrap_or_default(), rendered.spec);
+    let size = Size::of(metadata, spec, &rendered.conflicts, &profile);
     size.is_too_large().then(|| {
         let (rendering, bytes) = (size.rendering, size.bytes());
         let detail = format!(
-            "what it is rendered to over CloudProfile {:?} has {rendering} bytes, with which it would be an object of {bytes}, \
-             and API servers take no more than {MOST_BYTES}: take entries out of either",
+            "the profile rendered from CloudProfile {:?} has {rendering} bytes, so the object would have {bytes} \
+             bytes and exceed the limit of {MAX_OBJECT_BYTES}: remove entries from the private profile or its \
+             parent",
             parent.name()
         );
         FieldError::forbidden(&Path::new("spec"), detail)
     })
 }
 
-/// How long the JSON of a value is.
-pub(super) fn bytes_of(value: &impl Serialize) -> usize {
-    struct Count(usize);
-    impl std::io::Write for Count {
+/// Returns the size of a value as JSON.
+pub(super) fn json_size(value: &impl Serialize) -> usize {
+    struct ByteCounter(usize);
+    impl std::io::Write for ByteCounter {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             self.0 += bytes.len();
             Ok(bytes.len())
@@ -102,8 +107,8 @@ pub(super) fn bytes_of(value: &impl Serialize) -> usize {
             Ok(())
         }
     }
-    let mut count = Count(0);
-    // A value that cannot be written is not written either.
+    let mut count = ByteCounter(0);
+    // A value that fails to serialize is never stored, so its size does not matter.
     let _ = serde_json::to_writer(&mut count, value);
     count.0
 }

@@ -1,5 +1,7 @@
-//! What a Shoot may use of its profile, and why not. What a write leaves as it was always passes: a Shoot can be changed and
-//! deleted after its versions expired or its region went.
+//! Validates a Shoot against its profile.
+//!
+//! Unchanged values always pass, so a Shoot can still be updated and deleted after its versions expire or its region is
+//! removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,31 +17,30 @@ use super::compatibility;
 use super::dates::has_passed;
 use super::reference::Reference;
 use super::render::kubernetes_of;
-use super::versions::{VersionKey, dated, once_each};
+use super::versions::{VersionKey, dedup_versions, versions_with_dates};
 
-/// Most entries that a message lists.
-const MOST_LISTED: usize = 20;
+/// Maximum number of alternatives in a message.
+const MAX_LISTED: usize = 20;
 
-pub(super) fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
+pub(super) fn list_or_none<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let mut names = names.peekable();
-    if names.peek().is_none() { "none".to_owned() } else { super::name_list::listed(names, MOST_LISTED) }
+    if names.peek().is_none() { "none".to_owned() } else { super::name_list::join_truncated(names, MAX_LISTED) }
 }
 
-/// A Shoot's demands against one profile.
-struct Check<'a> {
+/// Validator for one Shoot and one profile.
+struct Validator<'a> {
     profile: &'a CloudProfileSpec,
     name: &'a Reference,
     /// The Shoot's region.
     region: Option<&'a str>,
-    /// Whether it was there before.
-    region_stays: bool,
-    /// `None` where expired versions count as there.
+    same_region: bool,
+    /// `None` for a profile switch, where entries only have to exist.
     now: Option<Timestamp>,
     errors: Vec<FieldError>,
 }
 
-/// What a Shoot may not use of `profile`, which is what `name` renders to. `old` is what was stored; what it used already
-/// is not looked at.
+/// Validates a Shoot against `profile`, the rendered spec of `name`. Skips the values that the stored spec `old`
+/// already uses.
 pub fn check_usage(
     shoot: &ShootSpec,
     old: Option<&ShootSpec>,
@@ -47,130 +48,130 @@ pub fn check_usage(
     name: &Reference,
     now: Timestamp,
 ) -> Vec<FieldError> {
-    let region_stays = old.is_some_and(|old| old.region == shoot.region);
+    let same_region = old.is_some_and(|old| old.region == shoot.region);
     let region = shoot.region.as_deref();
-    let mut check = Check { profile, name, region, region_stays, now: Some(now), errors: Vec::new() };
+    let mut validator = Validator { profile, name, region, same_region, now: Some(now), errors: Vec::new() };
     let path = Path::new("spec");
     let provider_before = old.and_then(|old| old.provider.as_ref()).map(|provider| &provider.type_);
     if let Some(provider) = shoot.provider.as_ref().filter(|provider| provider_before != Some(&provider.type_))
         && provider.type_ != profile.type_
     {
-        let detail = format!("{name} is for provider {:?}: use that, or another profile", profile.type_);
+        let detail = format!("{name} is for provider {:?}: use that provider or another profile", profile.type_);
         let path = path.child("provider").child("type");
-        check.errors.push(FieldError::invalid(&path, &provider.type_, detail));
+        validator.errors.push(FieldError::invalid(&path, &provider.type_, detail));
     }
-    check.names(workers(shoot), old.map(workers).unwrap_or_default());
+    validator.names(workers(shoot), old.map(workers).unwrap_or_default());
     let version = kubernetes(shoot);
     if version != old.and_then(kubernetes) {
-        check.kubernetes(version, &path.child("kubernetes").child("version"));
+        validator.kubernetes(version, &path.child("kubernetes").child("version"));
     }
-    if !region_stays {
-        check.region(&path.child("region"));
+    if !same_region {
+        validator.region(&path.child("region"));
     }
-    // Of a name that stands twice the first pool counts.
+    // If pool names are duplicated, the first pool wins.
     let before = old.map(workers).unwrap_or_default().iter().rev().map(|worker| (worker.name.as_str(), worker));
     let before: BTreeMap<&str, &Worker> = before.collect();
     for worker in workers(shoot) {
-        if check.is_full() {
+        if validator.is_full() {
             break;
         }
         let before = before.get(worker.name.as_str()).copied();
-        check.worker(worker, before);
-        check.fitting((shoot, worker), old.zip(before));
+        validator.worker(worker, before);
+        validator.compatibility((shoot, worker), old.zip(before));
     }
-    check.errors
+    validator.errors
 }
 
-/// What of a Shoot `target` lacks, to which it is to change: region and zones, machine and volume types, image versions, each
-/// of the architecture that it is used with. Versions that expired are there.
+/// Checks that the target of a profile switch has the Shoot's region, zones, machine types, volume types and image
+/// versions, with matching architectures. Expired versions are accepted.
 pub fn check_switch_usage(shoot: &ShootSpec, target: &CloudProfileSpec, name: &Reference) -> Vec<FieldError> {
     let region = shoot.region.as_deref();
-    let mut check = Check { profile: target, name, region, region_stays: false, now: None, errors: Vec::new() };
-    check.region(&Path::new("spec").child("region"));
+    let mut validator = Validator { profile: target, name, region, same_region: false, now: None, errors: Vec::new() };
+    validator.region(&Path::new("spec").child("region"));
     for worker in workers(shoot) {
-        if check.is_full() {
+        if validator.is_full() {
             break;
         }
-        check.worker(worker, None);
+        validator.worker(worker, None);
     }
-    check.errors
+    validator.errors
 }
 
-/// The Kubernetes versions that a Shoot names, of its control plane and its workers.
+/// Returns the Kubernetes versions of a Shoot's control plane and worker pools.
 pub fn used_kubernetes(shoot: &ShootSpec) -> impl Iterator<Item = &str> {
     kubernetes(shoot).into_iter().chain(workers(shoot).iter().filter_map(kubernetes_of_worker))
 }
 
-/// The images that a Shoot names with their versions, of which none is any.
+/// Returns the name and version of each image that a Shoot uses. An empty version matches any version.
 pub(super) fn used_images(shoot: &ShootSpec) -> impl Iterator<Item = (&str, &str)> {
     let images = workers(shoot).iter().filter_map(|worker| worker.machine.image.as_ref());
     images.map(|image| (image.name.as_str(), image.version.as_deref().unwrap_or_default()))
 }
 
-/// Whether a profile has a version, expired or not, by which a Shoot may mean `wanted`: a Kubernetes version or the
-/// beginning of one (`1.30`), a version of an image or, where that is empty, any.
-pub fn offers(profile: &CloudProfileSpec, wanted: &VersionKey<'_>) -> bool {
-    dated(profile.kubernetes.as_ref(), &profile.machine_images).any(|(key, _)| is_meant(wanted, &key))
+/// Returns whether any version in the profile matches `requested`, even an expired one. A Kubernetes version can be
+/// partial (`1.30`), and an empty image version matches any version.
+pub fn offers(profile: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
+    versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images)
+        .any(|(key, _)| version_matches(requested, &key))
 }
 
-/// The beginning of a Kubernetes version (`1.30`), that stands for each which goes on from it.
-pub(super) struct Begun(VersionRequest);
+/// A version prefix such as `1.30`.
+pub(super) struct PartialVersion(VersionRequest);
 
-impl Begun {
-    /// Nothing where it is a version whole.
-    pub(super) fn of(text: &str) -> Option<Self> {
-        text.parse::<VersionRequest>().ok().filter(|request| !request.is_full()).map(Begun)
+impl PartialVersion {
+    /// Returns `None` if `text` is a full version or is invalid.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        text.parse::<VersionRequest>().ok().filter(|request| !request.is_full()).map(PartialVersion)
     }
 
-    /// Whether that version goes on from it.
-    pub(super) fn is_of(&self, version: &str) -> bool {
-        version.parse::<Version>().is_ok_and(|one| self.0.matches(&one))
+    pub(super) fn matches(&self, version: &str) -> bool {
+        version.parse::<Version>().is_ok_and(|version| self.0.matches(&version))
     }
 }
 
-/// Whether a version is one that `wanted` may stand for.
-fn is_meant(wanted: &VersionKey<'_>, key: &VersionKey<'_>) -> bool {
-    match (wanted, key) {
-        (VersionKey::Kubernetes(wanted), VersionKey::Kubernetes(version)) => {
-            wanted == version || Begun::of(wanted).is_some_and(|begun| begun.is_of(version))
+/// Returns whether `key` matches `requested`, which may be partial.
+fn version_matches(requested: &VersionKey<'_>, key: &VersionKey<'_>) -> bool {
+    match (requested, key) {
+        (VersionKey::Kubernetes(requested), VersionKey::Kubernetes(version)) => {
+            requested == version || PartialVersion::parse(requested).is_some_and(|partial| partial.matches(version))
         }
-        (VersionKey::Image(wanted, any), VersionKey::Image(image, version)) => {
-            wanted == image && (any.is_empty() || any == version)
+        (VersionKey::Image(requested, requested_version), VersionKey::Image(image, version)) => {
+            requested == image && (requested_version.is_empty() || requested_version == version)
         }
         _ => false,
     }
 }
 
-/// The version by which a Shoot is served that means `wanted`, with its date: of those that it may stand for the one that lasts
-/// longest, and of several such the highest. Nothing where the profile has none.
-pub(super) fn longest_meant<'p>(
+/// Resolves `requested` to a version in the profile and its date. Prefers an exact match, then the latest expiration,
+/// then the highest version.
+pub(super) fn resolve_version<'p>(
     profile: &'p CloudProfileSpec,
-    wanted: &VersionKey<'_>,
+    requested: &VersionKey<'_>,
 ) -> Option<(VersionKey<'p>, Option<&'p Date>)> {
-    let meant = once_each(dated(profile.kubernetes.as_ref(), &profile.machine_images));
-    let meant = meant.into_iter().filter(|(key, _)| is_meant(wanted, key));
-    meant.max_by_key(|(key, date)| {
-        let lasts = date.and_then(Date::at).unwrap_or(Timestamp::MAX);
-        // Versions of images have as many parts as they like.
+    let matching = dedup_versions(versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images));
+    let matching = matching.into_iter().filter(|(key, _)| version_matches(requested, key));
+    matching.max_by_key(|(key, date)| {
+        let expires_at = date.and_then(Date::at).unwrap_or(Timestamp::MAX);
+        // Image versions can have any number of components.
         let parts: Vec<Option<u64>> = key.version().split('.').map(|part| part.parse().ok()).collect();
-        (key == wanted, lasts, parts)
+        (key == requested, expires_at, parts)
     })
 }
 
-/// The versions of a profile that have expired by `now` and are the last ones that one of `wanted` may stand for: whoever
-/// says no more than `1.30`, or names an image without a version, would be left with none.
-pub fn last_meant<'p>(
+/// Returns the expired versions that must be kept because a partial version in `requested` (`1.30`, or an image without
+/// a version) would otherwise have no match.
+pub fn last_matching_versions<'p>(
     profile: &'p CloudProfileSpec,
-    wanted: &BTreeSet<VersionKey<'_>>,
+    requested: &BTreeSet<VersionKey<'_>>,
     now: Timestamp,
 ) -> BTreeSet<VersionKey<'p>> {
     let all: Vec<(VersionKey<'p>, Option<&Date>)> =
-        dated(profile.kubernetes.as_ref(), &profile.machine_images).collect();
+        versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images).collect();
     let mut last = BTreeSet::new();
-    for open in wanted.iter().filter(|wanted| !all.iter().any(|(key, _)| key == *wanted)) {
-        let meant = || all.iter().filter(|(key, _)| is_meant(open, key));
-        if meant().all(|(key, date)| has_passed(*date, now) && !wanted.contains(key)) {
-            last.extend(meant().map(|(key, _)| *key));
+    for partial in requested.iter().filter(|requested| !all.iter().any(|(key, _)| key == *requested)) {
+        let matching = || all.iter().filter(|(key, _)| version_matches(partial, key));
+        if matching().all(|(key, date)| has_passed(*date, now) && !requested.contains(key)) {
+            last.extend(matching().map(|(key, _)| *key));
         }
     }
     last
@@ -192,43 +193,43 @@ pub(super) fn architecture(worker: &Worker) -> &str {
     worker.machine.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE)
 }
 
-pub(super) fn has_architecture(version: &ImageVersion, wanted: &str) -> bool {
+pub(super) fn has_architecture(version: &ImageVersion, requested: &str) -> bool {
     match version.architectures.as_slice() {
-        [] => wanted == DEFAULT_ARCHITECTURE,
-        all => all.iter().any(|one| one == wanted),
+        [] => requested == DEFAULT_ARCHITECTURE,
+        all => all.iter().any(|name| name == requested),
     }
 }
 
-impl Check<'_> {
+impl Validator<'_> {
     fn has_expired(&self, date: Option<&Date>) -> bool {
         self.now.is_some_and(|now| has_passed(date, now))
     }
 
-    /// Whether nothing more is told.
+    /// Returns whether the error limit is reached.
     fn is_full(&self) -> bool {
         self.errors.len() >= MAX_ERRORS
     }
 
-    fn refuse(&mut self, path: &Path, value: &str, detail: String) {
+    fn reject(&mut self, path: &Path, value: &str, detail: String) {
         if !self.is_full() {
             self.errors.push(FieldError::invalid(path, value, detail));
         }
     }
 
-    /// That no name of a pool newly stands twice: the one would be taken for the other.
+    /// Rejects new duplicates among pool names, because pools are matched by name.
     fn names(&mut self, workers: &[Worker], before: &[Worker]) {
-        let mut left: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut stored_counts: BTreeMap<&str, usize> = BTreeMap::new();
         for worker in before {
-            *left.entry(&worker.name).or_default() += 1;
+            *stored_counts.entry(&worker.name).or_default() += 1;
         }
         let mut seen = BTreeSet::new();
         for (index, worker) in workers.iter().enumerate() {
-            let known = left.entry(&worker.name).or_default();
+            let known = stored_counts.entry(&worker.name).or_default();
             let is_known = *known > 0;
             *known = known.saturating_sub(1);
             if !seen.insert(worker.name.as_str()) && !is_known && !self.is_full() {
                 let path = Path::new("spec").child("provider").child("workers").index(index).child("name");
-                let detail = "stands in the list already: choose another one for one of the two";
+                let detail = "must be unique: rename one of the pools";
                 self.errors.push(FieldError::duplicate(&path, &worker.name).with_detail(detail));
             }
         }
@@ -238,38 +239,38 @@ impl Check<'_> {
         let Some(version) = version else { return };
         let all = kubernetes_of(self.profile);
         let usable = || all.iter().filter(|entry| !self.has_expired(entry.expiration_date.as_ref()));
-        let offered = || format!("{} offers {}", self.name, listed(usable().map(|entry| entry.version.as_str())));
+        let offered = || format!("{} offers {}", self.name, list_or_none(usable().map(|entry| entry.version.as_str())));
         if let Some(entry) = all.iter().find(|entry| entry.version == version) {
             if let Some(date) = entry.expiration_date.as_ref().filter(|date| self.has_expired(Some(date))) {
                 let detail = format!("version {version} expired on {date}; {}", offered());
-                self.refuse(path, version, detail);
+                self.reject(path, version, detail);
             }
             return;
         }
-        let begun = Begun::of(version);
-        if begun.as_ref().is_some_and(|begun| usable().any(|entry| begun.is_of(&entry.version))) {
+        let partial = PartialVersion::parse(version);
+        if partial.as_ref().is_some_and(|partial| usable().any(|entry| partial.matches(&entry.version))) {
             return;
         }
         let expired = || {
-            let begun = begun.as_ref()?;
-            let of_family = all.iter().filter(|entry| begun.is_of(&entry.version));
-            let dated = of_family.filter_map(|entry| Some((entry, entry.expiration_date.as_ref()?)));
-            let all: Vec<String> = dated.map(|(entry, date)| format!("{} on {date}", entry.version)).collect();
-            (!all.is_empty()).then(|| listed(all.iter().map(String::as_str)))
+            let partial = partial.as_ref()?;
+            let matching = all.iter().filter(|entry| partial.matches(&entry.version));
+            let with_dates = matching.filter_map(|entry| Some((entry, entry.expiration_date.as_ref()?)));
+            let all: Vec<String> = with_dates.map(|(entry, date)| format!("{} on {date}", entry.version)).collect();
+            (!all.is_empty()).then(|| list_or_none(all.iter().map(String::as_str)))
         };
         let detail = match expired() {
             Some(all) => format!("every version of {version} expired: {all}; {}", offered()),
             None => format!("there is no version {version}; {}", offered()),
         };
-        self.refuse(path, version, detail);
+        self.reject(path, version, detail);
     }
 
     fn region(&mut self, path: &Path) {
         let Some(region) = self.region else { return };
         if !self.profile.regions.iter().any(|entry| entry.name == region) {
-            let names = listed(self.profile.regions.iter().map(|entry| entry.name.as_str()));
+            let names = list_or_none(self.profile.regions.iter().map(|entry| entry.name.as_str()));
             let detail = format!("there is no region {region:?}; {} offers {names}", self.name);
-            self.refuse(path, region, detail);
+            self.reject(path, region, detail);
         }
     }
 
@@ -280,38 +281,39 @@ impl Check<'_> {
         if self.now.is_some() && before.and_then(kubernetes_of_worker) != version {
             self.kubernetes(version, &path.child("kubernetes").child("version"));
         }
-        let type_stays = before.is_some_and(|before| {
+        let same_type = before.is_some_and(|before| {
             before.machine.type_ == worker.machine.type_ && architecture(before) == architecture(worker)
         });
-        if !type_stays {
+        if !same_type {
             self.machine_type(worker, &machine);
         }
-        let image_stays = before.is_some_and(|before| {
-            let used =
-                |worker: &Worker| worker.machine.image.as_ref().map(|one| (one.name.clone(), one.version.clone()));
+        let same_image = before.is_some_and(|before| {
+            let used = |worker: &Worker| {
+                worker.machine.image.as_ref().map(|image| (image.name.clone(), image.version.clone()))
+            };
             used(before) == used(worker) && architecture(before) == architecture(worker)
         });
-        if !image_stays {
+        if !same_image {
             self.image(worker, &machine.child("image"));
         }
         self.volumes(worker, before, &path);
-        self.zones(worker, before.filter(|_| self.region_stays), &path);
+        self.zones(worker, before.filter(|_| self.same_region), &path);
     }
 
-    /// What of a pool does not go with something else of it, where one of the two is new.
-    fn fitting(&mut self, pool: (&ShootSpec, &Worker), before: Option<(&ShootSpec, &Worker)>) {
+    /// Checks the compatibility of a pool's fields, if one of the fields involved has changed.
+    fn compatibility(&mut self, pool: (&ShootSpec, &Worker), before: Option<(&ShootSpec, &Worker)>) {
         let path = Path::new("spec").child("provider").child("workers").key(&pool.1.name);
         let kubelets = |(shoot, worker): (&ShootSpec, &Worker)| {
             let image = worker.machine.image.as_ref().map(|image| (image.name.clone(), image.version.clone()));
             (compatibility::kubelet_version(shoot, worker).map(str::to_owned), image)
         };
         let image = path.child("machine").child("image").child("version");
-        let is_told = self.errors.iter().any(|error| error.path == image);
-        if !is_told && before.map(kubelets) != Some(kubelets(pool)) {
+        let is_reported = self.errors.iter().any(|error| error.path == image);
+        if !is_reported && before.map(kubelets) != Some(kubelets(pool)) {
             let usable = |entry: &KubernetesVersion| !self.has_expired(entry.expiration_date.as_ref());
             let offered = |entry: &ImageVersion| !self.has_expired(entry.expiration_date.as_ref());
             if let Some((version, detail)) = compatibility::kubelets(self.profile, pool, usable, offered) {
-                self.refuse(&image, &version, detail);
+                self.reject(&image, &version, detail);
             }
         }
         let volumes = |(_, worker): (&ShootSpec, &Worker)| {
@@ -321,66 +323,67 @@ impl Check<'_> {
         if before.map(volumes) != Some(volumes(pool))
             && let Some((size, detail)) = compatibility::volume_size(self.profile, pool.1)
         {
-            self.refuse(&path.child("volume").child("size"), &size, detail);
+            self.reject(&path.child("volume").child("size"), &size, detail);
         }
     }
 
     fn machine_type(&mut self, worker: &Worker, path: &Path) {
-        let (wanted, path) = (worker.machine.type_.as_str(), path.child("type"));
-        if wanted.is_empty() {
-            self.errors.push(FieldError::required(&path, "name a machine type of the profile"));
+        let (requested, path) = (worker.machine.type_.as_str(), path.child("type"));
+        if requested.is_empty() {
+            self.errors.push(FieldError::required(&path, "specify a machine type from the profile"));
             return;
         }
-        let detail = match self.profile.machine_types.iter().find(|entry| entry.name == wanted) {
+        let detail = match self.profile.machine_types.iter().find(|entry| entry.name == requested) {
             None => {
-                let names = listed(self.profile.machine_types.iter().map(|entry| entry.name.as_str()));
-                format!("there is no machine type {wanted:?}; {} offers {names}", self.name)
+                let names = list_or_none(self.profile.machine_types.iter().map(|entry| entry.name.as_str()));
+                format!("there is no machine type {requested:?}; {} offers {names}", self.name)
             }
-            // That new machines may not be of it says nothing to those that are.
+            // `usable: false` does not affect existing machines, so a profile switch ignores it.
             Some(entry) if self.now.is_some() && entry.usable == Some(false) => {
-                format!("machine type {wanted:?} is not usable any more: choose another one")
+                format!("machine type {requested:?} is no longer usable: choose another one")
             }
             Some(entry) if entry.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE) != architecture(worker) => {
-                let own = entry.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE);
-                let asked = architecture(worker);
+                let actual = entry.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE);
+                let expected = architecture(worker);
                 format!(
-                    "machine type {wanted:?} has architecture {own}, and the pool asks for {asked}: change one of them"
+                    "machine type {requested:?} has architecture {actual}, but the pool requests {expected}: change \
+                     one of them"
                 )
             }
             Some(_) => return,
         };
-        self.refuse(&path, wanted, detail);
+        self.reject(&path, requested, detail);
     }
 
     fn image(&mut self, worker: &Worker, path: &Path) {
         let Some(image) = &worker.machine.image else { return };
-        let (name, wanted) = (image.name.as_str(), architecture(worker));
+        let (name, requested) = (image.name.as_str(), architecture(worker));
         let Some(entry) = self.profile.machine_images.iter().find(|entry| entry.name == name).cloned() else {
-            let names = listed(self.profile.machine_images.iter().map(|entry| entry.name.as_str()));
+            let names = list_or_none(self.profile.machine_images.iter().map(|entry| entry.name.as_str()));
             let detail = format!("there is no machine image {name:?}; {} offers {names}", self.name);
-            return self.refuse(&path.child("name"), name, detail);
+            return self.reject(&path.child("name"), name, detail);
         };
-        let offered = self.offered(&entry, wanted);
+        let offered = self.offered(&entry, requested);
         let Some(version) = image.version.as_deref().filter(|version| !version.is_empty()) else {
             if offered == "none" {
-                let detail = format!("no version of machine image {name:?} for {wanted} is offered any more");
-                self.refuse(&path.child("name"), name, detail);
+                let detail = format!("no version of machine image {name:?} for {requested} is offered any more");
+                self.reject(&path.child("name"), name, detail);
             }
             return;
         };
         let path = path.child("version");
         let detail = match entry.versions.iter().find(|entry| entry.version == version) {
-            None => format!("machine image {name:?} has no version {version}; offered for {wanted}: {offered}"),
+            None => format!("machine image {name:?} has no version {version}; offered for {requested}: {offered}"),
             Some(found) if self.has_expired(found.expiration_date.as_ref()) => {
                 let date = found.expiration_date.as_ref().map_or("", Date::text);
                 format!(
-                    "version {version} of machine image {name:?} expired on {date}; offered for {wanted}: {offered}"
+                    "version {version} of machine image {name:?} expired on {date}; offered for {requested}: {offered}"
                 )
             }
-            Some(found) if !has_architecture(found, wanted) => format!(
-                "version {version} of machine image {name:?} is not for architecture {wanted}, it is for {}; offered for \
-                 {wanted}: {offered}",
-                listed(
+            Some(found) if !has_architecture(found, requested) => format!(
+                "version {version} of machine image {name:?} does not support architecture {requested}, only {}; \
+                 offered for {requested}: {offered}",
+                list_or_none(
                     found
                         .architectures
                         .iter()
@@ -390,70 +393,70 @@ impl Check<'_> {
             ),
             Some(_) => return,
         };
-        self.refuse(&path, version, detail);
+        self.reject(&path, version, detail);
     }
 
     fn offered(&self, image: &Shared<MachineImage>, architecture: &str) -> String {
         let usable = |entry: &&Shared<ImageVersion>| {
             !self.has_expired(entry.expiration_date.as_ref()) && has_architecture(entry, architecture)
         };
-        listed(image.versions.iter().filter(usable).map(|entry| entry.version.as_str()))
+        list_or_none(image.versions.iter().filter(usable).map(|entry| entry.version.as_str()))
     }
 
     fn volumes(&mut self, worker: &Worker, before: Option<&Worker>, path: &Path) {
         let known = before.map(volume_types).unwrap_or_default();
         let root = worker.volume.iter().map(|volume| (path.child("volume"), volume));
-        let further = worker.data_volumes.iter().enumerate();
-        let further = further.map(|(index, volume)| (path.child("dataVolumes").index(index), volume));
-        for (path, volume) in root.chain(further).collect::<Vec<_>>() {
+        let data = worker.data_volumes.iter().enumerate();
+        let data = data.map(|(index, volume)| (path.child("dataVolumes").index(index), volume));
+        for (path, volume) in root.chain(data).collect::<Vec<_>>() {
             if self.is_full() {
                 return;
             }
-            let Some(wanted) = volume.type_.as_ref().filter(|wanted| !known.contains(wanted.as_str())) else {
+            let Some(requested) = volume.type_.as_ref().filter(|requested| !known.contains(requested.as_str())) else {
                 continue;
             };
-            let detail = match self.profile.volume_types.iter().find(|entry| entry.name == *wanted) {
+            let detail = match self.profile.volume_types.iter().find(|entry| entry.name == *requested) {
                 None => {
-                    let names = listed(self.profile.volume_types.iter().map(|entry| entry.name.as_str()));
-                    format!("there is no volume type {wanted:?}; {} offers {names}", self.name)
+                    let names = list_or_none(self.profile.volume_types.iter().map(|entry| entry.name.as_str()));
+                    format!("there is no volume type {requested:?}; {} offers {names}", self.name)
                 }
                 Some(entry) if self.now.is_some() && entry.usable == Some(false) => {
-                    format!("volume type {wanted:?} is not usable any more: choose another one")
+                    format!("volume type {requested:?} is no longer usable: choose another one")
                 }
                 Some(_) => continue,
             };
-            self.refuse(&path.child("type"), wanted, detail);
+            self.reject(&path.child("type"), requested, detail);
         }
     }
 
-    /// Three questions, each where one of its sides is new: whether the region has the zone, and whether the zone has the
-    /// machine type, and each volume type. `before` is the pool as it was in this region.
+    /// Checks that each zone exists in the region and has the pool's machine and volume types. Each check runs only if
+    /// one of its inputs changed. `before` is the stored pool, if the region is unchanged.
     fn zones(&mut self, worker: &Worker, before: Option<&Worker>, path: &Path) {
         let Some(name) = self.region else { return };
         let offered = self.profile.regions.iter().find(|entry| entry.name == name).cloned();
-        if offered.is_none() && !self.region_stays {
-            // That is told of the region itself.
+        if offered.is_none() && !self.same_region {
+            // The region check already reports this.
             return;
         }
         let known: BTreeSet<&str> = before.into_iter().flat_map(|pool| &pool.zones).map(String::as_str).collect();
-        let type_stays = before.is_some_and(|before| before.machine.type_ == worker.machine.type_);
+        let same_type = before.is_some_and(|before| before.machine.type_ == worker.machine.type_);
         let (volumes, volumes_before) = (volume_types(worker), before.map(volume_types).unwrap_or_default());
         for (index, zone) in worker.zones.iter().enumerate() {
             if self.is_full() {
                 return;
             }
-            let (path, zone_stays) = (path.child("zones").index(index), known.contains(zone.as_str()));
+            let (path, same_zone) = (path.child("zones").index(index), known.contains(zone.as_str()));
             let entry = offered.as_ref().and_then(|region| region.zones.iter().find(|entry| entry.name == *zone));
             let Some(entry) = entry else {
-                if !zone_stays {
+                if !same_zone {
                     let detail = match &offered {
-                        None => format!("region {name:?} is not there any more: no zone can be added to it"),
+                        None => format!("region {name:?} is no longer in the profile, so zones cannot be added"),
                         Some(region) => {
-                            let names = listed(region.zones.iter().map(|entry| entry.name.as_str()));
+                            let names = list_or_none(region.zones.iter().map(|entry| entry.name.as_str()));
                             format!("region {name:?} has no such zone; it has {names}")
                         }
                     };
-                    self.refuse(&path, zone, detail);
+                    self.reject(&path, zone, detail);
                 }
                 continue;
             };
@@ -461,20 +464,20 @@ impl Check<'_> {
                 continue;
             }
             let machine = &worker.machine.type_;
-            if !(zone_stays && type_stays) && entry.unavailable_machine_types.contains(machine) {
+            if !(same_zone && same_type) && entry.unavailable_machine_types.contains(machine) {
                 let detail = format!("machine type {machine:?} is not available in this zone");
-                self.refuse(&path, zone, format!("{detail}: choose another zone or type"));
+                self.reject(&path, zone, format!("{detail}: choose another zone or type"));
             }
-            let is_asked = |wanted: &str| volumes.contains(wanted) && !(zone_stays && volumes_before.contains(wanted));
-            for wanted in entry.unavailable_volume_types.iter().filter(|wanted| is_asked(wanted)) {
-                let detail = format!("volume type {wanted:?} is not available in this zone: choose another one");
-                self.refuse(&path, zone, detail);
+            let needs_check =
+                |requested: &str| volumes.contains(requested) && !(same_zone && volumes_before.contains(requested));
+            for requested in entry.unavailable_volume_types.iter().filter(|requested| needs_check(requested)) {
+                let detail = format!("volume type {requested:?} is not available in this zone: choose another one");
+                self.reject(&path, zone, detail);
             }
         }
     }
 }
 
-/// The types of the volumes of a pool.
 fn volume_types(worker: &Worker) -> BTreeSet<&str> {
     worker.volume.iter().chain(&worker.data_volumes).filter_map(|volume| volume.type_.as_deref()).collect()
 }

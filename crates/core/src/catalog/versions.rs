@@ -1,21 +1,21 @@
-//! The versions of a profile, Kubernetes' and those of images, as one list: by key, each with its date.
+//! Treats a profile's Kubernetes and image versions as one list of keys and expiration dates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use allotment_api::catalog::{CloudProfileSpec, Date, Kubernetes, KubernetesVersion, MachineImage, Shared};
 
-/// Which version of a profile.
+/// The key of a version in a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VersionKey<'a> {
     /// A Kubernetes version.
     Kubernetes(&'a str),
-    /// A version of the image of that name.
+    /// An image name and a version.
     Image(&'a str, &'a str),
 }
 
 impl<'a> VersionKey<'a> {
-    /// The version alone.
+    /// Returns the version string.
     pub fn version(&self) -> &'a str {
         match self {
             VersionKey::Kubernetes(version) | VersionKey::Image(_, version) => version,
@@ -24,7 +24,7 @@ impl<'a> VersionKey<'a> {
 }
 
 impl fmt::Display for VersionKey<'_> {
-    /// The path of the entry: `spec.machineImages[suse-chost].versions[16.4]`.
+    /// Formats the entry's path, such as `spec.machineImages[suse-chost].versions[16.4]`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             VersionKey::Kubernetes(version) => write!(f, "spec.kubernetes.versions[{version}]"),
@@ -33,13 +33,12 @@ impl fmt::Display for VersionKey<'_> {
     }
 }
 
-/// The Kubernetes versions of a profile, or none.
 pub(super) fn kubernetes_versions(kubernetes: Option<&Shared<Kubernetes>>) -> &[Shared<KubernetesVersion>] {
     kubernetes.map_or(&[], |kubernetes| &kubernetes.versions)
 }
 
-/// All versions in the order of the profile.
-pub(super) fn dated<'a>(
+/// Returns all versions and their expiration dates, in profile order.
+pub(super) fn versions_with_dates<'a>(
     kubernetes: Option<&'a Shared<Kubernetes>>,
     images: &'a [Shared<MachineImage>],
 ) -> impl Iterator<Item = (VersionKey<'a>, Option<&'a Date>)> {
@@ -54,61 +53,60 @@ pub(super) fn dated<'a>(
     kubernetes.chain(images)
 }
 
-/// Of two entries of one version, which only who writes past admission can bring about, the date that lets it stay longer: none,
-/// and what is no time, never pass.
-fn longer<'a>(one: Option<&'a Date>, other: Option<&'a Date>) -> Option<&'a Date> {
-    let passes = |date: Option<&'a Date>| date.and_then(|date| Some((date.at()?, date)));
-    match (passes(one), passes(other)) {
-        (None, _) => one,
-        (_, None) => other,
-        (Some((one, date)), Some((other, _))) if one >= other => Some(date),
+/// Returns the date that expires later. Unset and invalid dates never expire.
+fn latest_expiration<'a>(first: Option<&'a Date>, second: Option<&'a Date>) -> Option<&'a Date> {
+    let expiration = |date: Option<&'a Date>| date.and_then(|date| Some((date.at()?, date)));
+    match (expiration(first), expiration(second)) {
+        (None, _) => first,
+        (_, None) => second,
+        (Some((first, date)), Some((second, _))) if first >= second => Some(date),
         (Some(_), Some((_, date))) => Some(date),
     }
 }
 
-/// Each version once, with the date that lets it stay longest.
-pub(super) fn once_each<'a>(
-    dated: impl Iterator<Item = (VersionKey<'a>, Option<&'a Date>)>,
+/// Deduplicates versions, keeping the latest expiration. Duplicates occur only in objects that bypassed admission.
+pub(super) fn dedup_versions<'a>(
+    versions: impl Iterator<Item = (VersionKey<'a>, Option<&'a Date>)>,
 ) -> BTreeMap<VersionKey<'a>, Option<&'a Date>> {
-    let mut once = BTreeMap::new();
-    for (key, date) in dated {
-        once.entry(key).and_modify(|so_far| *so_far = longer(*so_far, date)).or_insert(date);
+    let mut unique = BTreeMap::new();
+    for (key, date) in versions {
+        unique.entry(key).and_modify(|current| *current = latest_expiration(*current, date)).or_insert(date);
     }
-    once
+    unique
 }
 
-/// The versions that a change of a profile takes out of it. That Shoots still find one of an image, since their private
-/// profile adds it too, shows in what that renders to.
+/// Returns the versions that `old` has and `new` lacks. Render a private profile to find out whether it still provides
+/// a dropped image version.
 pub fn dropped_versions<'a>(old: &'a CloudProfileSpec, new: &CloudProfileSpec) -> Vec<VersionKey<'a>> {
-    let left: BTreeSet<VersionKey<'_>> =
-        dated(new.kubernetes.as_ref(), &new.machine_images).map(|(key, _)| key).collect();
-    let before = dated(old.kubernetes.as_ref(), &old.machine_images).map(|(key, _)| key);
-    before.filter(|key| !left.contains(key)).collect()
+    let remaining: BTreeSet<VersionKey<'_>> =
+        versions_with_dates(new.kubernetes.as_ref(), &new.machine_images).map(|(key, _)| key).collect();
+    let before = versions_with_dates(old.kubernetes.as_ref(), &old.machine_images).map(|(key, _)| key);
+    before.filter(|key| !remaining.contains(key)).collect()
 }
 
-/// What is left of a profile's `kubernetes` and `machineImages` without some versions: an image that is left without
-/// any, and a `kubernetes` that is left with nothing, go whole.
-pub(super) fn without(
+/// Returns `kubernetes` and `machineImages` without the `removed` versions. An image or a `kubernetes` field that
+/// becomes empty is removed too.
+pub(super) fn without_versions(
     kubernetes: Option<&Shared<Kubernetes>>,
     images: &[Shared<MachineImage>],
-    gone: &BTreeSet<VersionKey<'_>>,
+    removed: &BTreeSet<VersionKey<'_>>,
 ) -> (Option<Shared<Kubernetes>>, Vec<Shared<MachineImage>>) {
-    let left_kubernetes = kubernetes.and_then(|kubernetes| {
-        let stays = |version: &str| !gone.contains(&VersionKey::Kubernetes(version));
-        if kubernetes.versions.iter().all(|entry| stays(&entry.version)) {
+    let kubernetes = kubernetes.and_then(|kubernetes| {
+        let keep = |version: &str| !removed.contains(&VersionKey::Kubernetes(version));
+        if kubernetes.versions.iter().all(|entry| keep(&entry.version)) {
             return Some(kubernetes.clone());
         }
-        let versions = kubernetes.versions.iter().filter(|entry| stays(&entry.version)).cloned().collect();
-        let left = Kubernetes { versions, other: kubernetes.other.clone() };
-        (!left.versions.is_empty() || !left.other.is_empty()).then(|| Shared::new(left))
+        let versions = kubernetes.versions.iter().filter(|entry| keep(&entry.version)).cloned().collect();
+        let remaining = Kubernetes { versions, other: kubernetes.other.clone() };
+        (!remaining.versions.is_empty() || !remaining.other.is_empty()).then(|| Shared::new(remaining))
     });
-    let left_images = images.iter().filter_map(|image| {
-        let stays = |version: &str| !gone.contains(&VersionKey::Image(&image.name, version));
-        if image.versions.iter().all(|entry| stays(&entry.version)) {
+    let images = images.iter().filter_map(|image| {
+        let keep = |version: &str| !removed.contains(&VersionKey::Image(&image.name, version));
+        if image.versions.iter().all(|entry| keep(&entry.version)) {
             return Some(image.clone());
         }
-        let versions: Vec<_> = image.versions.iter().filter(|entry| stays(&entry.version)).cloned().collect();
+        let versions: Vec<_> = image.versions.iter().filter(|entry| keep(&entry.version)).cloned().collect();
         (!versions.is_empty()).then(|| Shared::new(MachineImage { versions, ..(**image).clone() }))
     });
-    (left_kubernetes, left_images.collect())
+    (kubernetes, images.collect())
 }

@@ -1,5 +1,4 @@
-//! Private profiles: rendering, what is refused, what a Shoot may use, what expires. All pure; profiles are read from YAML
-//! as the command and admission read them.
+//! Tests for the pure catalog logic. Fixtures are YAML, decoded the same way as in the CLI and admission.
 
 mod diff;
 mod effects;
@@ -12,6 +11,7 @@ mod properties;
 mod rendering;
 mod shoots;
 mod validation;
+mod verbs;
 mod zones;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec, ShootSpec};
@@ -20,7 +20,7 @@ use allotment_machinery::yaml;
 use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-/// The spec of a manifest, or a spec alone.
+/// Decodes a spec from a full manifest or from a bare spec.
 #[track_caller]
 pub(crate) fn spec<T: DeserializeOwned>(text: &str) -> T {
     let value = yaml::parse(text).expect("YAML");
@@ -48,13 +48,13 @@ pub(crate) fn at(text: &str) -> Timestamp {
     text.parse().expect("a time")
 }
 
-/// A create at that time, that nobody's Shoots have to do with.
+/// Returns the context for creating a private profile at `now`, with no Shoots.
 pub(crate) fn create<'a>(parent: &'a Parent, now: &str) -> PrivateWrite<'a> {
     PrivateWrite { parent, old: None, removed: &[], in_use: &|_, _| false, now: at(now) }
 }
 
-/// A spec as YAML, for comparisons that people can read.
-pub(crate) fn shown(spec: &impl serde::Serialize) -> String {
+/// Formats a spec as YAML, for readable assertion failures.
+pub(crate) fn to_yaml(spec: &impl serde::Serialize) -> String {
     let value = allotment_machinery::json::parse(&serde_json::to_vec(spec).expect("JSON")).expect("JSON");
     yaml::to_string(&value)
 }

@@ -1,4 +1,4 @@
-//! The index against a search through all that there is.
+//! Compares the index with a brute-force model.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::*;
 
-fn private(parent: &str, reason: Option<CatalogReason>) -> Arc<KeptProfile> {
+fn private(parent: &str, reason: Option<CatalogReason>) -> Arc<CachedProfile> {
     let spec = PrivateCloudProfileSpec { parent: ParentRef::named(parent), ..PrivateCloudProfileSpec::default() };
     let rendered = reason.map(|reason| Condition {
         type_: ConditionType::Rendered.as_str().to_owned(),
@@ -20,26 +20,26 @@ fn private(parent: &str, reason: Option<CatalogReason>) -> Arc<KeptProfile> {
         observed_generation: None,
         last_transition_time: Time(Timestamp::UNIX_EPOCH),
     });
-    let status = KeptStatus { conditions: rendered.into_iter().collect(), ..KeptStatus::default() };
-    Arc::new(KeptProfile { spec, status, ..KeptProfile::default() })
+    let status = CachedStatus { conditions: rendered.into_iter().collect(), ..CachedStatus::default() };
+    Arc::new(CachedProfile { spec, status, ..CachedProfile::default() })
 }
 
-fn shoot(key: &ObjectKey, kind: &str, name: &str) -> Arc<KeptShoot> {
+fn shoot(key: &ObjectKey, kind: &str, name: &str) -> Arc<CachedShoot> {
     let cloud_profile = Some(CloudProfileReference { kind: Some(kind.to_owned()), name: name.to_owned() });
     let mut shoot = Shoot::new(&key.name, ShootSpec { cloud_profile, ..ShootSpec::default() });
     shoot.metadata.namespace = Some(key.namespace.clone());
-    Arc::new(KeptShoot::read(&shoot))
+    Arc::new(CachedShoot::read(&shoot))
 }
 
-/// What becomes of one of few objects.
+/// A change to one of a small set of objects.
 #[derive(Clone, Debug)]
 enum Change {
     Private(u8, Option<(u8, Option<CatalogReason>)>),
-    /// It cannot be read; perhaps its parent can.
-    UnreadPrivate(u8, Option<u8>),
+    /// An undecodable private profile, with its parent if that is decodable.
+    UndecodablePrivate(u8, Option<u8>),
     Shoot(u8, Option<(bool, u8)>),
-    /// It cannot be read; perhaps its profile can.
-    UnreadShoot(u8, Option<(bool, u8)>),
+    /// An undecodable Shoot, with its profile if that is decodable.
+    UndecodableShoot(u8, Option<(bool, u8)>),
 }
 
 fn reason() -> impl Strategy<Value = CatalogReason> {
@@ -51,50 +51,51 @@ fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
         (0..4_u8, prop::option::of((0..3_u8, prop::option::of(reason()))))
             .prop_map(|(key, parent)| Change::Private(key, parent)),
-        (0..4_u8, prop::option::of(0..3_u8)).prop_map(|(key, parent)| Change::UnreadPrivate(key, parent)),
+        (0..4_u8, prop::option::of(0..3_u8)).prop_map(|(key, parent)| Change::UndecodablePrivate(key, parent)),
         (0..6_u8, prop::option::of((any::<bool>(), 0..4_u8))).prop_map(|(key, uses)| Change::Shoot(key, uses)),
-        (0..6_u8, prop::option::of((any::<bool>(), 0..4_u8))).prop_map(|(key, uses)| Change::UnreadShoot(key, uses)),
+        (0..6_u8, prop::option::of((any::<bool>(), 0..4_u8)))
+            .prop_map(|(key, uses)| Change::UndecodableShoot(key, uses)),
     ]
 }
 
-/// Two namespaces, with the same names in both.
+/// Returns a key in one of two namespaces. Both namespaces use the same names.
 fn key(number: u8) -> ObjectKey {
     ObjectKey::new(format!("n{}", number % 2), format!("o{}", number / 2))
 }
 
-/// The profile that a Shoot of that key names: a private one of its namespace, or one for everybody.
-fn named(at: &ObjectKey, (is_private, of): (bool, u8)) -> (&'static str, String, ProfileKey) {
+/// Returns the kind, name and key of a profile that the Shoot can reference.
+fn reference(object: &ObjectKey, (is_private, number): (bool, u8)) -> (&'static str, String, ProfileKey) {
     match is_private {
         true => {
-            let name = format!("o{}", of / 2);
-            let key = ObjectKey::new(at.namespace.clone(), name.clone());
+            let name = format!("o{}", number / 2);
+            let key = ObjectKey::new(object.namespace.clone(), name.clone());
             ("PrivateCloudProfile", name, ProfileKey::Private(key))
         }
-        false => ("CloudProfile", format!("p{of}"), ProfileKey::Cloud(format!("p{of}"))),
+        false => ("CloudProfile", format!("p{number}"), ProfileKey::Cloud(format!("p{number}"))),
     }
 }
 
-fn unread(at: &ObjectKey, spec: serde_json::Value) -> Unread {
-    let name = (Some(at.namespace.clone()), Some(at.name.clone()));
+fn undecodable(object: &ObjectKey, spec: serde_json::Value) -> Undecodable {
+    let name = (Some(object.namespace.clone()), Some(object.name.clone()));
     let metadata = ObjectMeta { namespace: name.0, name: name.1, ..ObjectMeta::default() };
-    Unread { metadata, spec, status: Default::default(), why: "spec.odd: is odd".to_owned() }
+    Undecodable { metadata, spec, status: Default::default(), why: "spec.field: invalid type".to_owned() }
 }
 
-/// Whether a private profile can be read, whether it is rendered whole, and its parent.
-type Parented = (bool, bool, Option<String>);
+/// Whether a private profile is decodable, whether it is valid, and its parent.
+type PrivateState = (bool, bool, Option<String>);
 
-/// What is so after changes: of each private profile its parent, of each Shoot its profile, where these are known.
+/// The expected parent of each private profile and the expected profile of each Shoot, if known.
 #[derive(Default)]
 struct Model {
-    unread_shoots: BTreeSet<ObjectKey>,
-    parents: BTreeMap<ObjectKey, Parented>,
+    undecodable_shoots: BTreeSet<ObjectKey>,
+    parents: BTreeMap<ObjectKey, PrivateState>,
     uses: BTreeMap<ObjectKey, Option<ProfileKey>>,
 }
 
 impl Model {
-    fn take(&mut self, catalog: &mut Catalog, change: Change) {
-        if let Change::Shoot(number, _) | Change::UnreadShoot(number, _) = &change {
-            self.unread_shoots.remove(&key(*number));
+    fn apply(&mut self, catalog: &mut Catalog, change: Change) {
+        if let Change::Shoot(number, _) | Change::UndecodableShoot(number, _) = &change {
+            self.undecodable_shoots.remove(&key(*number));
         }
         match change {
             Change::Private(number, None) => {
@@ -104,15 +105,15 @@ impl Model {
             Change::Private(number, Some((parent, reason))) => {
                 let parent = format!("p{parent}");
                 catalog.set_private(&key(number), Some(private(&parent, reason)));
-                let is_whole = !matches!(reason, Some(CatalogReason::Invalid | CatalogReason::TooLarge));
-                self.parents.insert(key(number), (true, is_whole, Some(parent)));
+                let is_valid = !matches!(reason, Some(CatalogReason::Invalid | CatalogReason::TooLarge));
+                self.parents.insert(key(number), (true, is_valid, Some(parent)));
             }
-            Change::UnreadPrivate(number, parent) => {
+            Change::UndecodablePrivate(number, parent) => {
                 let parent = parent.map(|parent| format!("p{parent}"));
                 let spec =
                     parent.as_ref().map_or(json!({"parent": 5}), |parent| json!({"parent": parent, "limits": 5}));
-                let profile = UnreadProfile::read(unread(&key(number), spec));
-                catalog.set_unread_private(&key(number), Arc::new(profile));
+                let profile = UndecodableProfile::read(undecodable(&key(number), spec));
+                catalog.set_undecodable_private(&key(number), Arc::new(profile));
                 self.parents.insert(key(number), (false, false, parent));
             }
             Change::Shoot(number, None) => {
@@ -120,33 +121,33 @@ impl Model {
                 self.uses.remove(&key(number));
             }
             Change::Shoot(number, Some(uses)) => {
-                let (kind, name, profile) = named(&key(number), uses);
+                let (kind, name, profile) = reference(&key(number), uses);
                 catalog.set_shoot(&key(number), Some(shoot(&key(number), kind, &name)));
                 self.uses.insert(key(number), Some(profile));
             }
-            Change::UnreadShoot(number, uses) => {
-                let named = uses.map(|uses| named(&key(number), uses));
-                let spec = named.as_ref().map_or(
+            Change::UndecodableShoot(number, uses) => {
+                let reference = uses.map(|uses| reference(&key(number), uses));
+                let spec = reference.as_ref().map_or(
                     json!({"cloudProfile": 5}),
                     |(kind, name, _)| json!({"cloudProfile": {"kind": kind, "name": name}, "kubernetes": 5}),
                 );
-                let shoot = KeptShoot::unread(&unread(&key(number), spec));
+                let shoot = CachedShoot::from_undecodable(&undecodable(&key(number), spec));
                 catalog.set_shoot(&key(number), Some(Arc::new(shoot)));
-                self.unread_shoots.insert(key(number));
-                self.uses.insert(key(number), named.map(|(_, _, profile)| profile));
+                self.undecodable_shoots.insert(key(number));
+                self.uses.insert(key(number), reference.map(|(_, _, profile)| profile));
             }
         }
     }
 
-    /// The private profiles that are on that parent, or may be.
-    fn children(&self, parent: &str, is_read: bool) -> Vec<&ObjectKey> {
-        let of = |own: &Option<String>| own.as_deref().is_none_or(|own| own == parent);
-        let of = |(read, _, own): &Parented| *read == is_read && of(own);
-        self.parents.iter().filter(|(_, parented)| of(parented)).map(|(key, _)| key).collect()
+    /// Returns the private profiles that have or might have this parent.
+    fn children(&self, parent: &str, is_decodable: bool) -> Vec<&ObjectKey> {
+        let matches = |name: &Option<String>| name.as_deref().is_none_or(|name| name == parent);
+        let matches = |(decodable, _, name): &PrivateState| *decodable == is_decodable && matches(name);
+        self.parents.iter().filter(|(_, state)| matches(state)).map(|(key, _)| key).collect()
     }
 
-    fn shoots(&self, may: impl Fn(&ObjectKey, Option<&ProfileKey>) -> bool) -> Vec<&ObjectKey> {
-        self.uses.iter().filter(|(key, profile)| may(key, profile.as_ref())).map(|(key, _)| key).collect()
+    fn shoots(&self, predicate: impl Fn(&ObjectKey, Option<&ProfileKey>) -> bool) -> Vec<&ObjectKey> {
+        self.uses.iter().filter(|(key, profile)| predicate(key, profile.as_ref())).map(|(key, _)| key).collect()
     }
 }
 
@@ -158,38 +159,38 @@ fn sorted<'a, T>(found: impl Iterator<Item = (&'a ObjectKey, T)>) -> Vec<&'a Obj
 
 proptest! {
     #[test]
-    fn the_index_says_what_a_search_would_find(changes in prop::collection::vec(change(), 0..40)) {
+    fn index_matches_brute_force_search(changes in prop::collection::vec(change(), 0..40)) {
         let (mut catalog, mut model) = (Catalog::default(), Model::default());
-        changes.into_iter().for_each(|change| model.take(&mut catalog, change));
+        changes.into_iter().for_each(|change| model.apply(&mut catalog, change));
         for parent in ["p0", "p1", "p2", "p3"] {
-            let (children, unread) = (model.children(parent, true), model.children(parent, false));
+            let (children, undecodable) = (model.children(parent, true), model.children(parent, false));
             prop_assert_eq!(catalog.children(parent).map(|(key, _)| key).collect::<Vec<_>>(), children.clone());
-            prop_assert_eq!(sorted(catalog.unread_children(parent)), unread.clone());
-            let in_family = |_: &ObjectKey, profile: Option<&ProfileKey>| match profile {
+            prop_assert_eq!(sorted(catalog.undecodable_children(parent)), undecodable.clone());
+            let is_dependent = |_: &ObjectKey, profile: Option<&ProfileKey>| match profile {
                 None => true,
                 Some(ProfileKey::Cloud(name)) => name == parent,
-                Some(ProfileKey::Private(key)) => children.contains(&key) || unread.contains(&key),
+                Some(ProfileKey::Private(key)) => children.contains(&key) || undecodable.contains(&key),
             };
-            let expect = model.shoots(in_family);
-            let is_invalid = |(_, is_whole, of): &&Parented| !is_whole && of.as_deref() == Some(parent);
-            let unread_shoots = expect.iter().filter(|key| model.unread_shoots.contains(**key)).count();
-            prop_assert_eq!(catalog.uses_of(parent), Uses {
-                children: children.len() + unread.len(),
+            let expect = model.shoots(is_dependent);
+            let is_invalid = |(_, is_valid, name): &&PrivateState| !is_valid && name.as_deref() == Some(parent);
+            let undecodable_shoots = expect.iter().filter(|key| model.undecodable_shoots.contains(**key)).count();
+            prop_assert_eq!(catalog.count_dependents(parent), DependentCounts {
+                children: children.len() + undecodable.len(),
                 invalid: model.parents.values().filter(is_invalid).count(),
                 shoots: expect.len(),
-                unread: unread.len() + unread_shoots,
+                undecodable: undecodable.len() + undecodable_shoots,
             });
-            prop_assert_eq!(sorted(catalog.shoots_of_family(parent)), expect);
+            prop_assert_eq!(sorted(catalog.dependent_shoots(parent)), expect);
             let cloud = ProfileKey::Cloud(parent.to_owned());
             let expect = model.shoots(|_, profile| profile.is_none_or(|profile| *profile == cloud));
             prop_assert_eq!(sorted(catalog.shoots_on(&cloud)), expect);
         }
-        for own in (0..4).map(key) {
-            let profile = ProfileKey::Private(own.clone());
-            let may = |at: &ObjectKey, named: Option<&ProfileKey>| {
-                named.map_or(at.namespace == own.namespace, |named| *named == profile)
+        for private_key in (0..4).map(key) {
+            let profile = ProfileKey::Private(private_key.clone());
+            let predicate = |object: &ObjectKey, reference: Option<&ProfileKey>| {
+                reference.map_or(object.namespace == private_key.namespace, |reference| *reference == profile)
             };
-            prop_assert_eq!(sorted(catalog.shoots_on(&profile)), model.shoots(may));
+            prop_assert_eq!(sorted(catalog.shoots_on(&profile)), model.shoots(predicate));
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Whole lives of profiles: an API of JSON in memory, a clock of years, plans carried out one by one, with the process ended
-//! between any two writes (there is no state but the API's, so each decision reads all of it anew).
+//! Tests profile lifecycles against an in-memory API server over years of simulated time.
+//!
+//! The index is rebuilt before every decision, as if the controller restarted between any two writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,8 +12,8 @@ use k8s_openapi::jiff::SignedDuration;
 use proptest::prelude::*;
 use serde_json::Map;
 
+use super::super::is_annotation_true;
 use super::super::render::render;
-use super::super::says;
 use super::super::versions::kubernetes_versions;
 use super::*;
 use crate::write::merge_apply;
@@ -21,8 +22,8 @@ mod events;
 mod patches;
 mod undecodable;
 
-/// More writes than that for one change mean that it never ends.
-const MOST_WRITES: usize = 100;
+/// Number of writes after which reconciliation is considered not to converge.
+const MAX_WRITES: usize = 100;
 const DAY: i64 = 86_400;
 
 fn at(day: i64) -> Timestamp {
@@ -33,12 +34,12 @@ fn date(day: i64) -> String {
     allotment_api::catalog::Date::of(at(day)).text().to_owned()
 }
 
-/// An API server with these objects.
+/// An in-memory API server.
 #[derive(Clone, Debug, Default)]
 struct Model {
     objects: BTreeMap<(String, ObjectKey), Value>,
     revision: u64,
-    /// What the plans said, in their order.
+    /// Messages of the emitted Events, in order.
     events: Vec<String>,
 }
 
@@ -63,8 +64,8 @@ impl Model {
             object["metadata"]["generation"] = json!(before["metadata"]["generation"].as_i64().unwrap_or(0) + 1);
         }
         object["metadata"]["resourceVersion"] = json!(self.revision.to_string());
-        let held = object["metadata"]["finalizers"].as_array().is_some_and(|all| !all.is_empty());
-        if !object["metadata"]["deletionTimestamp"].is_null() && !held {
+        let has_finalizers = object["metadata"]["finalizers"].as_array().is_some_and(|all| !all.is_empty());
+        if !object["metadata"]["deletionTimestamp"].is_null() && !has_finalizers {
             self.objects.remove(&id);
         }
     }
@@ -75,32 +76,38 @@ impl Model {
 
     fn read<T: serde::de::DeserializeOwned>(&self, kind: &str, key: &ObjectKey) -> Option<T> {
         let object = self.objects.get(&(kind.to_owned(), key.clone()))?;
-        Some(serde_json::from_value(object.clone()).expect("it reads"))
+        Some(serde_json::from_value(object.clone()).expect("a decodable object"))
     }
 
     fn keys(&self, kind: &str) -> Vec<ObjectKey> {
-        self.objects.keys().filter(|(of, _)| of == kind).map(|(_, key)| key.clone()).collect()
+        self.objects.keys().filter(|(stored_kind, _)| stored_kind == kind).map(|(_, key)| key.clone()).collect()
     }
 
-    /// What a process that has just started knows.
+    /// Builds the index as a newly started controller would.
     fn catalog(&self) -> Catalog {
         let mut catalog = Catalog::default();
         for key in self.keys(CLOUD) {
-            match self.read(CLOUD, &key).expect("it is there") {
-                Stored::Read(one) => catalog.set_profile(&key.name, Some(Arc::new(Offer::new(one)))),
-                Stored::Unread(one) => catalog.set_unread_profile(&key.name, Arc::new(UnreadProfile::read(*one))),
+            match self.read(CLOUD, &key).expect("the object exists") {
+                Stored::Read(profile) => {
+                    catalog.set_profile(&key.name, Some(Arc::new(IndexedCloudProfile::new(profile))))
+                }
+                Stored::Unread(profile) => {
+                    catalog.set_undecodable_profile(&key.name, Arc::new(UndecodableProfile::read(*profile)))
+                }
             }
         }
         for key in self.keys(PRIVATE) {
-            match self.read(PRIVATE, &key).expect("it is there") {
-                Stored::Read(one) => catalog.set_private(&key, Some(Arc::new(one))),
-                Stored::Unread(one) => catalog.set_unread_private(&key, Arc::new(UnreadProfile::read(*one))),
+            match self.read(PRIVATE, &key).expect("the object exists") {
+                Stored::Read(profile) => catalog.set_private(&key, Some(Arc::new(profile))),
+                Stored::Unread(profile) => {
+                    catalog.set_undecodable_private(&key, Arc::new(UndecodableProfile::read(*profile)))
+                }
             }
         }
         for key in self.keys(SHOOT) {
-            let shoot = match self.read::<Stored<Shoot>>(SHOOT, &key).expect("it is there") {
-                Stored::Read(shoot) => KeptShoot::read(&shoot),
-                Stored::Unread(shoot) => KeptShoot::unread(&shoot),
+            let shoot = match self.read::<Stored<Shoot>>(SHOOT, &key).expect("the object exists") {
+                Stored::Read(shoot) => CachedShoot::read(&shoot),
+                Stored::Unread(shoot) => CachedShoot::from_undecodable(&shoot),
             };
             catalog.set_shoot(&key, Some(Arc::new(shoot)));
         }
@@ -112,16 +119,16 @@ impl Model {
         private.chain(self.keys(CLOUD).into_iter().map(|key| ProfileKey::Cloud(key.name))).collect()
     }
 
-    fn carry_out(&mut self, plan: &ProfilePlan) {
+    fn apply(&mut self, plan: &ProfilePlan) {
         let (profile, replaces, body) = match plan {
             ProfilePlan::Done { .. } => return,
             ProfilePlan::AddFinalizer(write) | ProfilePlan::Release(write) => (&write.profile, false, &write.patch),
-            ProfilePlan::TakeOut { write, told } => {
-                self.events.push(told.clone());
+            ProfilePlan::TakeOut { write, told: message } => {
+                self.events.push(message.clone());
                 (&write.profile, false, &write.patch)
             }
-            ProfilePlan::WriteStatus { write, told, .. } => {
-                self.events.extend(told.iter().map(|told| told.message.clone()));
+            ProfilePlan::WriteStatus { write, told: events, .. } => {
+                self.events.extend(events.iter().map(|event| event.message.clone()));
                 match &write.body {
                     StatusBody::Whole(object) => (&write.profile, true, object),
                     StatusBody::AllButRendered(patch) => (&write.profile, false, patch),
@@ -134,8 +141,8 @@ impl Model {
         };
         let body: Value = serde_json::from_str(body).expect("JSON");
         self.update(kind, &key, |object| {
-            for member in ["uid", "resourceVersion"] {
-                assert_eq!(body["metadata"][member], object["metadata"][member], "a write names what it is upon");
+            for field in ["uid", "resourceVersion"] {
+                assert_eq!(body["metadata"][field], object["metadata"][field], "a write must have preconditions");
             }
             match replaces {
                 true => object["status"] = body["status"].clone(),
@@ -144,71 +151,71 @@ impl Model {
         });
     }
 
-    /// Carries out what is to be done until nothing is; gives when to look again.
-    fn settle(&mut self, now: Timestamp) -> Option<Timestamp> {
-        for _ in 0..MOST_WRITES {
+    /// Applies plans until none is left. Returns the earliest requeue time.
+    fn converge(&mut self, now: Timestamp) -> Option<Timestamp> {
+        for _ in 0..MAX_WRITES {
             let plans: Vec<ProfilePlan> = {
                 let catalog = self.catalog();
                 self.profiles().iter().map(|profile| decide_profile(&catalog, profile, now)).collect()
             };
             let Some(plan) = plans.iter().find(|plan| !matches!(plan, ProfilePlan::Done { .. })) else {
-                let again = plans.iter().filter_map(|plan| match plan {
+                let requeue_at = plans.iter().filter_map(|plan| match plan {
                     ProfilePlan::Done { again } => *again,
                     _ => None,
                 });
-                return again.min();
+                return requeue_at.min();
             };
-            self.carry_out(plan);
+            self.apply(plan);
             self.check(now);
         }
-        panic!("it never ends: {:#?}", self.objects);
+        panic!("reconciliation did not converge: {:#?}", self.objects);
     }
 
-    /// What holds after each write: nobody who is there lost what he uses, nobody's profile went.
+    /// Asserts the invariant after each write: no Shoot has lost its profile or an image that it uses.
     fn check(&self, now: Timestamp) {
         let catalog = self.catalog();
         for key in self.keys(SHOOT) {
-            let shoot = catalog.shoot(&key).expect("it is there");
+            let shoot = catalog.shoot(&key).expect("the object exists");
             let Some(profile) = &shoot.profile else {
-                assert!(shoot.unclear.is_some(), "it names one");
+                assert!(shoot.unclear.is_some(), "a decodable Shoot must have a profile");
                 continue;
             };
-            if catalog.unread(profile).is_some() {
+            if catalog.undecodable(profile).is_some() {
                 continue;
             }
             match profile {
                 ProfileKey::Cloud(name) => {
-                    let offer = catalog.profile(name).unwrap_or_else(|| panic!("{key} lost CloudProfile {name}"));
-                    assert_used(shoot, offer.parent.spec(), now);
+                    let indexed = catalog.profile(name).unwrap_or_else(|| panic!("{key} lost CloudProfile {name}"));
+                    assert_used(shoot, indexed.parent.spec(), now);
                 }
-                ProfileKey::Private(of) => {
-                    let private = catalog.private(of).unwrap_or_else(|| panic!("{key} lost {of}"));
-                    let parent = catalog.profile(&private.spec.parent.name).expect("its parent is there");
+                ProfileKey::Private(private_key) => {
+                    let private = catalog.private(private_key).unwrap_or_else(|| panic!("{key} lost {private_key}"));
+                    let parent = catalog.profile(&private.spec.parent.name).expect("the parent exists");
                     assert_used(shoot, &render(&parent.parent, &private.spec).spec, now);
                 }
             }
         }
     }
 
-    /// What holds once nothing is to be done.
-    fn check_settled(&self) {
+    /// Asserts that every status contains the current rendered profile.
+    fn check_converged(&self) {
         let catalog = self.catalog();
         for key in self.keys(PRIVATE) {
-            let profile: PrivateCloudProfile = self.read(PRIVATE, &key).expect("it is there");
-            let rendered = profile.status.and_then(|status| status.cloud_profile).map(|one| one.spec);
+            let profile: PrivateCloudProfile = self.read(PRIVATE, &key).expect("the object exists");
+            let rendered = profile.status.and_then(|status| status.cloud_profile).map(|rendered| rendered.spec);
             let parent = catalog.profile(&profile.spec.parent.name);
             assert_eq!(rendered, parent.map(|parent| render(&parent.parent, &profile.spec).spec), "{key}");
         }
     }
 }
 
-/// Images that a live Shoot uses are in what its profile comes to, be they expired.
-fn assert_used(shoot: &KeptShoot, spec: &CloudProfileSpec, now: Timestamp) {
+/// Asserts that the rendered profile has all images of a live Shoot, including expired ones.
+fn assert_used(shoot: &CachedShoot, spec: &CloudProfileSpec, now: Timestamp) {
     for used in shoot.versions().filter(|_| shoot.is_live()) {
         if let VersionKey::Image(name, version) = used {
             let image = spec.machine_images.iter().find(|image| image.name == name);
             let found = image.is_some_and(|image| image.versions.iter().any(|entry| entry.version == version));
-            assert!(found, "{used} was taken out while {:?} uses it, at {now}", shoot.metadata.name);
+            assert!(found, "{used} was removed at {now} while {:?} uses it", shoot.metadata.name);
         }
     }
 }
@@ -221,7 +228,7 @@ fn parent_key() -> ObjectKey {
     ObjectKey::cluster_wide("central")
 }
 
-/// Days on which entries of parent and child expire; none for never.
+/// Expiration days of the entries in the parent and the child. `None` means no expiration.
 #[derive(Clone, Debug)]
 struct Dates {
     parent_kubernetes: [Option<i64>; 2],
@@ -280,7 +287,7 @@ fn shoot_spec(kind: &str, profile: &str, image: &str, version: &str) -> Value {
         "provider": {"type": "t", "workers": [{"name": "w", "machine": machine}]}})
 }
 
-/// A landscape of one parent, two children of one name, and a Shoot of one of them that uses the image of that number.
+/// Creates a parent, two children with the same name, and a Shoot that uses the given image through the first child.
 fn landscape(dates: &Dates, image: usize) -> Model {
     let mut model = Model::default();
     model.create(CLOUD, parent_key(), parent_spec(dates));
@@ -297,105 +304,105 @@ fn landscape(dates: &Dates, image: usize) -> Model {
     model
 }
 
-/// The dates that versions have in what a profile comes to; of each the day, none for never.
+/// Returns the expiration time of each version in a rendered profile, by path.
 fn effective(spec: &CloudProfileSpec) -> BTreeMap<String, Option<Timestamp>> {
-    let entries = dated(spec.kubernetes.as_ref(), &spec.machine_images);
+    let entries = versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images);
     entries.map(|(key, date)| (key.to_string(), date.and_then(allotment_api::catalog::Date::at))).collect()
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Years go by from one wake-up to the next. Nothing goes before its date or while it is used, all goes after it, no date
-    /// is shortened, and whoever decides again finds nothing to do.
+    /// Advances time from one requeue to the next. Versions must be removed once they are expired and unused, and not
+    /// earlier. Dates are never shortened, and reconciliation is idempotent.
     #[test]
-    fn versions_go_at_their_dates_over_the_years(dates in dates(), image in 0..3_usize, leaves in 1..1_600_i64) {
+    fn removes_versions_when_they_expire(dates in dates(), image in 0..3_usize, deletion_day in 1..1_600_i64) {
         let mut model = landscape(&dates, image);
         let mut now = at(0);
         let mut before: BTreeMap<String, Option<Timestamp>> = BTreeMap::new();
         for _ in 0..30 {
-            let again = model.settle(now);
-            model.check_settled();
+            let requeue_at = model.converge(now);
+            model.check_converged();
             let revision = model.revision;
-            model.settle(now);
-            prop_assert_eq!(model.revision, revision, "deciding again changed something");
+            model.converge(now);
+            prop_assert_eq!(model.revision, revision, "reconciliation is not idempotent");
 
-            let profile: PrivateCloudProfile = model.read(PRIVATE, &ObjectKey::new("one", "own")).expect("it is there");
+            let profile: PrivateCloudProfile = model.read(PRIVATE, &ObjectKey::new("one", "own")).expect("the object exists");
             let status = profile.status.clone().unwrap_or_default();
-            let shown = effective(&status.cloud_profile.clone().expect("it is rendered").spec);
-            for (path, was) in &before {
-                match shown.get(path) {
-                    None => prop_assert!(was.is_some_and(|was| was <= now), "{path} went before {was:?}"),
-                    Some(is) => prop_assert!(is == was || is.is_none_or(|is| is <= now) || was.is_none(), "{path}: {was:?} → {is:?}"),
+            let current = effective(&status.cloud_profile.clone().expect("a rendered profile").spec);
+            for (path, old) in &before {
+                match current.get(path) {
+                    None => prop_assert!(old.is_some_and(|old| old <= now), "{path} was removed before {old:?}"),
+                    Some(new) => prop_assert!(new == old || new.is_none_or(|new| new <= now) || old.is_none(), "{path}: {old:?} → {new:?}"),
                 }
             }
-            // What is left of the child has not expired, or is named as used.
-            for (key, date) in dated(profile.spec.kubernetes.as_ref(), &profile.spec.machine_images) {
+            // Each remaining entry is either unexpired or reported as in use.
+            for (key, date) in versions_with_dates(profile.spec.kubernetes.as_ref(), &profile.spec.machine_images) {
                 let path = key.to_string();
-                let passed = |by: Timestamp| shown.get(&path).is_some_and(|date| date.is_some_and(|date| date <= by));
-                // What only the child has stays a moment, until it is known who uses it.
-                let settled = now - SignedDuration::from_secs(15);
+                let passed = |by: Timestamp| current.get(&path).is_some_and(|date| date.is_some_and(|date| date <= by));
+                // An image that only the child defines is kept for a grace period.
+                let past_grace = now - SignedDuration::from_secs(15);
                 let is_own = path.starts_with("spec.machineImages[own]");
-                let expired = passed(if is_own { settled } else { now });
+                let expired = passed(if is_own { past_grace } else { now });
                 if is_own && passed(now) && !expired {
                     continue;
                 }
-                let told = status.expired_in_use.iter().any(|one| one.path == path);
-                prop_assert_eq!(expired, told, "{} with {:?} at {}", path, date, now);
+                let is_reported = status.expired_in_use.iter().any(|entry| entry.path == path);
+                prop_assert_eq!(expired, is_reported, "{} with {:?} at {}", path, date, now);
             }
-            before = shown;
+            before = current;
 
-            let gone = at(leaves);
-            let leave = (!model.keys(SHOOT).is_empty()).then_some(gone);
-            let Some(next) = again.into_iter().chain(leave).min() else { break };
-            prop_assert!(next > now || leave.is_some(), "a wake-up lies in the past");
+            let deletion_time = at(deletion_day);
+            let pending_deletion = (!model.keys(SHOOT).is_empty()).then_some(deletion_time);
+            let Some(next) = requeue_at.into_iter().chain(pending_deletion).min() else { break };
+            prop_assert!(next > now || pending_deletion.is_some(), "the requeue time is in the past");
             now = next.max(now);
-            if now >= gone {
+            if now >= deletion_time {
                 model.delete(SHOOT, &ObjectKey::new("one", "s"), now);
             }
         }
-        prop_assert_eq!(model.settle(now), None, "something still waits for its date");
-        let parent: CloudProfile = model.read(CLOUD, &parent_key()).expect("it is there");
-        let left = kubernetes_versions(parent.spec.kubernetes.as_ref()).len();
+        prop_assert_eq!(model.converge(now), None, "a requeue is still pending");
+        let parent: CloudProfile = model.read(CLOUD, &parent_key()).expect("the object exists");
+        let remaining = kubernetes_versions(parent.spec.kubernetes.as_ref()).len();
         let expiring = dates.parent_kubernetes.iter().flatten().count();
-        prop_assert_eq!(left, if says(&parent.metadata, REMOVE_EXPIRED_VERSIONS) { 3 - expiring } else { 3 });
+        prop_assert_eq!(remaining, if is_annotation_true(&parent.metadata, REMOVE_EXPIRED_VERSIONS) { 3 - expiring } else { 3 });
     }
 
-    /// Statuses that are wiped, deletions that begin at any time: all is rebuilt, the used ones stay, and the rest goes.
+    /// Wipes statuses and deletes all profiles at a random time. Only the profiles in use must remain.
     #[test]
-    fn wiped_statuses_come_back_and_deletions_wait(dates in dates(), wiped in any::<bool>(), day in 0..1_500_i64) {
+    fn restores_status_and_blocks_deletion_while_in_use(dates in dates(), wiped in any::<bool>(), day in 0..1_500_i64) {
         let mut model = landscape(&dates, 0);
         let now = at(day);
-        model.settle(now);
+        model.converge(now);
         let (one, two) = (ObjectKey::new("one", "own"), ObjectKey::new("two", "own"));
-        let was: PrivateCloudProfile = model.read(PRIVATE, &one).expect("it is there");
+        let old: PrivateCloudProfile = model.read(PRIVATE, &one).expect("the object exists");
         if wiped {
             model.update(PRIVATE, &one, |object| object["status"] = Value::Null);
             model.update(CLOUD, &parent_key(), |object| object["status"] = Value::Null);
-            model.settle(now);
-            let is: PrivateCloudProfile = model.read(PRIVATE, &one).expect("it is there");
-            prop_assert_eq!(&is.status, &was.status);
+            model.converge(now);
+            let new: PrivateCloudProfile = model.read(PRIVATE, &one).expect("the object exists");
+            prop_assert_eq!(&new.status, &old.status);
         }
         model.delete(CLOUD, &parent_key(), now);
         model.delete(PRIVATE, &one, now);
         model.delete(PRIVATE, &two, now);
-        model.settle(now);
-        prop_assert_eq!(model.keys(PRIVATE), vec![one.clone()], "the unused one goes, the used one stays");
+        model.converge(now);
+        prop_assert_eq!(model.keys(PRIVATE), vec![one.clone()], "only the profile in use remains");
         prop_assert_eq!(model.keys(CLOUD), vec![parent_key()]);
-        let is: PrivateCloudProfile = model.read(PRIVATE, &one).expect("it is there");
-        let said = is.status.unwrap_or_default().conditions;
-        let in_use = find_condition(&said, ConditionType::InUse).expect("it is told");
+        let new: PrivateCloudProfile = model.read(PRIVATE, &one).expect("the object exists");
+        let conditions = new.status.unwrap_or_default().conditions;
+        let in_use = find_condition(&conditions, ConditionType::InUse).expect("an InUse condition");
         prop_assert_eq!(&in_use.reason, "DeletionBlocked");
         prop_assert!(model.events.iter().any(|event| event.contains("Shoots s;")), "{:?}", model.events);
         prop_assert!(model.events.iter().any(|event| event.contains("1 private profiles, 1 Shoots")), "{:?}", model.events);
         model.delete(SHOOT, &ObjectKey::new("one", "s"), now);
-        model.settle(now);
+        model.converge(now);
         prop_assert!(model.objects.is_empty(), "{:?}", model.objects.keys());
     }
 }
 
 #[test]
-fn a_version_goes_from_spec_into_the_annotation_in_one_write_and_the_parent_waits_for_its_children() {
+fn records_removal_atomically_and_expires_children_first() {
     let dates = Dates {
         parent_kubernetes: [Some(10), None],
         parent_image: None,
@@ -405,48 +412,50 @@ fn a_version_goes_from_spec_into_the_annotation_in_one_write_and_the_parent_wait
         opted_in: true,
     };
     let mut model = landscape(&dates, 2);
-    assert_eq!(model.settle(at(0)), Some(at(20)), "the extended date holds, for parent and child");
-    assert_eq!(model.settle(at(15)), Some(at(20)));
+    assert_eq!(model.converge(at(0)), Some(at(20)), "the extended date applies to parent and child");
+    assert_eq!(model.converge(at(15)), Some(at(20)));
     let key = ProfileKey::Private(ObjectKey::new("one", "own"));
     let catalog = model.catalog();
     let parent = decide_profile(&catalog, &ProfileKey::Cloud("central".to_owned()), at(20));
-    assert!(matches!(parent, ProfilePlan::Done { .. }), "its children name it still: {parent:?}");
-    let ProfilePlan::TakeOut { write, told } = decide_profile(&catalog, &key, at(20)) else { panic!("it goes") };
-    assert_eq!(told, format!("expired versions are taken out: spec.kubernetes.versions[1.30.1] ({})", date(20)));
+    assert!(matches!(parent, ProfilePlan::Done { .. }), "the children still list the version: {parent:?}");
+    let ProfilePlan::TakeOut { write, told: message } = decide_profile(&catalog, &key, at(20)) else {
+        panic!("expected a removal")
+    };
+    assert_eq!(message, format!("removed expired versions: spec.kubernetes.versions[1.30.1] ({})", date(20)));
     let patch: Value = serde_json::from_str(&write.patch).expect("JSON");
-    assert_eq!(patch["spec"]["kubernetes"], Value::Null, "it goes whole");
-    let noted = patch["metadata"]["annotations"][REMOVED_VERSIONS].as_str().expect("a text");
-    assert!(noted.contains("1.30.1") && noted.contains(&date(20)), "{noted}");
-    model.settle(at(20));
-    model.check_settled();
-    let told = model.events.last().expect("the parent's event");
-    assert!(told.contains("spec.providerConfig is left as it is"), "{told}");
-    let private: PrivateCloudProfile = model.read(PRIVATE, &ObjectKey::new("one", "own")).expect("it is there");
+    assert_eq!(patch["spec"]["kubernetes"], Value::Null, "an empty kubernetes field is removed");
+    let annotation = patch["metadata"]["annotations"][REMOVED_VERSIONS].as_str().expect("a string");
+    assert!(annotation.contains("1.30.1") && annotation.contains(&date(20)), "{annotation}");
+    model.converge(at(20));
+    model.check_converged();
+    let message = model.events.last().expect("the parent's event");
+    assert!(message.contains("spec.providerConfig was not changed"), "{message}");
+    let private: PrivateCloudProfile = model.read(PRIVATE, &ObjectKey::new("one", "own")).expect("the object exists");
     let rendered =
         find_condition(&private.status.as_ref().expect("a status").conditions, ConditionType::Rendered).cloned();
-    assert_eq!(rendered.map(|said| said.reason).as_deref(), Some("AllGood"));
+    assert_eq!(rendered.map(|condition| condition.reason).as_deref(), Some("AllGood"));
 }
 
 #[test]
-fn without_its_parent_nothing_expires_and_all_comes_back_with_it() {
+fn expires_nothing_until_parent_exists() {
     let spec: PrivateCloudProfileSpec = serde_json::from_value(json!({"parent": "central", "machineImages":
         [{"name": "own", "versions": [version("1.0.0", Some(1))]}]}))
     .expect("a spec");
     let key = ObjectKey::new("one", "own");
     let mut model = Model::default();
     model.create(PRIVATE, key.clone(), json!(spec));
-    assert_eq!(model.settle(at(5)), None);
-    let orphan: PrivateCloudProfile = model.read(PRIVATE, &key).expect("it is there");
+    assert_eq!(model.converge(at(5)), None);
+    let orphan: PrivateCloudProfile = model.read(PRIVATE, &key).expect("the object exists");
     assert_eq!((orphan.spec, orphan.status.and_then(|status| status.cloud_profile)), (spec, None));
     model.create(CLOUD, parent_key(), json!({"type": "t"}));
-    model.settle(at(5));
-    model.check_settled();
-    let found: PrivateCloudProfile = model.read(PRIVATE, &key).expect("it is there");
-    assert!(found.spec.machine_images.is_empty(), "what expired meanwhile goes");
+    model.converge(at(5));
+    model.check_converged();
+    let found: PrivateCloudProfile = model.read(PRIVATE, &key).expect("the object exists");
+    assert!(found.spec.machine_images.is_empty(), "versions that expired in the meantime are removed");
 }
 
 #[test]
-fn the_last_version_goes_although_its_list_has_neighbours_that_stay() {
+fn removing_last_version_keeps_unknown_fields() {
     let kubernetes = |day| json!({"versions": [version("1.30.1", Some(day))], "unknown": {"a": 1}});
     let key = ObjectKey::new("one", "own");
     let mut model = Model::default();
@@ -455,17 +464,17 @@ fn the_last_version_goes_although_its_list_has_neighbours_that_stay() {
         object["metadata"]["annotations"] = json!({REMOVE_EXPIRED_VERSIONS: "true"});
     });
     model.create(PRIVATE, key.clone(), json!({"parent": "central", "kubernetes": kubernetes(2)}));
-    model.settle(at(5));
-    let private: PrivateCloudProfile = model.read(PRIVATE, &key).expect("it is there");
+    model.converge(at(5));
+    let private: PrivateCloudProfile = model.read(PRIVATE, &key).expect("the object exists");
     assert_eq!(json!(private.spec.kubernetes), json!({"unknown": {"a": 1}}));
-    let parent: CloudProfile = model.read(CLOUD, &parent_key()).expect("it is there");
+    let parent: CloudProfile = model.read(CLOUD, &parent_key()).expect("the object exists");
     assert_eq!(json!(parent.spec.kubernetes), json!({"unknown": {"a": 1}}));
-    assert_eq!(model.events.len(), 2, "each is told once: {:?}", model.events);
+    assert_eq!(model.events.len(), 2, "expected one Event per profile: {:?}", model.events);
 }
 
 #[test]
-fn what_bastions_run_on_stays_in_a_profile() {
-    let check = |bastion: Value, left: &[&str]| {
+fn keeps_bastion_image() {
+    let check = |bastion: Value, remaining: &[&str]| {
         let mut model = Model::default();
         let versions = json!([version("1.0.0", Some(1)), version("2.0.0", Some(2)), version("3.0.0", Some(1))]);
         let spec = json!({"type": "t", "machineImages": [{"name": "i", "versions": versions}], "bastion": bastion});
@@ -473,21 +482,21 @@ fn what_bastions_run_on_stays_in_a_profile() {
         model.update(CLOUD, &parent_key(), |object| {
             object["metadata"]["annotations"] = json!({REMOVE_EXPIRED_VERSIONS: "true"});
         });
-        model.settle(at(5));
-        let profile: CloudProfile = model.read(CLOUD, &parent_key()).expect("it is there");
+        model.converge(at(5));
+        let profile: CloudProfile = model.read(CLOUD, &parent_key()).expect("the object exists");
         let images = profile.spec.machine_images.iter().flat_map(|image| &image.versions);
-        assert_eq!(images.map(|version| version.version.as_str()).collect::<Vec<_>>(), left, "{bastion}");
+        assert_eq!(images.map(|version| version.version.as_str()).collect::<Vec<_>>(), remaining, "{bastion}");
     };
     check(json!({"machineType": {"name": "m"}}), &[]);
     check(json!({"machineImage": {"name": "i", "version": "1.0.0"}}), &["1.0.0"]);
-    // Which one is left open: as with Shoots, none of those that may be meant goes before there is another.
+    // Without a pinned version, all versions are kept until an unexpired one exists, as for Shoots.
     check(json!({"machineImage": {"name": "i"}}), &["1.0.0", "2.0.0", "3.0.0"]);
 }
 
 #[test]
-fn what_was_removed_is_remembered_as_far_as_the_annotations_leave_room() {
-    /// What `ValidateAnnotationsSize` of k8s.io/apimachinery lets pass.
-    const MOST_BYTES: usize = 256 * 1024;
+fn removal_records_fit_annotation_limit() {
+    /// The limit of `ValidateAnnotationsSize` in k8s.io/apimachinery.
+    const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
     let name = |number: usize| format!("{number}.0.0-{}", "x".repeat(240));
     let check = |others: usize, expect: std::ops::Range<usize>| {
         let key = ObjectKey::new("one", "own");
@@ -499,22 +508,22 @@ fn what_was_removed_is_remembered_as_far_as_the_annotations_leave_room() {
         model.update(PRIVATE, &key, |object| {
             object["metadata"]["annotations"] = json!({"note": "x".repeat(others)});
         });
-        model.settle(at(5));
-        let private: PrivateCloudProfile = model.read(PRIVATE, &key).expect("it is there");
+        model.converge(at(5));
+        let private: PrivateCloudProfile = model.read(PRIVATE, &key).expect("the object exists");
         let annotations = private.metadata.annotations.clone().expect("annotations");
         let bytes: usize = annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
-        assert!(bytes <= MOST_BYTES, "{bytes} with {others} of others");
-        assert!(private.spec.machine_images.is_empty(), "they go all the same");
-        let kept = recorded(&private.metadata).len();
-        assert!(expect.contains(&kept), "{kept} with {others} of others");
+        assert!(bytes <= MAX_ANNOTATION_BYTES, "{bytes} bytes in total with {others} bytes of other annotations");
+        assert!(private.spec.machine_images.is_empty(), "versions are removed even if they cannot be recorded");
+        let records = recorded_removals(&private.metadata).len();
+        assert!(expect.contains(&records), "{records} records with {others} bytes of other annotations");
     };
     check(0, 150..500);
-    check(MOST_BYTES - 10_000, 1..20);
-    check(MOST_BYTES - 100, 0..1);
+    check(MAX_ANNOTATION_BYTES - 10_000, 1..20);
+    check(MAX_ANNOTATION_BYTES - 100, 0..1);
 }
 
 #[test]
-fn a_plan_is_known_again_after_it_was_carried_out() {
+fn detects_repeated_plan() {
     let key = ProfileKey::Private(ObjectKey::new("one", "own"));
     let dates = Dates {
         parent_kubernetes: [Some(10), None],
@@ -525,12 +534,12 @@ fn a_plan_is_known_again_after_it_was_carried_out() {
         opted_in: false,
     };
     let mut model = landscape(&dates, 2);
-    model.settle(at(0));
+    model.converge(at(0));
     let first = decide_profile(&model.catalog(), &key, at(11));
     assert!(matches!(first, ProfilePlan::TakeOut { .. }), "{first:?}");
-    // Somebody puts back what is taken out.
-    let spec = model.read::<Value>(PRIVATE, &ObjectKey::new("one", "own")).expect("it is there")["spec"].clone();
-    model.carry_out(&first);
+    // Simulate another client that restores the removed versions.
+    let spec = model.read::<Value>(PRIVATE, &ObjectKey::new("one", "own")).expect("the object exists")["spec"].clone();
+    model.apply(&first);
     let second = decide_profile(&model.catalog(), &key, at(11));
     assert!(!second.repeats(&first), "{second:?}");
     model.update(PRIVATE, &ObjectKey::new("one", "own"), |object| object["spec"] = spec);

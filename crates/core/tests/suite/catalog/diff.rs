@@ -1,15 +1,15 @@
-//! In what two profiles differ: every kind of entry, by its key.
+//! Tests profile diffs for every kind of entry.
 
 use allotment_core::catalog::{Change, Difference, diff, render};
 
 use super::{cloud, parent, private};
 
-/// A line for each difference, as `allot catalog diff` marks them.
+/// Formats differences with the markers of `allot catalog diff`.
 fn lines(differences: &[Difference]) -> Vec<String> {
-    let line = |one: &Difference| match &one.change {
-        Change::Added { .. } => format!("+ {}", one.path),
-        Change::Removed { .. } => format!("- {}", one.path),
-        Change::Changed { before, after } => format!("~ {}: {before} -> {after}", one.path),
+    let line = |difference: &Difference| match &difference.change {
+        Change::Added { .. } => format!("+ {}", difference.path),
+        Change::Removed { .. } => format!("- {}", difference.path),
+        Change::Changed { before, after } => format!("~ {}: {before} -> {after}", difference.path),
     };
     differences.iter().map(line).collect()
 }
@@ -28,22 +28,22 @@ limits: {maxNodesTotal: 100}
 fn check(before: &str, after: &str, expect: &[&str]) {
     let (before, after) = (cloud(before), cloud(after));
     assert_eq!(lines(&diff(&before, &after)), expect);
-    // The other way round the same is taken out.
+    // Swapping the inputs swaps additions and removals.
     let signs: Vec<char> = lines(&diff(&after, &before)).iter().filter_map(|line| line.chars().next()).collect();
-    let turned = |line: &&str| match line.chars().next() {
+    let inverted = |line: &&str| match line.chars().next() {
         Some('+') => '-',
         Some('-') => '+',
         _ => '~',
     };
-    let mut turned: Vec<char> = expect.iter().map(turned).collect();
+    let mut inverted: Vec<char> = expect.iter().map(inverted).collect();
     let mut signs = signs;
-    turned.sort_unstable();
+    inverted.sort_unstable();
     signs.sort_unstable();
-    assert_eq!(signs, turned, "the other way round");
+    assert_eq!(signs, inverted, "reverse diff");
 }
 
 #[test]
-fn what_a_private_profile_adds_and_extends_is_told_by_its_key() {
+fn reports_additions_and_extensions_by_key() {
     let private = private(
         "
 parent: central
@@ -71,15 +71,16 @@ limits: {maxNodesTotal: 10}
         "~ spec.limits.maxNodesTotal: 100 -> 10",
     ];
     assert_eq!(lines(&differences), expect);
-    let added = differences.iter().find(|one| one.path.ends_with("[m5.xlarge]")).expect("it is told");
-    let told = serde_json::to_value(added).expect("JSON");
+    let added =
+        differences.iter().find(|difference| difference.path.ends_with("[m5.xlarge]")).expect("the added machine type");
+    let actual = serde_json::to_value(added).expect("JSON");
     let expect = serde_json::json!({"path": "spec.machineTypes[m5.xlarge]", "change": "added",
         "value": {"name": "m5.xlarge", "cpu": "8", "memory": "16Gi"}});
-    assert_eq!(told, expect);
+    assert_eq!(actual, expect);
 }
 
 #[test]
-fn every_field_of_a_profile_is_compared() {
+fn compares_every_field() {
     let with = |field: &str| format!("{CENTRAL}{field}\n");
     let replaced = |from: &str, to: &str| {
         assert!(CENTRAL.contains(from), "{from}");
@@ -156,7 +157,7 @@ fn every_field_of_a_profile_is_compared() {
                 "+ spec.regions[eu].zones[a].a",
             ],
         ),
-        // Entries are told apart by their keys and not by their places.
+        // Entries are matched by key, not by position.
         (
             replaced("{name: m5.large, cpu: '4', memory: 8Gi}, ", "{name: new, cpu: '4', memory: 8Gi}, "),
             vec!["- spec.machineTypes[m5.large]", "+ spec.machineTypes[new]"],

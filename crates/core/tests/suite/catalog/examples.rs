@@ -1,15 +1,18 @@
-//! The manifests of the proposal of private profiles (GEP-25), and those that a landscape ships as its examples: the
-//! latter are not part of this repository, so whoever has them names
-//! their folder by `ALLOTMENT_GARDENER_MANIFESTS` and runs that test with `--ignored`.
+//! Tests the manifests from the private profile proposal (GEP-25) and Gardener's example manifests.
+//!
+//! Gardener's examples are not in this repository. To test them, set `ALLOTMENT_GARDENER_MANIFESTS` to their directory
+//! and pass `--ignored`.
 
 use std::path::PathBuf;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec, RenderedProfile};
-use allotment_core::catalog::{Parent, correct, render, settled, validate_cloud_profile, validate_private_profile};
+use allotment_core::catalog::{
+    Parent, correct, render, validate_cloud_profile, validate_private_profile, without_expired,
+};
 use allotment_machinery::yaml;
 use serde::de::DeserializeOwned;
 
-use super::{at, create, shown, spec};
+use super::{at, create, spec, to_yaml};
 
 pub(crate) const PARENT: &str = "
 apiVersion: core.gardener.cloud/v1beta1
@@ -83,7 +86,7 @@ spec:
         - name: europe-custom-1c
 ";
 
-/// The proposal's result, with the parent's entries first throughout and the slips put right.
+/// The proposal's result, with the parent's entries first and the formatting errors corrected.
 const RESULT: &str = "
 apiVersion: core.gardener.cloud/v1beta1
 kind: CloudProfile
@@ -136,104 +139,104 @@ spec:
         - name: europe-custom-1c
 ";
 
-/// The spec of a manifest with its slips put right, and these as texts.
+/// Returns a manifest's corrected spec and the correction messages.
 fn corrected<T: DeserializeOwned>(text: &str) -> (T, Vec<String>) {
     let mut value = yaml::parse(text).expect("YAML");
-    let slips = correct(&mut value).iter().map(ToString::to_string).collect();
-    (spec(&value.to_string()), slips)
+    let corrections = correct(&mut value).iter().map(ToString::to_string).collect();
+    (spec(&value.to_string()), corrections)
 }
 
 #[test]
-fn the_proposals_own_profiles_render_to_its_result() {
-    let (cloud, slips): (CloudProfileSpec, _) = corrected(PARENT);
+fn renders_proposal_example() {
+    let (cloud, corrections): (CloudProfileSpec, _) = corrected(PARENT);
     let number = |version: &str| {
         format!(
-            "spec.machineImages[suse-chost].versions[{version}].version: {version}: a version is a text, and this a \
-             number: quote the version, \"{version}\""
+            "spec.machineImages[suse-chost].versions[{version}].version: {version}: must be a string, not a number: \
+             quote the version as \"{version}\""
         )
     };
-    assert_eq!(slips, [number("15.4"), number("14.4"), number("13.6")]);
-    let (private, slips): (PrivateCloudProfileSpec, _) = corrected(PRIVATE);
-    let date = "spec.machineImages[suse-chost].versions[16.4].expirationDate: \"2023-08-8T23:59:59Z\": not a time by RFC \
-                3339: write \"2023-08-08T23:59:59Z\"";
-    assert_eq!(slips, [number("16.4"), date.to_owned()]);
+    assert_eq!(corrections, [number("15.4"), number("14.4"), number("13.6")]);
+    let (private, corrections): (PrivateCloudProfileSpec, _) = corrected(PRIVATE);
+    let date = "spec.machineImages[suse-chost].versions[16.4].expirationDate: \"2023-08-8T23:59:59Z\": must be an \
+                RFC 3339 timestamp: use \"2023-08-08T23:59:59Z\"";
+    assert_eq!(corrections, [number("16.4"), date.to_owned()]);
 
     let before = "2023-01-01T00:00:00Z";
     let newest = "spec.kubernetes.versions[1.28.6].expirationDate: the newest Kubernetes version expires at";
-    let found = validate_cloud_profile(&cloud, None, at(before));
-    assert_eq!(found.errors, []);
-    assert!(matches!(found.warnings.as_slice(), [only] if only.starts_with(newest)), "{:?}", found.warnings);
+    let report = validate_cloud_profile(&cloud, None, at(before));
+    assert_eq!(report.errors, []);
+    assert!(matches!(report.warnings.as_slice(), [only] if only.starts_with(newest)), "{:?}", report.warnings);
 
     let parent = Parent::new("aws-central-cloud-profile", cloud);
     let write = create(&parent, before);
-    assert_eq!(settled(&private, &write), None);
-    let found = validate_private_profile(&private, &write);
-    assert_eq!(found.errors, []);
-    assert!(matches!(found.warnings.as_slice(), [only] if only.starts_with(newest)), "{:?}", found.warnings);
+    assert_eq!(without_expired(&private, &write), None);
+    let report = validate_private_profile(&private, &write);
+    assert_eq!(report.errors, []);
+    assert!(matches!(report.warnings.as_slice(), [only] if only.starts_with(newest)), "{:?}", report.warnings);
 
     let rendered = render(&parent, &private);
     assert_eq!((rendered.conflicts.len(), rendered.faults.len()), (0, 0));
     let object = RenderedProfile::new("private-cloud-profile-xyz", rendered.spec.clone());
-    assert_eq!(shown(&object), yaml::to_string(&yaml::parse(RESULT).expect("YAML")));
+    assert_eq!(to_yaml(&object), yaml::to_string(&yaml::parse(RESULT).expect("YAML")));
     assert_eq!(validate_cloud_profile(&rendered.spec, None, at(before)).errors, []);
 }
 
 #[test]
-fn a_private_profile_of_the_proposal_comes_too_late_after_its_dates() {
+fn rejects_proposal_example_after_its_dates() {
     let (cloud, _) = corrected(PARENT);
     let (private, _): (PrivateCloudProfileSpec, _) = corrected(PRIVATE);
     let parent = Parent::new("aws-central-cloud-profile", cloud);
-    let found = validate_private_profile(&private, &create(&parent, "2025-01-01T00:00:00Z"));
-    let texts: Vec<String> = found.errors.iter().map(ToString::to_string).collect();
+    let report = validate_private_profile(&private, &create(&parent, "2025-01-01T00:00:00Z"));
+    let messages: Vec<String> = report.errors.iter().map(ToString::to_string).collect();
     assert_eq!(
-        texts,
+        messages,
         [
-            "spec.kubernetes.versions[1.28.6].expirationDate: Invalid value: \"2024-06-06T01:02:03Z\": is in the past: choose a date \
-             to come, or leave the version out",
-            "spec.machineImages[suse-chost].versions[16.4].expirationDate: Invalid value: \"2023-08-08T23:59:59Z\": is in the past: \
-             choose a date to come, or leave the version out",
+            "spec.kubernetes.versions[1.28.6].expirationDate: Invalid value: \"2024-06-06T01:02:03Z\": is in the \
+             past: choose a future date or remove the version",
+            "spec.machineImages[suse-chost].versions[16.4].expirationDate: Invalid value: \"2023-08-08T23:59:59Z\": \
+             is in the past: choose a future date or remove the version",
         ]
     );
 }
 
 #[test]
-fn without_correction_slips_are_told_with_what_is_right() {
+fn formatting_errors_suggest_correction() {
     let parent = Parent::new("aws-central-cloud-profile", corrected(PARENT).0);
     let quoted: PrivateCloudProfileSpec = spec(&PRIVATE.replace("16.4", "'16.4'"));
-    let found = validate_private_profile(&quoted, &create(&parent, "2023-01-01T00:00:00Z"));
-    let texts: Vec<String> = found.errors.iter().map(ToString::to_string).collect();
+    let report = validate_private_profile(&quoted, &create(&parent, "2023-01-01T00:00:00Z"));
+    let messages: Vec<String> = report.errors.iter().map(ToString::to_string).collect();
     assert_eq!(
-        texts,
-        [
-            "spec.machineImages[suse-chost].versions[16.4].expirationDate: Invalid value: \"2023-08-8T23:59:59Z\": not a time by RFC \
-          3339: write \"2023-08-08T23:59:59Z\""
-        ]
+        messages,
+        ["spec.machineImages[suse-chost].versions[16.4].expirationDate: Invalid value: \"2023-08-8T23:59:59Z\": \
+             must be an RFC 3339 timestamp: use \"2023-08-08T23:59:59Z\""]
     );
     let mut value = yaml::parse(PARENT).expect("YAML");
     assert_eq!(
         correct(&mut value)[0].error().to_string(),
-        "spec.machineImages[suse-chost].versions[15.4].version: Invalid value: 15.4: a version is a text, and this a number: quote \
-         the version, \"15.4\""
+        "spec.machineImages[suse-chost].versions[15.4].version: Invalid value: 15.4: must be a string, not a number: \
+         quote the version as \"15.4\""
     );
 }
 
 #[test]
-#[ignore = "the examples are not part of this repository: name their folder by ALLOTMENT_GARDENER_MANIFESTS"]
-fn the_examples_of_a_real_landscape_are_read_judged_and_rendered() {
-    let folder = std::env::var_os("ALLOTMENT_GARDENER_MANIFESTS").map(PathBuf::from);
-    let folder = folder.expect("ALLOTMENT_GARDENER_MANIFESTS names the folder of the examples");
-    let read = |name: &str| std::fs::read_to_string(folder.join(name)).expect(name);
-    let (cloud, slips): (CloudProfileSpec, _) = corrected(&read("30-cloudprofile.yaml"));
-    assert_eq!(slips, Vec::<String>::new());
+#[ignore = "needs Gardener's examples: set ALLOTMENT_GARDENER_MANIFESTS to their directory"]
+fn validates_and_renders_gardener_examples() {
+    let dir = std::env::var_os("ALLOTMENT_GARDENER_MANIFESTS").map(PathBuf::from);
+    let dir = dir.expect("ALLOTMENT_GARDENER_MANIFESTS must be set to the examples directory");
+    let read = |name: &str| std::fs::read_to_string(dir.join(name)).expect(name);
+    let (cloud, corrections): (CloudProfileSpec, _) = corrected(&read("30-cloudprofile.yaml"));
+    assert_eq!(corrections, Vec::<String>::new());
     let now = "2025-01-01T00:00:00Z";
     assert_eq!(validate_cloud_profile(&cloud, None, at(now)).errors, []);
     let (private, _): (PrivateCloudProfileSpec, _) = corrected(&read("35-namespacedcloudprofile.yaml"));
     assert!(private.parent.is_object && private.parent.name == "local");
     let parent = Parent::new("local", cloud);
-    let found = validate_private_profile(&private, &create(&parent, now));
-    let texts: Vec<String> = found.errors.iter().map(ToString::to_string).collect();
-    assert!(texts.iter().any(|text| text.starts_with("spec.providerConfig: Forbidden: providerConfig is inherited")));
-    assert!(texts.iter().any(|text| text.contains("of 1.34 it has 1.34.7")), "{texts:?}");
+    let report = validate_private_profile(&private, &create(&parent, now));
+    let messages: Vec<String> = report.errors.iter().map(ToString::to_string).collect();
+    assert!(
+        messages.iter().any(|text| text.starts_with("spec.providerConfig: Forbidden: providerConfig is inherited"))
+    );
+    assert!(messages.iter().any(|text| text.contains("its 1.34 versions are 1.34.7")), "{messages:?}");
     let rendered = render(&parent, &private);
     let images: Vec<&str> = rendered.spec.machine_images.iter().map(|image| image.name.as_str()).collect();
     assert_eq!(images, ["gardenlinux", "ubuntu", "local", "ubuntu-custom"]);

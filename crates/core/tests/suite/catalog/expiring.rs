@@ -1,9 +1,9 @@
-//! What expires soon, in which profiles, and who uses it.
+//! Tests the report of expiring versions.
 
 use std::sync::Arc;
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Shoot};
-use allotment_core::catalog::{Catalog, Expiring, KeptShoot, Offer, expiring, used_versions};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot};
+use allotment_core::catalog::{CachedShoot, Catalog, Expiring, IndexedCloudProfile, expiring, used_versions};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::yaml;
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ use super::at;
 const NOW: &str = "2026-06-01T00:00:00Z";
 const MONTH: &str = "2026-07-01T00:00:00Z";
 
-fn read<T: DeserializeOwned>(value: &allotment_machinery::json::Value) -> T {
+fn decode<T: DeserializeOwned>(value: &allotment_machinery::json::Value) -> T {
     serde_json::from_slice(&value.to_vec()).unwrap_or_else(|error| panic!("{error}: {value}"))
 }
 
@@ -23,17 +23,19 @@ pub(super) fn catalog(text: &str) -> Catalog {
         let value = document.value;
         match value.at(&["kind"]).and_then(|kind| kind.as_str()) {
             Some("CloudProfile") => {
-                let profile: CloudProfile = read(&value);
-                catalog
-                    .set_profile(&profile.metadata.name.clone().expect("a name"), Some(Arc::new(Offer::new(profile))));
+                let profile: CloudProfile = decode(&value);
+                catalog.set_profile(
+                    &profile.metadata.name.clone().expect("a name"),
+                    Some(Arc::new(IndexedCloudProfile::new(profile))),
+                );
             }
             Some("PrivateCloudProfile") => {
-                let profile: KeptProfile = read(&value);
+                let profile: CachedProfile = decode(&value);
                 catalog.set_private(&ObjectKey::of(&profile.metadata), Some(Arc::new(profile)));
             }
             Some("Shoot") => {
-                let shoot: Shoot = read(&value);
-                catalog.set_shoot(&ObjectKey::of(&shoot.metadata), Some(Arc::new(KeptShoot::read(&shoot))));
+                let shoot: Shoot = decode(&value);
+                catalog.set_shoot(&ObjectKey::of(&shoot.metadata), Some(Arc::new(CachedShoot::read(&shoot))));
             }
             other => panic!("{other:?}"),
         }
@@ -72,12 +74,12 @@ spec: {parent: central}
 ---
 apiVersion: core.gardener.cloud/v1beta1
 kind: Shoot
-metadata: {name: everybodys, namespace: team}
+metadata: {name: direct, namespace: team}
 spec: {cloudProfileName: central, kubernetes: {version: 1.28.6}}
 ---
 apiVersion: core.gardener.cloud/v1beta1
 kind: Shoot
-metadata: {name: going, namespace: team, deletionTimestamp: '2026-05-31T00:00:00Z'}
+metadata: {name: terminating, namespace: team, deletionTimestamp: '2026-05-31T00:00:00Z'}
 spec: {cloudProfileName: central, kubernetes: {version: 1.28.6}}
 ---
 apiVersion: core.gardener.cloud/v1beta1
@@ -100,8 +102,8 @@ spec:
 
 fn lines(rows: &[Expiring]) -> Vec<String> {
     let line = |row: &Expiring| {
-        let place = |name: &allotment_core::catalog::ProfileName| format!("{}/{}", name.namespace, name.name);
-        let profiles: Vec<String> = row.profiles.iter().map(place).collect();
+        let full_name = |name: &allotment_core::catalog::ProfileName| format!("{}/{}", name.namespace, name.name);
+        let profiles: Vec<String> = row.profiles.iter().map(full_name).collect();
         let image = row.image.as_deref().unwrap_or("kubernetes");
         let date = row.expires.as_ref().map_or("never", |date| &date.text()[..10]);
         let passed = if row.expired { " passed" } else { "" };
@@ -111,19 +113,19 @@ fn lines(rows: &[Expiring]) -> Vec<String> {
 }
 
 #[test]
-fn each_date_of_a_version_is_told_with_its_profiles_and_its_users() {
+fn lists_profiles_and_shoots_per_date() {
     let catalog = catalog(CATALOG);
-    let parent = &catalog.profile("central").expect("it is there").parent;
+    let parent = &catalog.profile("central").expect("the object exists").parent;
     let rows = expiring(&catalog, parent, at(NOW), at(MONTH));
     assert_eq!(
         lines(&rows),
         [
-            "kubernetes 1.28.6 2026-05-01 passed [/central] [team/everybodys]",
+            "kubernetes 1.28.6 2026-05-01 passed [/central] [team/direct]",
             "own 1.0 2026-05-15 passed [team/longer] [team/extended]",
             "suse 15.4 2026-06-10 [/central team/plain] [team/inheriting]",
-            // The parent has dropped it: then the private profile's own date holds, by which the platform takes it out.
+            // The parent dropped this version, so the private profile's date applies.
             "kubernetes 1.27.9 2026-06-12 [team/longer] []",
-            // The private profile's own date is the earlier one, and does not hold.
+            // The parent's date is later than the private profile's, so it applies.
             "kubernetes 1.29.1 2026-06-20 [/central team/longer team/plain] [team/inheriting]",
             "kubernetes 1.28.6 2026-06-25 [team/longer] [team/extended]",
         ]
@@ -140,13 +142,13 @@ fn each_date_of_a_version_is_told_with_its_profiles_and_its_users() {
     assert_eq!(
         expiring(&catalog, parent, at("2026-05-01T00:00:00Z"), at("2026-05-01T00:00:00Z")).len(),
         1,
-        "to the second"
+        "the cutoff is inclusive"
     );
     assert_eq!(expiring(&catalog, parent, at("2026-04-01T00:00:00Z"), at("2026-04-30T23:59:59Z")), []);
     assert_eq!(
         lines(&used_versions(&catalog, parent, at(NOW))),
         [
-            "kubernetes 1.28.6 2026-05-01 passed [/central] [team/everybodys]",
+            "kubernetes 1.28.6 2026-05-01 passed [/central] [team/direct]",
             "own 1.0 2026-05-15 passed [team/longer] [team/extended]",
             "suse 15.4 2026-06-10 [/central team/plain] [team/inheriting]",
             "kubernetes 1.29.1 2026-06-20 [/central team/longer team/plain] [team/inheriting]",
@@ -155,13 +157,16 @@ fn each_date_of_a_version_is_told_with_its_profiles_and_its_users() {
         ]
     );
     let all = expiring(&catalog, parent, at(NOW), at("2030-01-01T00:00:00Z"));
-    assert!(all.iter().all(|row| row.version != "1.31.0" && row.version != "16.0"), "what has no date never expires");
+    assert!(
+        all.iter().all(|row| row.version != "1.31.0" && row.version != "16.0"),
+        "versions without a date never expire"
+    );
 }
 
 #[test]
-fn whoever_leaves_a_version_open_uses_the_one_that_lasts_longest() {
-    let shoot = |name: &str, on: &str, kubernetes: &str, image: &str| {
-        let kind = if on == "central" { "CloudProfile" } else { "PrivateCloudProfile" };
+fn resolves_partial_version_to_latest_expiration() {
+    let shoot = |name: &str, profile: &str, kubernetes: &str, image: &str| {
+        let kind = if profile == "central" { "CloudProfile" } else { "PrivateCloudProfile" };
         format!(
             "
 ---
@@ -169,7 +174,7 @@ apiVersion: core.gardener.cloud/v1beta1
 kind: Shoot
 metadata: {{name: {name}, namespace: team}}
 spec:
-  cloudProfile: {{kind: {kind}, name: {on}}}
+  cloudProfile: {{kind: {kind}, name: {profile}}}
   kubernetes: {{version: '{kubernetes}'}}
   provider: {{workers: [{{name: w, kubernetes: {{version: '{kubernetes}'}}, machine: {{type: m, image: {{name: {image}}}}}}}]}}
 "
@@ -177,12 +182,12 @@ spec:
     };
     let check = |added: &str, shoots: &[String], expect: &[&str]| {
         let catalog = catalog(&[CATALOG, added, &shoots.concat()].concat());
-        let parent = &catalog.profile("central").expect("it is there").parent;
+        let parent = &catalog.profile("central").expect("the object exists").parent;
         let mut rows = lines(&used_versions(&catalog, parent, at(NOW)));
         rows.retain(|row| row.contains("team/open"));
         assert_eq!(rows, expect);
     };
-    // On either kind the rows are those of the versions, be they the parent's or a private profile's own.
+    // Partial versions resolve in both kinds of profile, to inherited or added versions.
     check(
         "",
         &[shoot("open", "central", "1.30", "suse"), shoot("open-too", "plain", "1.31", "suse")],
@@ -200,10 +205,10 @@ spec:
             "kubernetes 1.28.6 2026-06-25 [team/longer] [team/extended team/open]",
         ],
     );
-    // What the profile has not, or not any more, has no date, and is not told to last for ever.
-    let gone = [shoot("open", "longer", "1.27", "none"), shoot("open-too", "plain", "1.27.9", "none")];
-    check("", &gone, &[]);
-    // Of several that last as long it is the highest.
+    // A version that the profile lacks is omitted, not reported as never expiring.
+    let unknown = [shoot("open", "longer", "1.27", "none"), shoot("open-too", "plain", "1.27.9", "none")];
+    check("", &unknown, &[]);
+    // The highest version wins a tie.
     let many = "
 ---
 apiVersion: core.gardener.cloud/v1beta1

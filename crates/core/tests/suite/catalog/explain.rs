@@ -1,7 +1,8 @@
-//! How each thing stands that a Shoot uses, and what it could change to.
+//! Tests the explanation of a Shoot's profile usage and its switch candidates.
 
 use allotment_core::catalog::{
-    Candidate, Offered, Reference, Used, Verdict, candidates, check_usage, explain_usage, reference, render,
+    Candidate, Reference, ResolvedProfile, UsedEntry, Verdict, candidates, check_usage, explain_usage, reference,
+    render,
 };
 use allotment_core::write::ObjectKey;
 
@@ -43,19 +44,19 @@ metadata: {name: elsewhere, namespace: other}
 spec: {parent: central}
 ";
 
-/// What is said of a Shoot of namespace `team`.
-fn explained(text: &str) -> (Vec<Used>, Vec<Candidate>) {
+/// Explains a Shoot in the namespace `team`.
+fn explain(text: &str) -> (Vec<UsedEntry>, Vec<Candidate>) {
     let (catalog, shoot) = (catalog(CATALOG), shoot(text));
     let name = reference(&shoot, None).expect("a profile");
-    let parent = &catalog.profile("central").expect("it is there").parent;
+    let parent = &catalog.profile("central").expect("the object exists").parent;
     let private = catalog.private(&ObjectKey::new("team", name.name.clone()));
     let rendered = private.map(|private| render(parent, &private.spec).spec);
     let rendered = rendered.as_ref().unwrap_or(parent.spec());
-    let offered = Offered { name: &name, parent, private: private.map(|private| &private.spec), rendered };
-    let used = explain_usage(&shoot, &offered, at(NOW));
-    // It is what admission says of a new Shoot, all of it and nothing else.
-    let refused: usize = used.iter().map(|used| used.why.len()).sum();
-    assert_eq!(refused, check_usage(&shoot, None, rendered, &name, at(NOW)).len(), "{used:#?}");
+    let resolved = ResolvedProfile { name: &name, parent, private: private.map(|private| &private.spec), rendered };
+    let used = explain_usage(&shoot, &resolved, at(NOW));
+    // The explanation has exactly the errors that admission returns for a new Shoot.
+    let errors: usize = used.iter().map(|used| used.why.len()).sum();
+    assert_eq!(errors, check_usage(&shoot, None, rendered, &name, at(NOW)).len(), "{used:#?}");
     assert!(used.iter().all(|used| used.why.is_empty() == (used.verdict == Verdict::Ok)));
     let found = candidates(&catalog, "team", &shoot, &name, at(NOW));
     (used, found)
@@ -63,13 +64,13 @@ fn explained(text: &str) -> (Vec<Used>, Vec<Candidate>) {
 
 #[track_caller]
 fn check(shoot: &str, expect: &[(&str, &str, Verdict)]) {
-    let (used, _) = explained(shoot);
+    let (used, _) = explain(shoot);
     let found: Vec<_> = used.iter().map(|used| (used.path.as_str(), used.value.as_str(), used.verdict)).collect();
     assert_eq!(found, expect);
 }
 
 #[test]
-fn everything_that_a_shoot_uses_has_its_verdict() {
+fn reports_verdict_for_each_entry() {
     use Verdict::{Expired, Mismatch, Ok, Unavailable, Unknown, Unusable};
     check("{cloudProfileName: central}", &[]);
     check(
@@ -131,26 +132,29 @@ provider:
 }
 
 #[test]
-fn versions_are_told_with_the_dates_of_both_profiles() {
+fn reports_dates_from_both_profiles() {
     let dates = |text: &str| {
-        let dates = explained(text).0.into_iter().find_map(|used| used.dates);
+        let dates = explain(text).0.into_iter().find_map(|used| used.dates);
         let dates = dates.map(|dates| [dates.parent, dates.private, dates.holds]);
         dates.map(|dates| dates.map(|date| date.map_or_else(|| "-".to_owned(), |date| date.text()[..10].to_owned())))
     };
-    let own = "cloudProfile: {kind: PrivateCloudProfile, name: longer}";
+    let private_ref = "cloudProfile: {kind: PrivateCloudProfile, name: longer}";
     for (text, expect) in [
-        (format!("{{{own}, kubernetes: {{version: 1.28.6}}}}"), Some(["2026-05-01", "2026-08-01", "2026-08-01"])),
-        (format!("{{{own}, kubernetes: {{version: 1.29.1}}}}"), Some(["2026-06-20", "-", "2026-06-20"])),
+        (
+            format!("{{{private_ref}, kubernetes: {{version: 1.28.6}}}}"),
+            Some(["2026-05-01", "2026-08-01", "2026-08-01"]),
+        ),
+        (format!("{{{private_ref}, kubernetes: {{version: 1.29.1}}}}"), Some(["2026-06-20", "-", "2026-06-20"])),
         (
             "{cloudProfileName: central, kubernetes: {version: 1.28.6}}".to_owned(),
             Some(["2026-05-01", "-", "2026-05-01"]),
         ),
         ("{cloudProfileName: central, kubernetes: {version: 1.30.5}}".to_owned(), Some(["-", "-", "-"])),
-        // Of a family the version that lasts longest counts.
+        // A partial version reports the match that expires last.
         ("{cloudProfileName: central, kubernetes: {version: '1.29'}}".to_owned(), Some(["-", "-", "2026-06-20"])),
         ("{cloudProfileName: central, kubernetes: {version: '1.30'}}".to_owned(), Some(["-", "-", "-"])),
         ("{cloudProfileName: central, kubernetes: {version: 1.99.0}}".to_owned(), None),
-        // No version of the profile, and no beginning of one.
+        // These are neither versions in the profile nor partial versions.
         ("{cloudProfileName: central, kubernetes: {version: v1.30.2}}".to_owned(), None),
         ("{cloudProfileName: central, kubernetes: {version: 1.29.1+x}}".to_owned(), None),
     ] {
@@ -159,42 +163,45 @@ fn versions_are_told_with_the_dates_of_both_profiles() {
 }
 
 #[test]
-fn what_a_shoot_could_change_to_is_of_its_root_and_its_namespace() {
-    let shown = |text: &str| {
-        let line = |one: Candidate| (one.name, one.allowed, one.lacks.join("; "), one.refused.len());
-        explained(text).1.into_iter().map(line).collect::<Vec<_>>()
+fn candidates_share_root_and_namespace() {
+    let summarize = |text: &str| {
+        let line = |candidate: Candidate| {
+            (candidate.name, candidate.allowed, candidate.lacks.join("; "), candidate.refused.len())
+        };
+        explain(text).1.into_iter().map(line).collect::<Vec<_>>()
     };
-    let going =
-        |refused| ("going".to_owned(), false, format!("{} is being deleted", Reference::private("going")), refused);
+    let terminating =
+        |errors| ("going".to_owned(), false, format!("{} is being deleted", Reference::private("going")), errors);
     assert_eq!(
-        shown("{cloudProfileName: central, kubernetes: {version: 1.28.6}}"),
-        [going(1), ("longer".to_owned(), true, String::new(), 0)]
+        summarize("{cloudProfileName: central, kubernetes: {version: 1.28.6}}"),
+        [terminating(1), ("longer".to_owned(), true, String::new(), 0)]
     );
-    let on_own = "
+    let on_private = "
 cloudProfile: {kind: PrivateCloudProfile, name: longer}
 kubernetes: {version: 1.28.6}
 provider: {type: aws, workers: [{name: w, machine: {type: own}}]}
 ";
-    let found = shown(on_own);
+    let found = summarize(on_private);
     assert_eq!(found.len(), 2, "{found:?}");
     assert_eq!((found[0].0.as_str(), found[0].1, found[0].3), ("central", false, 2), "{found:?}");
     assert!(found[0].2.starts_with("spec.provider.workers[w].machine.type: "), "{found:?}");
     assert!(!found[1].1 && found[1].2.contains("being deleted"), "{found:?}");
-    assert_eq!(shown("{cloudProfileName: nowhere, kubernetes: {version: 1.28.6}}"), []);
+    assert_eq!(summarize("{cloudProfileName: nowhere, kubernetes: {version: 1.28.6}}"), []);
 }
 
 #[test]
-fn nothing_leads_to_a_profile_whose_cloud_profile_goes() {
-    let going = CATALOG.replacen(
+fn rejects_candidates_with_terminating_parent() {
+    let terminating = CATALOG.replacen(
         "metadata: {name: central}",
         "metadata: {name: central, deletionTimestamp: '2026-05-31T00:00:00Z'}",
         1,
     );
-    let catalog = catalog(&going);
+    let catalog = catalog(&terminating);
     let shoot = shoot("{cloudProfile: {kind: PrivateCloudProfile, name: going}, kubernetes: {version: 1.30.2}}");
     let name = reference(&shoot, None).expect("a profile");
     let found = candidates(&catalog, "team", &shoot, &name, at(NOW));
-    let told: Vec<(bool, &str)> = found.iter().map(|one| (one.allowed, one.lacks[0].as_str())).collect();
-    let parent = "CloudProfile \"central\", which PrivateCloudProfile \"longer\" is made from, is being deleted";
-    assert_eq!(told, [(false, "CloudProfile \"central\" is being deleted"), (false, parent)]);
+    let actual: Vec<(bool, &str)> =
+        found.iter().map(|candidate| (candidate.allowed, candidate.lacks[0].as_str())).collect();
+    let parent = "CloudProfile \"central\", the parent of PrivateCloudProfile \"longer\", is being deleted";
+    assert_eq!(actual, [(false, "CloudProfile \"central\" is being deleted"), (false, parent)]);
 }

@@ -1,26 +1,26 @@
-//! What comes of a private profile over its parent, field by field.
+//! Tests rendering, field by field.
 
 use allotment_api::catalog::{CloudProfileSpec, Conflict};
-use allotment_core::catalog::{Parent, dropped_versions, faults_of_change, render};
+use allotment_core::catalog::{Parent, dropped_versions, errors_from_parent_change, render};
 
-use super::{at, cloud, parent, private, shown};
+use super::{at, cloud, parent, private, to_yaml};
 
-/// Checks what is rendered, and which conflicts there are as `path: parent | private`.
+/// Asserts the rendered spec, and the conflicts in the form `path: parent | private`.
 #[track_caller]
-fn check(own: &str, added: &str, expect: &str, conflicts: &[&str]) {
-    let rendered = render(&parent(own), &private(added));
-    assert_eq!(shown(&rendered.spec), shown(&cloud(expect)), "{own} + {added}");
-    let told = |conflict: &Conflict| {
-        assert!(conflict.reason.ends_with("holds"), "{conflict:?}");
+fn check(base: &str, added: &str, expect: &str, conflicts: &[&str]) {
+    let rendered = render(&parent(base), &private(added));
+    assert_eq!(to_yaml(&rendered.spec), to_yaml(&cloud(expect)), "{base} + {added}");
+    let summary = |conflict: &Conflict| {
+        assert!(conflict.reason.ends_with("takes precedence"), "{conflict:?}");
         format!("{}: {} | {}", conflict.path, conflict.parent_value, conflict.child_value)
     };
-    assert_eq!(rendered.conflicts.iter().map(told).collect::<Vec<_>>(), conflicts, "{own} + {added}");
+    assert_eq!(rendered.conflicts.iter().map(summary).collect::<Vec<_>>(), conflicts, "{base} + {added}");
     assert_eq!(rendered.faults, []);
 }
 
 #[test]
-fn of_two_dates_the_later_one_holds_and_none_is_the_latest() {
-    let own = |date: &str| {
+fn later_date_wins() {
+    let base = |date: &str| {
         format!(
             "{{type: t, kubernetes: {{versions: [{{version: 1.30.2{date}}}]}}, \
                  machineImages: [{{name: i, versions: [{{version: '1'{date}}}]}}]}}"
@@ -33,16 +33,16 @@ fn of_two_dates_the_later_one_holds_and_none_is_the_latest() {
         (late, early, late),
         (early, "", early),
         ("", late, ""),
-        // The same point in time stays as the parent writes it.
+        // For equal instants, the parent's format is kept.
         (early, ", expirationDate: '2026-01-01T01:00:00+01:00'", early),
     ] {
-        let private = own(private).replace("type: t", "parent: central");
-        check(&own(parent), &private, &own(expect), &[]);
+        let private = base(private).replace("type: t", "parent: central");
+        check(&base(parent), &private, &base(expect), &[]);
     }
 }
 
 #[test]
-fn new_entries_stand_behind_the_parents_in_their_order() {
+fn appends_new_entries_in_order() {
     check(
         "{type: t, machineTypes: [{name: b, cpu: 1, memory: 1Gi}], volumeTypes: [{name: v, class: c}],
           machineImages: [{name: i, versions: [{version: '2'}]}], regions: [{name: r, zones: [{name: z}]}]}",
@@ -58,23 +58,23 @@ fn new_entries_stand_behind_the_parents_in_their_order() {
 }
 
 #[test]
-fn what_the_provider_says_is_inherited_whole() {
-    let own =
+fn inherits_provider_fields() {
+    let base =
         "{type: t, providerConfig: {a: [1, x]}, seedSelector: {matchLabels: {a: b}}, bastion: {machineType: {name: m}},
                 machineCapabilities: [{name: architecture}]}";
-    check(own, "{parent: central}", own, &[]);
-    // Admission refuses them; where they are stored nevertheless they say nothing.
-    check(own, "{parent: central, type: u, providerConfig: {}, seedSelector: {}, bastion: {}}", own, &[]);
+    check(base, "{parent: central}", base, &[]);
+    // Admission rejects these fields. If they are stored anyway, rendering ignores them.
+    check(base, "{parent: central, type: u, providerConfig: {}, seedSelector: {}, bastion: {}}", base, &[]);
     check(
-        own,
+        base,
         "{parent: central, machineCapabilities: [], more: 1}",
-        own,
+        base,
         &["spec.machineCapabilities: [{\"name\":\"architecture\"}] | []", "spec.more: null | 1"],
     );
 }
 
 #[test]
-fn numbers_that_nobody_knows_the_meaning_of_come_out_as_they_are() {
+fn preserves_numbers_in_provider_config() {
     for number in ["1.2088995980580641", "0.00023308445025757262", "9007199254740993", "1.5"] {
         let spec = format!(r#"{{"type": "t", "providerConfig": {{"n": {number}}}}}"#);
         let spec: CloudProfileSpec = serde_json::from_str(&spec).expect("a profile");
@@ -85,39 +85,39 @@ fn numbers_that_nobody_knows_the_meaning_of_come_out_as_they_are() {
 }
 
 #[test]
-fn the_same_in_other_words_is_no_conflict() {
-    let own = "{type: t, machineTypes: [{name: m, cpu: '1', gpu: '0', memory: 8Gi, usable: true,
+fn equivalent_entries_do_not_conflict() {
+    let base = "{type: t, machineTypes: [{name: m, cpu: '1', gpu: '0', memory: 8Gi, usable: true,
                 storage: {class: c, type: d, size: 20Gi}}], volumeTypes: [{name: v, class: c, minSize: 1Gi}],
                 machineImages: [{name: i, versions: [{version: '1', architectures: [amd64, arm64]}, {version: '2'}]}]}";
     check(
-        own,
+        base,
         "{parent: central, machineTypes: [{name: m, cpu: 1000m, memory: 8192Mi, architecture: amd64,
           storage: {class: c, type: d, size: 20480Mi}}], volumeTypes: [{name: v, class: c, usable: true, minSize: 1024Mi}],
           machineImages: [{name: i, updateStrategy: major, versions: [{version: '1', architectures: [arm64, amd64]},
           {version: '2', architectures: [amd64], cri: [{name: containerd}]}]}]}",
-        own,
+        base,
         &[],
     );
 }
 
 #[test]
-fn what_a_runtime_runs_besides_is_a_set() {
-    let own = "{type: t, machineImages: [{name: i, versions: [{version: '1',
+fn compares_container_runtimes_as_set() {
+    let base = "{type: t, machineImages: [{name: i, versions: [{version: '1',
         cri: [{name: containerd, containerRuntimes: [{type: a}, {type: b}]}]}, {version: '2', cri: [{name: containerd}]}]}]}";
     check(
-        own,
+        base,
         "{parent: central, machineImages: [{name: i, versions: [{version: '1',
           cri: [{name: containerd, containerRuntimes: [{type: b}, {type: a}]}]},
           {version: '2', cri: [{name: containerd, containerRuntimes: []}]}]}]}",
-        own,
+        base,
         &[],
     );
     let fewer = "{parent: central, machineImages: [{name: i, versions: [{version: '1',
         cri: [{name: containerd, containerRuntimes: [{type: b}]}]}]}]}";
     check(
-        own,
+        base,
         fewer,
-        own,
+        base,
         &[
             "spec.machineImages[i].versions[1]: {\"cri\":[{\"containerRuntimes\":[{\"type\":\"a\"},{\"type\":\"b\"}],\"name\":\"containerd\"}]} | \
              {\"cri\":[{\"containerRuntimes\":[{\"type\":\"b\"}],\"name\":\"containerd\"}]}",
@@ -126,16 +126,16 @@ fn what_a_runtime_runs_besides_is_a_set() {
 }
 
 #[test]
-fn what_means_something_else_is_told_by_key_and_the_parents_holds() {
-    let own = "{type: t, machineTypes: [{name: m, cpu: 4, memory: 8Gi}, {name: k, cpu: 4, memory: 8Gi, capabilities: {a: [b]}}],
+fn parent_wins_conflicts() {
+    let base = "{type: t, machineTypes: [{name: m, cpu: 4, memory: 8Gi}, {name: k, cpu: 4, memory: 8Gi, capabilities: {a: [b]}}],
                 volumeTypes: [{name: v, class: c, usable: false}],
                 machineImages: [{name: custom, updateStrategy: minor, versions: [{version: 5.0.0, classification: supported}]}]}";
     check(
-        own,
+        base,
         "{parent: central, machineTypes: [{name: k, cpu: 4, memory: 8Gi}, {name: m, cpu: 2, gpu: 1, memory: 8Gi}],
           volumeTypes: [{name: v, class: c}], machineImages: [{name: custom, updateStrategy: major,
           versions: [{version: 5.0.0, architectures: [arm64], classification: preview}]}]}",
-        own,
+        base,
         &[
             "spec.machineImages[custom]: {\"updateStrategy\":\"minor\"} | {\"updateStrategy\":\"major\"}",
             "spec.machineImages[custom].versions[5.0.0]: {\"architectures\":[\"amd64\"],\"classification\":\"supported\"} | \
@@ -148,40 +148,40 @@ fn what_means_something_else_is_told_by_key_and_the_parents_holds() {
 }
 
 #[test]
-fn a_zone_never_gets_what_the_parent_says_it_lacks() {
-    let own = "{type: t, regions: [{name: r1, labels: {a: b}, accessRestrictions: [{name: eu}],
+fn cannot_override_parent_zone_restrictions() {
+    let base = "{type: t, regions: [{name: r1, labels: {a: b}, accessRestrictions: [{name: eu}],
                 zones: [{name: r1a, unavailableMachineTypes: [m, k]}]}]}";
     let region = |zones: &str| format!("{{parent: central, regions: [{{name: r1, zones: {zones}}}]}}");
-    check(own, &region("[{name: r1a, unavailableMachineTypes: [k, m]}]"), own, &[]);
+    check(base, &region("[{name: r1a, unavailableMachineTypes: [k, m]}]"), base, &[]);
     check(
-        own,
+        base,
         &region("[{name: r1a}]"),
-        own,
+        base,
         &[
             "spec.regions[r1].zones[r1a]: {\"unavailableMachineTypes\":[\"k\",\"m\"]} | {\"unavailableMachineTypes\":[]}",
         ],
     );
     check(
-        own,
+        base,
         "{parent: central, regions: [{name: r1, labels: {a: c}, accessRestrictions: []}]}",
-        own,
+        base,
         &["spec.regions[r1]: {\"accessRestrictions\":[{\"name\":\"eu\"}],\"labels\":{\"a\":\"b\"}} | \
              {\"accessRestrictions\":[],\"labels\":{\"a\":\"c\"}}"],
     );
-    let more = own.replace("[m, k]}]", "[m, k]}, {name: r1b, unavailableMachineTypes: [m]}]");
-    check(own, &region("[{name: r1b, unavailableMachineTypes: [m]}]"), &more, &[]);
+    let more = base.replace("[m, k]}]", "[m, k]}, {name: r1b, unavailableMachineTypes: [m]}]");
+    check(base, &region("[{name: r1b, unavailableMachineTypes: [m]}]"), &more, &[]);
 }
 
 #[test]
-fn of_two_limits_the_lower_one_holds() {
-    for (own, private, expect) in [
+fn lower_limit_wins() {
+    for (base, private, expect) in [
         ("{maxNodesTotal: 10}", "{maxNodesTotal: 5}", "{maxNodesTotal: 5}"),
         ("{maxNodesTotal: 5}", "{maxNodesTotal: 10}", "{maxNodesTotal: 5}"),
         ("{maxNodesTotal: 5}", "{}", "{maxNodesTotal: 5}"),
         ("null", "{maxNodesTotal: 10}", "{maxNodesTotal: 10}"),
     ] {
         check(
-            &format!("{{type: t, limits: {own}}}"),
+            &format!("{{type: t, limits: {base}}}"),
             &format!("{{parent: central, limits: {private}}}"),
             &format!("{{type: t, limits: {expect}}}"),
             &[],
@@ -190,8 +190,8 @@ fn of_two_limits_the_lower_one_holds() {
 }
 
 #[test]
-fn of_limits_what_is_unknown_is_the_parents_whether_it_has_limits_or_not() {
-    for (own, private, expect, conflicts) in [
+fn unknown_limits_come_from_parent() {
+    for (base, private, expect, conflicts) in [
         ("", "{more: 1}", "", &["spec.limits.more: null | 1"][..]),
         ("", "{maxNodesTotal: 5, more: 1}", ", limits: {maxNodesTotal: 5}", &["spec.limits.more: null | 1"]),
         (", limits: {}", "{more: 1}", ", limits: {}", &["spec.limits.more: null | 1"]),
@@ -199,30 +199,31 @@ fn of_limits_what_is_unknown_is_the_parents_whether_it_has_limits_or_not() {
         ("", "{}", "", &[]),
     ] {
         let private = format!("{{parent: central, limits: {private}}}");
-        check(&format!("{{type: t{own}}}"), &private, &format!("{{type: t{expect}}}"), conflicts);
+        check(&format!("{{type: t{base}}}"), &private, &format!("{{type: t{expect}}}"), conflicts);
     }
 }
 
 #[test]
-fn a_version_that_the_parent_lost_is_a_fault_and_not_rendered() {
-    let own = parent("{type: t, kubernetes: {versions: [{version: 1.30.1}, {version: 1.30.3}, {version: 1.29.0}]}}");
-    let lost = private("{parent: central, kubernetes: {versions: [{version: 1.30.2}, {version: 1.31.0}]}}");
-    let rendered = render(&own, &lost);
-    assert_eq!(shown(&rendered.spec), shown(own.spec()));
-    let texts: Vec<String> = rendered.faults.iter().map(ToString::to_string).collect();
+fn omits_and_reports_versions_missing_from_parent() {
+    let base = parent("{type: t, kubernetes: {versions: [{version: 1.30.1}, {version: 1.30.3}, {version: 1.29.0}]}}");
+    let child = private("{parent: central, kubernetes: {versions: [{version: 1.30.2}, {version: 1.31.0}]}}");
+    let rendered = render(&base, &child);
+    assert_eq!(to_yaml(&rendered.spec), to_yaml(base.spec()));
+    let messages: Vec<String> = rendered.faults.iter().map(ToString::to_string).collect();
     assert_eq!(
-        texts,
+        messages,
         [
-            "spec.kubernetes.versions[1.30.2].version: Invalid value: \"1.30.2\": CloudProfile \"central\" has no such version; \
-             of 1.30 it has 1.30.1, 1.30.3; only dates of versions it has can be extended",
-            "spec.kubernetes.versions[1.31.0].version: Invalid value: \"1.31.0\": CloudProfile \"central\" has no version of 1.31; \
-             only dates of versions it has can be extended",
+            "spec.kubernetes.versions[1.30.2].version: Invalid value: \"1.30.2\": CloudProfile \"central\" has no \
+             such version; its 1.30 versions are 1.30.1, 1.30.3; a private profile can only extend the parent's \
+             versions",
+            "spec.kubernetes.versions[1.31.0].version: Invalid value: \"1.31.0\": CloudProfile \"central\" has no \
+             version of 1.31; a private profile can only extend the parent's versions",
         ]
     );
 }
 
 #[test]
-fn a_parent_that_gains_what_a_private_profile_adds_makes_no_difference_to_the_result() {
+fn parent_gaining_same_entry_does_not_change_result() {
     let without = "{type: t, machineTypes: [{name: a, cpu: 1, memory: 1Gi}]}";
     let with = "{type: t, machineTypes: [{name: a, cpu: 1, memory: 1Gi}, {name: m, cpu: 4, memory: 8Gi}]}";
     let added = "{parent: central, machineTypes: [{name: m, cpu: 4000m, memory: 8Gi}]}";
@@ -238,7 +239,7 @@ fn a_parent_that_gains_what_a_private_profile_adds_makes_no_difference_to_the_re
 }
 
 #[test]
-fn a_change_of_a_parent_tells_what_it_takes_away_and_whom_it_breaks() {
+fn parent_change_reports_dropped_versions_and_errors() {
     let before = parent(
         "{type: t, kubernetes: {versions: [{version: 1.31.0}, {version: 1.30.2, expirationDate: '2026-01-01T00:00:00Z'}]},
           machineImages: [{name: i, versions: [{version: '1'}, {version: '2'}]}]}",
@@ -248,34 +249,34 @@ fn a_change_of_a_parent_tells_what_it_takes_away_and_whom_it_breaks() {
     );
     let dropped: Vec<String> = dropped_versions(before.spec(), after.spec()).iter().map(ToString::to_string).collect();
     assert_eq!(dropped, ["spec.kubernetes.versions[1.30.2]", "spec.machineImages[i].versions[1]"]);
-    let broken = |added: &str, now: &str| faults_of_change(&before, &after, &private(added), at(now)).len();
+    let broken = |added: &str, now: &str| errors_from_parent_change(&before, &after, &private(added), at(now)).len();
     let extends =
         "{parent: central, kubernetes: {versions: [{version: 1.30.2, expirationDate: '2027-01-01T00:00:00Z'}]}}";
     assert_eq!(broken(extends, "2026-06-01T00:00:00Z"), 1);
-    assert_eq!(broken(extends, "2027-01-01T00:00:00Z"), 0, "it has expired by then, and goes by itself");
-    // An image version that the parent drops is the private profile's own from then on.
+    assert_eq!(broken(extends, "2027-01-01T00:00:00Z"), 0, "an expired entry is removed automatically");
+    // An image version that the parent drops becomes an addition of the private profile.
     assert_eq!(
         broken("{parent: central, machineImages: [{name: i, versions: [{version: '1'}]}]}", "2026-06-01T00:00:00Z"),
         0
     );
-    // It was broken before.
+    // This profile was already invalid.
     assert_eq!(broken("{parent: central, kubernetes: {versions: [{version: 1.29.0}]}}", "2026-06-01T00:00:00Z"), 0);
 }
 
 #[test]
-fn a_conflict_shows_the_beginning_of_what_is_long() {
+fn truncates_long_conflict_values() {
     let long = "ä".repeat(10_000);
-    let own = parent(&format!("{{type: t, more: '{long}'}}"));
-    let conflicts = render(&own, &private(&format!("{{parent: central, more: 'x{long}'}}"))).conflicts;
+    let base = parent(&format!("{{type: t, more: '{long}'}}"));
+    let conflicts = render(&base, &private(&format!("{{parent: central, more: 'x{long}'}}"))).conflicts;
     assert!(
-        conflicts.iter().all(|one| one.parent_value.len() < 1_100 && one.child_value.ends_with('…')),
+        conflicts.iter().all(|conflict| conflict.parent_value.len() < 1_100 && conflict.child_value.ends_with('…')),
         "{conflicts:?}"
     );
     assert_eq!(conflicts.len(), 1);
 }
 
 #[test]
-fn of_many_versions_that_the_parent_lacks_the_first_are_told_in_full() {
+fn limits_detailed_version_errors() {
     let versions = |numbers: std::ops::Range<u32>| {
         numbers.map(|number| format!("{{version: 1.30.{number}}}")).collect::<Vec<_>>().join(", ")
     };
@@ -285,7 +286,8 @@ fn of_many_versions_that_the_parent_lacks_the_first_are_told_in_full() {
     assert_eq!(faults.len(), 300);
     let (first, last) = (faults[0].to_string(), faults[299].to_string());
     assert!(
-        first.contains("of 1.30 it has 1.30.0, ") && first.contains(", 1.30.19 and 380 more; only dates"),
+        first.contains("its 1.30 versions are 1.30.0, ")
+            && first.contains(", 1.30.19 and 380 more; a private profile can only"),
         "{first}"
     );
     let path = "spec.kubernetes.versions[1.30.1299].version: Invalid value: \"1.30.1299\": ";

@@ -1,19 +1,19 @@
-//! Which profile a Shoot means, which it may change to, and what of it the Shoot may use.
+//! Tests a Shoot's profile reference, profile switches and use of profile entries.
 
 use allotment_core::catalog::{
-    Reference, VersionKey, check_switch, check_switch_usage, check_usage, last_meant, offers, reference,
-    used_kubernetes, written,
+    Reference, VersionKey, check_switch, check_switch_usage, check_usage, last_matching_versions, offers, reference,
+    reference_fields, used_kubernetes,
 };
 use allotment_machinery::field::FieldError;
 
 use super::{at, cloud, shoot};
 
 #[test]
-fn a_reference_is_read_from_either_field_and_a_change_of_one_is_a_change() {
+fn resolves_reference_from_either_field() {
     let cloud_a = Some("{cloudProfile: {kind: CloudProfile, name: a}, cloudProfileName: a}");
     let private_p = Some("{cloudProfile: {kind: PrivateCloudProfile, name: p}}");
     let (a, b, p) = (Reference::cloud_profile("a"), Reference::cloud_profile("b"), Reference::private("p"));
-    let differ = "set one of the two";
+    let differ = "set only one of them";
     for (old, new, expect) in [
         (None, "{cloudProfileName: a}", Ok(&a)),
         (None, "{cloudProfile: {name: a}}", Ok(&a)),
@@ -24,7 +24,7 @@ fn a_reference_is_read_from_either_field_and_a_change_of_one_is_a_change() {
         (None, "{}", Err("Required value")),
         (None, "{cloudProfile: {kind: Seed, name: a}}", Err("Unsupported value")),
         (None, "{cloudProfile: {kind: CloudProfile}}", Err("spec.cloudProfile.name: Required value")),
-        // Clients that know one field only.
+        // Clients that know only one of the fields.
         (cloud_a, "{cloudProfileName: a}", Ok(&a)),
         (cloud_a, "{cloudProfileName: b}", Ok(&b)),
         (cloud_a, "{cloudProfile: {name: b}}", Ok(&b)),
@@ -57,11 +57,11 @@ fn a_reference_is_read_from_either_field_and_a_change_of_one_is_a_change() {
             _ => panic!("{old:?} {new}: {found:?}"),
         }
     }
-    assert_eq!((written(&a).1, written(&p).1), (Some("a".to_owned()), None));
+    assert_eq!((reference_fields(&a).1, reference_fields(&p).1), (Some("a".to_owned()), None));
 }
 
 #[test]
-fn a_shoot_changes_between_profiles_of_one_root_only() {
+fn switch_requires_same_root() {
     let parent_of = |name: &str| match name {
         "a1" | "a2" => Some("a".to_owned()),
         "b1" => Some("b".to_owned()),
@@ -85,12 +85,12 @@ fn a_shoot_changes_between_profiles_of_one_root_only() {
     ] {
         assert_eq!(check_switch(from, to, parent_of).is_ok(), allowed, "{from} to {to}");
     }
-    // A CloudProfile that is called as a private one is another.
+    // A CloudProfile is distinct from a private profile with the same name.
     assert!(check_switch(&Reference::cloud_profile("a1"), &a1, parent_of).is_err());
     assert_eq!(
-        check_switch(&a1, &b, parent_of).expect_err("refused").to_string(),
-        "a Shoot on PrivateCloudProfile \"a1\" (of CloudProfile \"a\") cannot change to CloudProfile \"b\" (of CloudProfile \"b\"): only to \
-         the CloudProfile that its profile is made from, or to a PrivateCloudProfile of the same one; make a new Shoot"
+        check_switch(&a1, &b, parent_of).expect_err("the roots differ").to_string(),
+        "a Shoot on PrivateCloudProfile \"a1\" (root CloudProfile \"a\") cannot change to CloudProfile \"b\" (root \
+         CloudProfile \"b\"): both profiles must have the same root CloudProfile; create a new Shoot instead"
     );
 }
 
@@ -106,7 +106,7 @@ fn with(kubernetes: &str, machine: &str, rest: &str) -> String {
     )
 }
 
-fn texts(errors: &[FieldError]) -> Vec<String> {
+fn messages(errors: &[FieldError]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
@@ -114,13 +114,13 @@ fn texts(errors: &[FieldError]) -> Vec<String> {
 fn check(new: &str, old: Option<&str>, expect: &[&str]) {
     let name = Reference::cloud_profile("x");
     let errors = check_usage(&shoot(new), old.map(shoot).as_ref(), &cloud(PROFILE), &name, at("2025-01-01T00:00:00Z"));
-    assert_eq!(texts(&errors), expect, "{new}");
+    assert_eq!(messages(&errors), expect, "{new}");
 }
 
 const MACHINE: &str = "spec.provider.workers[w].machine";
 
 #[test]
-fn a_version_is_refused_as_expired_or_unknown_or_of_another_architecture() {
+fn rejects_expired_unknown_and_incompatible_versions() {
     check(&with("1.28.6", "type: m5, image: {name: suse, version: '15.4'}", ", zones: [ra]"), None, &[]);
     check(&with("'1.28'", "type: m5", ""), None, &[]);
     check(
@@ -165,7 +165,8 @@ fn a_version_is_refused_as_expired_or_unknown_or_of_another_architecture() {
         None,
         &[&image(
             "16.4",
-            "version 16.4 of machine image \"suse\" is not for architecture amd64, it is for arm64; offered for amd64: 15.4",
+            "version 16.4 of machine image \"suse\" does not support architecture amd64, only arm64; offered for \
+             amd64: 15.4",
         )],
     );
     check(
@@ -179,7 +180,7 @@ fn a_version_is_refused_as_expired_or_unknown_or_of_another_architecture() {
 }
 
 #[test]
-fn machine_types_volumes_and_zones_are_those_of_the_profile() {
+fn validates_machine_types_volumes_and_zones() {
     let machine = |name: &str, text: &str| format!("{MACHINE}.type: Invalid value: \"{name}\": {text}");
     check(
         &with("1.28.6", "type: x1", ""),
@@ -189,14 +190,14 @@ fn machine_types_volumes_and_zones_are_those_of_the_profile() {
     check(
         &with("1.28.6", "type: m4", ""),
         None,
-        &[&machine("m4", "machine type \"m4\" is not usable any more: choose another one")],
+        &[&machine("m4", "machine type \"m4\" is no longer usable: choose another one")],
     );
     check(
         &with("1.28.6", "type: g6", ""),
         None,
         &[&machine(
             "g6",
-            "machine type \"g6\" has architecture arm64, and the pool asks for amd64: change one of them",
+            "machine type \"g6\" has architecture arm64, but the pool requests amd64: change one of them",
         )],
     );
     check(
@@ -213,15 +214,16 @@ fn machine_types_volumes_and_zones_are_those_of_the_profile() {
         &with("1.28.6", "type: m5", "").replace("region: r,", "region: s,").replace("type: aws", "type: gcp"),
         None,
         &[
-            "spec.provider.type: Invalid value: \"gcp\": CloudProfile \"x\" is for provider \"aws\": use that, or another profile",
+            "spec.provider.type: Invalid value: \"gcp\": CloudProfile \"x\" is for provider \"aws\": use that \
+             provider or another profile",
             "spec.region: Invalid value: \"s\": there is no region \"s\"; CloudProfile \"x\" offers r",
         ],
     );
 }
 
-/// What of a pool is refused by a profile in which versions of images work with some kubelets and volumes have a least size.
+/// Asserts a Shoot's errors against a profile with kubelet constraints and minimum volume sizes.
 #[track_caller]
-fn fits(new: &str, old: Option<&str>, expect: &[&str]) {
+fn check_pool(new: &str, old: Option<&str>, expect: &[&str]) {
     let profile = cloud(
         "{type: aws, kubernetes: {versions: [{version: 1.30.2}, {version: 1.29.1}, {version: 1.28.6, expirationDate: '2024-01-02T00:00:00Z'}]},
           machineImages: [{name: suse, versions: [{version: '15', kubeletVersionConstraint: '< 1.30'},
@@ -232,51 +234,56 @@ fn fits(new: &str, old: Option<&str>, expect: &[&str]) {
     );
     let name = Reference::cloud_profile("x");
     let errors = check_usage(&shoot(new), old.map(shoot).as_ref(), &profile, &name, at("2025-01-01T00:00:00Z"));
-    assert_eq!(texts(&errors), expect, "{new}");
+    assert_eq!(messages(&errors), expect, "{new}");
 }
 
 #[test]
-fn an_image_works_with_the_kubelets_of_the_pool() {
-    let pool = |kubernetes: &str, image: &str, own: &str| {
-        with(kubernetes, &format!("type: m5, image: {{name: suse, version: '{image}'}}"), own)
+fn enforces_kubelet_version_constraint() {
+    let pool = |kubernetes: &str, image: &str, pool_fields: &str| {
+        with(kubernetes, &format!("type: m5, image: {{name: suse, version: '{image}'}}"), pool_fields)
     };
-    let told = |image: &str, works: &str, kubelet: &str, offered: &str| {
+    let error = |image: &str, constraint: &str, kubelet: &str, offered: &str| {
         format!(
-            "{MACHINE}.image.version: Invalid value: \"{image}\": version {image} of machine image \"suse\" works with kubelets \
-             \"{works}\" only, and those of the pool are {kubelet}; offered for {kubelet}: {offered}"
+            "{MACHINE}.image.version: Invalid value: \"{image}\": version {image} of machine image \"suse\" requires \
+             kubelet version \"{constraint}\" but the pool uses {kubelet}; offered for {kubelet}: {offered}"
         )
     };
-    fits(&pool("1.29.1", "15", ""), None, &[]);
-    fits(&pool("1.30.2", "16", ""), None, &[]);
-    fits(&pool("1.30.2", "15", ""), None, &[&told("15", "< 1.30", "1.30.2", "16, 18")]);
-    fits(&pool("1.29.1", "16", ""), None, &[&told("16", ">= 1.30", "1.29.1", "15, 18")]);
-    // Of `1.29` the version is open; none of it fits.
-    fits(&pool("'1.29'", "16", ""), None, &[&told("16", ">= 1.30", "1.29", "15, 18")]);
-    fits(&pool("'1.29'", "15", ""), None, &[]);
-    fits(&pool("'1'", "15", ""), None, &[]);
-    // The pool's own version counts.
-    let own = ", kubernetes: {version: 1.29.1}";
-    fits(&pool("1.30.2", "15", own), None, &[]);
-    fits(&pool("1.30.2", "16", own), None, &[&told("16", ">= 1.30", "1.29.1", "15, 18")]);
-    // What it was it may stay, with whatever else changes; a new kubelet or image is judged.
+    check_pool(&pool("1.29.1", "15", ""), None, &[]);
+    check_pool(&pool("1.30.2", "16", ""), None, &[]);
+    check_pool(&pool("1.30.2", "15", ""), None, &[&error("15", "< 1.30", "1.30.2", "16, 18")]);
+    check_pool(&pool("1.29.1", "16", ""), None, &[&error("16", ">= 1.30", "1.29.1", "15, 18")]);
+    // No version that matches `1.29` satisfies the constraint.
+    check_pool(&pool("'1.29'", "16", ""), None, &[&error("16", ">= 1.30", "1.29", "15, 18")]);
+    check_pool(&pool("'1.29'", "15", ""), None, &[]);
+    check_pool(&pool("'1'", "15", ""), None, &[]);
+    // The pool's version overrides the Shoot's.
+    let pool_fields = ", kubernetes: {version: 1.29.1}";
+    check_pool(&pool("1.30.2", "15", pool_fields), None, &[]);
+    check_pool(&pool("1.30.2", "16", pool_fields), None, &[&error("16", ">= 1.30", "1.29.1", "15, 18")]);
+    // A stored combination passes. Changing the kubelet or the image triggers the check.
     let stored = pool("1.30.2", "15", "");
-    fits(&stored, Some(&stored), &[]);
-    fits(&pool("1.30.2", "15", ", zones: [ra]"), Some(&stored), &[]);
+    check_pool(&stored, Some(&stored), &[]);
+    check_pool(&pool("1.30.2", "15", ", zones: [ra]"), Some(&stored), &[]);
     let before = pool("1.29.1", "15", "");
-    fits(&stored, Some(&before), &[&told("15", "< 1.30", "1.30.2", "16, 18")]);
-    fits(&pool("1.30.2", "18", ""), Some(&stored), &[]);
-    // The one reason is enough.
+    check_pool(&stored, Some(&before), &[&error("15", "< 1.30", "1.30.2", "16, 18")]);
+    check_pool(&pool("1.30.2", "18", ""), Some(&stored), &[]);
+    // An expired image causes only one error.
     let expired = "version 19 of machine image \"suse\" expired on 2024-01-02T00:00:00Z; offered for amd64: 15, 16, 18";
-    fits(&pool("1.30.2", "19", ""), None, &[&format!("{MACHINE}.image.version: Invalid value: \"19\": {expired}")]);
+    check_pool(
+        &pool("1.30.2", "19", ""),
+        None,
+        &[&format!("{MACHINE}.image.version: Invalid value: \"19\": {expired}")],
+    );
 }
 
 #[test]
-fn a_volume_is_as_large_as_its_type_asks() {
+fn enforces_minimum_volume_size() {
     let pool =
         |machine: &str, volume: &str| with("1.30.2", &format!("type: {machine}"), &format!(", volume: {{{volume}}}"));
-    let told = |size: &str, what: &str| {
+    let error = |size: &str, detail: &str| {
         format!(
-            "spec.provider.workers[w].volume.size: Invalid value: \"{size}\": {what}: ask for that much, or choose another type"
+            "spec.provider.workers[w].volume.size: Invalid value: \"{size}\": {detail}: increase the size or choose \
+             another type"
         )
     };
     for volume in [
@@ -287,45 +294,45 @@ fn a_volume_is_as_large_as_its_type_asks() {
         "type: gp2, size: 1Gi",
         "type: gp3, size: big",
     ] {
-        fits(&pool("m5", volume), None, &[]);
+        check_pool(&pool("m5", volume), None, &[]);
     }
-    let least = "a volume of type \"gp3\" has at least 30Gi";
-    fits(&pool("m5", "type: gp3, size: 20Gi"), None, &[&told("20Gi", least)]);
-    fits(&pool("m5", "type: gp3, size: 30G"), None, &[&told("30G", least)]);
-    let of_machine = "with machine type \"m6\" a volume of type \"gp3\" has at least 50Gi";
-    fits(&pool("m6", "type: gp3, size: 40Gi"), None, &[&told("40Gi", of_machine)]);
-    fits(&pool("m6", "type: gp2, size: 1Gi"), None, &[]);
+    let type_min = "a volume of type \"gp3\" must be at least 30Gi";
+    check_pool(&pool("m5", "type: gp3, size: 20Gi"), None, &[&error("20Gi", type_min)]);
+    check_pool(&pool("m5", "type: gp3, size: 30G"), None, &[&error("30G", type_min)]);
+    let machine_min = "with machine type \"m6\" a volume of type \"gp3\" must be at least 50Gi";
+    check_pool(&pool("m6", "type: gp3, size: 40Gi"), None, &[&error("40Gi", machine_min)]);
+    check_pool(&pool("m6", "type: gp2, size: 1Gi"), None, &[]);
     let stored = pool("m5", "type: gp3, size: 20Gi");
-    fits(&stored, Some(&stored), &[]);
-    fits(&pool("m5", "type: gp3, size: 20480Mi"), Some(&stored), &[]);
-    fits(&pool("m5", "type: gp3, size: 25Gi"), Some(&stored), &[&told("25Gi", least)]);
-    fits(&stored, Some(&pool("m5", "type: gp2, size: 20Gi")), &[&told("20Gi", least)]);
-    fits(
+    check_pool(&stored, Some(&stored), &[]);
+    check_pool(&pool("m5", "type: gp3, size: 20480Mi"), Some(&stored), &[]);
+    check_pool(&pool("m5", "type: gp3, size: 25Gi"), Some(&stored), &[&error("25Gi", type_min)]);
+    check_pool(&stored, Some(&pool("m5", "type: gp2, size: 20Gi")), &[&error("20Gi", type_min)]);
+    check_pool(
         &pool("m6", "type: gp3, size: 40Gi"),
         Some(&pool("m5", "type: gp3, size: 40Gi")),
-        &[&told("40Gi", of_machine)],
+        &[&error("40Gi", machine_min)],
     );
 }
 
 #[test]
-fn what_a_shoot_uses_already_it_may_go_on_using() {
-    let gone = with("1.27.1", "type: x1, image: {name: flat, version: '1'}", ", volume: {type: io1}, zones: [rc]")
+fn accepts_unchanged_values() {
+    let outdated = with("1.27.1", "type: x1, image: {name: flat, version: '1'}", ", volume: {type: io1}, zones: [rc]")
         .replace("region: r,", "region: s,");
-    check(&gone, Some(&gone), &[]);
-    let more = gone.replace("zones: [rc]", "zones: [rc], maximum: 5");
-    check(&more, Some(&gone), &[]);
-    // A new pool is new in all that it uses.
-    let pool = gone.replace("name: w,", "name: v,");
-    assert!(pool != gone);
+    check(&outdated, Some(&outdated), &[]);
+    let more = outdated.replace("zones: [rc]", "zones: [rc], maximum: 5");
+    check(&more, Some(&outdated), &[]);
+    // All values of a new pool are validated.
+    let pool = outdated.replace("name: w,", "name: v,");
+    assert!(pool != outdated);
     let errors = check_usage(
         &shoot(&pool),
-        Some(&shoot(&gone)),
+        Some(&shoot(&outdated)),
         &cloud(PROFILE),
         &Reference::cloud_profile("x"),
         at("2025-01-01T00:00:00Z"),
     );
-    assert_eq!(errors.len(), 4, "{:?}", texts(&errors));
-    // So is the version that was changed.
+    assert_eq!(errors.len(), 4, "{:?}", messages(&errors));
+    // A changed version is validated too.
     let old = with("1.28.6", "type: m5, image: {name: suse, version: '15.4'}", "");
     check(
         &old.replace("15.4", "14.4"),
@@ -338,12 +345,12 @@ fn what_a_shoot_uses_already_it_may_go_on_using() {
 }
 
 #[test]
-fn a_profile_to_change_to_has_all_that_is_used_expired_or_not() {
+fn switch_target_must_have_all_used_entries() {
     let used =
         shoot(&with("1.27.1", "type: m4, image: {name: suse, version: '14.4'}", ", volume: {type: gp3}, zones: [ra]"));
     let target = Reference::private("p");
     assert_eq!(check_switch_usage(&used, &cloud(PROFILE), &target), []);
-    let errors = texts(&check_switch_usage(&used, &cloud("{type: aws, machineImages: [{name: suse}]}"), &target));
+    let errors = messages(&check_switch_usage(&used, &cloud("{type: aws, machineImages: [{name: suse}]}"), &target));
     let fields: Vec<&str> = errors.iter().filter_map(|text| text.split(": ").next()).collect();
     assert_eq!(
         fields,
@@ -358,7 +365,7 @@ fn a_profile_to_change_to_has_all_that_is_used_expired_or_not() {
 }
 
 #[test]
-fn an_empty_version_is_none() {
+fn empty_version_is_unset() {
     let pool = |version: &str| with("", "type: m5", &format!(", kubernetes: {{version: '{version}'}}"));
     assert_eq!(used_kubernetes(&shoot(&pool(""))).collect::<Vec<_>>(), Vec::<&str>::new());
     assert_eq!(used_kubernetes(&shoot(&pool("1.28.6"))).collect::<Vec<_>>(), ["1.28.6"]);
@@ -367,17 +374,17 @@ fn an_empty_version_is_none() {
 }
 
 #[test]
-fn shoots_of_a_landscape_without_private_profiles_are_judged_by_their_cloud_profile_alone() {
+fn supports_shoots_with_only_cloud_profile_name() {
     let old = with("1.27.1", "type: m5", "").replacen('{', "{cloudProfileName: x, ", 1);
     let (before, after) = (shoot(&old), shoot(&old.replace("1.27.1", "1.28.6")));
-    let meant = reference(&after, Some(&before)).expect("a reference");
-    assert_eq!(meant, Reference::cloud_profile("x"));
-    assert_eq!(check_switch(&reference(&before, None).expect("a reference"), &meant, |_| None), Ok(()));
-    assert_eq!(check_usage(&after, Some(&before), &cloud(PROFILE), &meant, at("2025-01-01T00:00:00Z")), []);
+    let resolved = reference(&after, Some(&before)).expect("a reference");
+    assert_eq!(resolved, Reference::cloud_profile("x"));
+    assert_eq!(check_switch(&reference(&before, None).expect("a reference"), &resolved, |_| None), Ok(()));
+    assert_eq!(check_usage(&after, Some(&before), &cloud(PROFILE), &resolved, at("2025-01-01T00:00:00Z")), []);
 }
 
 #[test]
-fn a_provider_is_compared_whenever_it_is_said() {
+fn validates_new_or_changed_provider_type() {
     let check = |old: Option<&str>, new: &str, expect: usize| {
         let old = old.map(shoot);
         let found = check_usage(
@@ -398,10 +405,10 @@ fn a_provider_is_compared_whenever_it_is_said() {
 }
 
 #[test]
-fn many_pools_with_as_many_zones_are_judged_at_once_and_told_of_by_the_first() {
+fn limits_errors_for_many_pools() {
     let pools = |zone: &str| {
         let pool = |number: usize| {
-            let zones: Vec<String> = (0..3).map(|place| format!("{zone}{place}")).collect();
+            let zones: Vec<String> = (0..3).map(|index| format!("{zone}{index}")).collect();
             format!("{{name: p{number}, machine: {{type: m4}}, zones: [{}]}}", zones.join(", "))
         };
         let all: Vec<String> = (0..30_000).map(pool).collect();
@@ -418,33 +425,33 @@ fn many_pools_with_as_many_zones_are_judged_at_once_and_told_of_by_the_first() {
 }
 
 #[test]
-fn whoever_says_less_than_a_version_keeps_the_last_that_it_may_mean() {
-    let own = cloud(
+fn partial_version_keeps_last_match() {
+    let profile = cloud(
         "{type: t, kubernetes: {versions: [{version: 1.30.1, expirationDate: '2026-01-01T00:00:00Z'}, {version: 1.30.2,
           expirationDate: '2026-02-01T00:00:00Z'}, {version: 1.31.0}]},
           machineImages: [{name: i, versions: [{version: '1', expirationDate: '2026-01-01T00:00:00Z'}]}]}",
     );
-    let kept = |wanted: &[VersionKey<'_>], now: &str| {
-        let kept = last_meant(&own, &wanted.iter().copied().collect(), at(now));
+    let kept = |requested: &[VersionKey<'_>], now: &str| {
+        let kept = last_matching_versions(&profile, &requested.iter().copied().collect(), at(now));
         kept.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     let (minor, image) = (VersionKey::Kubernetes("1.30"), VersionKey::Image("i", ""));
     let both = ["spec.kubernetes.versions[1.30.1]", "spec.kubernetes.versions[1.30.2]"];
-    assert_eq!(kept(&[minor], "2026-01-15T00:00:00Z"), Vec::<String>::new(), "one is left");
+    assert_eq!(kept(&[minor], "2026-01-15T00:00:00Z"), Vec::<String>::new(), "an unexpired match remains");
     assert_eq!(kept(&[minor], "2026-03-01T00:00:00Z"), both);
     let used = VersionKey::Kubernetes("1.30.2");
-    assert_eq!(kept(&[minor, used], "2026-03-01T00:00:00Z"), Vec::<String>::new(), "what is used by name stays anyhow");
+    assert_eq!(kept(&[minor, used], "2026-03-01T00:00:00Z"), Vec::<String>::new(), "a pinned match remains");
     assert_eq!(kept(&[image], "2026-03-01T00:00:00Z"), ["spec.machineImages[i].versions[1]"]);
     assert_eq!(
         kept(&[VersionKey::Kubernetes("1.29"), VersionKey::Image("j", "")], "2026-03-01T00:00:00Z"),
         Vec::<String>::new()
     );
-    assert!(offers(&own, &minor) && offers(&own, &image) && offers(&own, &used));
-    assert!(!offers(&own, &VersionKey::Kubernetes("1.29")) && !offers(&own, &VersionKey::Image("i", "2")));
+    assert!(offers(&profile, &minor) && offers(&profile, &image) && offers(&profile, &used));
+    assert!(!offers(&profile, &VersionKey::Kubernetes("1.29")) && !offers(&profile, &VersionKey::Image("i", "2")));
 }
 
 #[test]
-fn no_name_of_a_pool_newly_stands_twice() {
+fn rejects_new_duplicate_pool_names() {
     let pools = |names: &[&str]| {
         let pool = |name: &&str| format!("{{name: {name}, machine: {{type: m5}}}}");
         shoot(&format!(
@@ -461,12 +468,12 @@ fn no_name_of_a_pool_newly_stands_twice() {
             &Reference::cloud_profile("c"),
             at("2025-01-01T00:00:00Z"),
         );
-        assert_eq!(texts(&found), expect, "{new:?}");
+        assert_eq!(messages(&found), expect, "{new:?}");
     };
-    let twice = "spec.provider.workers[1].name: Duplicate value: \"w\": stands in the list already: choose another one for one of the two";
+    let duplicate = "spec.provider.workers[1].name: Duplicate value: \"w\": must be unique: rename one of the pools";
     check(None, &["w", "v"], &[]);
-    check(None, &["w", "w"], &[twice]);
-    check(Some(&["w"]), &["w", "w"], &[twice]);
+    check(None, &["w", "w"], &[duplicate]);
+    check(Some(&["w"]), &["w", "w"], &[duplicate]);
     check(Some(&["w", "w"]), &["w", "w"], &[]);
     check(Some(&["w", "w"]), &["w"], &[]);
 }
