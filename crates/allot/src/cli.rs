@@ -1,8 +1,8 @@
 //! The command line: what there is to type, and nothing of what it does.
 
-mod asking;
 mod catalog;
-mod looking;
+mod inspect;
+mod requests;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,11 +13,11 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::duration;
 
-pub(crate) use asking::{
+pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
+pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
+pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, Named, Request, Shape,
 };
-pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
-pub(crate) use looking::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 
 /// Kubernetes clusters on request: in the right place, with no more access than was asked for.
 #[derive(Debug, Parser)]

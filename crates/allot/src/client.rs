@@ -8,7 +8,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use tower::util::MapResponseLayer;
 
 use crate::cli::Target;
-use crate::{folder, output};
+use crate::{output, paths};
 
 /// A client, and what it was made from.
 #[derive(Clone)]
@@ -157,7 +157,7 @@ fn locate(target: &Target) -> anyhow::Result<PathBuf> {
             anyhow!("no file of KUBECONFIG={} exists; set it to a kubeconfig or unset it", list.to_string_lossy())
         });
     }
-    let own = folder::default_data_dir().map(|dir| folder::kubeconfig(&dir));
+    let own = paths::default_data_dir().map(|dir| paths::kubeconfig(&dir));
     let kubectls = std::env::home_dir().map(|home| home.join(".kube/config"));
     [own, kubectls].into_iter().flatten().find(|path| path.exists()).ok_or_else(|| {
         anyhow!("no platform to talk to: start one with `allot up`, or name a kubeconfig with --kubeconfig")

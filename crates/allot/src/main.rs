@@ -5,8 +5,8 @@ mod client;
 mod commands;
 mod duration;
 mod exit;
-mod folder;
 mod output;
+mod paths;
 mod platform;
 mod progress;
 

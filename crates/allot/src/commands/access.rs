@@ -12,7 +12,7 @@ use kube::{Api, ResourceExt};
 use zeroize::Zeroizing;
 
 use super::merge;
-use super::waiting::{self, Look};
+use super::wait::{self, Look};
 use crate::cli::{Access, Target};
 use crate::client::{self, Platform};
 use crate::exit::{Code, Failure, Outcome};
@@ -30,7 +30,7 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let name = arguments.object.name.as_str();
     let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = if arguments.waiting.wait {
-        let waited = waiting::until(requests, name, arguments.waiting.timeout, look).await;
+        let waited = wait::until(requests, name, arguments.waiting.timeout, look).await;
         waited.map_err(|failure| Failure {
             error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
             ..failure

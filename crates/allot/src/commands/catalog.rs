@@ -1,17 +1,17 @@
 //! `allot catalog`: what private cloud profiles come to, in what they differ from their parents, what is wrong with them, and
 //! what of them expires. The rules are those of `allotment_core`.
 
-mod bounds;
 mod diff;
 mod expiring;
-mod judged;
+mod schema;
+mod validate;
 
 use std::collections::BTreeMap;
 
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 
-use self::judged::{Aim, Finding, Judged, Level, Over};
+use self::validate::{Aim, Finding, Judged, Level, Over};
 use crate::cli::{CatalogLint, CatalogRender, DocumentFormat, Target};
 use crate::client::Platform;
 use crate::commands::manifests::{self, Kind};
@@ -55,7 +55,7 @@ async fn judge(target: &Target, arguments: &CatalogLint) -> Result<Judged, Failu
     }
     let platform = Platform::connect(target).await?;
     let mut parents = BTreeMap::new();
-    for name in judged::lacking(&documents) {
+    for name in validate::lacking(&documents) {
         if let Some(found) = profiles::parent_if_there(&platform, &name).await? {
             parents.insert(name, found.map(|parent| (parent, None)));
         }

@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::up::stop_signal;
-use super::waiting::{self, Look};
+use super::wait::{self, Look};
 use crate::cli::Demo;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{data, note};
@@ -117,7 +117,7 @@ async fn main_job(platform: &Platform, steps: &mut Steps) -> Outcome {
     }))?;
     requests.create(&PostParams::default(), &request).await?;
     steps.done("asked for a cluster: ClusterRequest team-a/build, purpose mcp");
-    let granted = waiting::until(requests, "build", PATIENCE, |request| {
+    let granted = wait::until(requests, "build", PATIENCE, |request| {
         let status = request.status.clone().unwrap_or_default();
         let ready = ConditionType::Ready.is_true(&status.conditions);
         match status.status {
@@ -137,7 +137,7 @@ async fn main_job(platform: &Platform, steps: &mut Steps) -> Outcome {
     }))?;
     access.create(&PostParams::default(), &request).await?;
     steps.done("asked for access: AccessRequest team-a/build, get and list namespaces, nothing else");
-    let granted = waiting::until(access, "build", PATIENCE, |request| {
+    let granted = wait::until(access, "build", PATIENCE, |request| {
         let status = request.status.clone().unwrap_or_default();
         match status.status {
             Some(Verdict::Granted) => Look::Done,

@@ -11,7 +11,7 @@ use kube::{Api, Resource};
 use serde_json::{Value, json};
 
 use super::explain;
-use super::shape;
+use super::request_spec;
 use crate::cli::{ExplainFormat, ExplainRequest, Target};
 use crate::client::{self, Platform};
 use crate::exit::Outcome;
@@ -22,7 +22,7 @@ const NAMELESS: &str = "dry-run-";
 
 /// Asks about what the flags or the file say.
 pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
-    let mut manifest = shape::manifest(arguments.file.as_deref(), &arguments.shape)?;
+    let mut manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.shape)?;
     let heard = Arc::new(Mutex::new(Vec::new()));
     let ears = heard.clone();
     let hear = move |text: &str| ears.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());

@@ -11,7 +11,7 @@ use allotment_machinery::names::dns1123_subdomain;
 use anyhow::anyhow;
 use kube::Api;
 
-use super::reading::{self, Unread};
+use super::listing::{self, Unread};
 use crate::client::{self, Platform};
 use crate::output;
 
@@ -103,7 +103,7 @@ impl Landscape {
             Stored::Read(profile) => Ok(Offer::new(profile)),
             Stored::Unread(profile) => Err(profile),
         };
-        let profiles = reading::by_pages::<Stored<CloudProfile>, _, _>(platform, None, PROFILE_PAGE, kept, |_| {});
+        let profiles = listing::by_pages::<Stored<CloudProfile>, _, _>(platform, None, PROFILE_PAGE, kept, |_| {});
         let Some(profiles) = there.seen(profiles.await)? else {
             let why = there.unseen.pop().unwrap_or_default();
             return Err(anyhow!("{why}; without CloudProfiles it cannot be told what expires"));
@@ -128,7 +128,7 @@ impl Landscape {
     pub(super) async fn shoots(platform: &Platform, namespace: Option<&str>) -> anyhow::Result<Self> {
         let mut there = Landscape::default();
         let keep = |shoot: Stored<Shoot>| KeptShoot::from(shoot);
-        let shoots = there.seen(reading::each::<Stored<Shoot>, _, _>(platform, namespace, keep, |_| {}).await)?;
+        let shoots = there.seen(listing::each::<Stored<Shoot>, _, _>(platform, namespace, keep, |_| {}).await)?;
         there.are_shoots_seen = shoots.is_some();
         shoots.into_iter().flatten().for_each(|shoot| there.add_shoot(shoot));
         Ok(there)
@@ -171,7 +171,7 @@ impl Landscape {
         namespace: Option<&str>,
     ) -> anyhow::Result<()> {
         let kept = |private: Stored<KeptProfile>| private;
-        let private = reading::by_pages::<Stored<KeptProfile>, _, _>(platform, namespace, PRIVATE_PAGE, kept, |_| {});
+        let private = listing::by_pages::<Stored<KeptProfile>, _, _>(platform, namespace, PRIVATE_PAGE, kept, |_| {});
         let private = self.seen(private.await)?;
         self.are_private_seen = private.is_some();
         for private in private.into_iter().flatten() {

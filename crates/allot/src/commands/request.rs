@@ -7,8 +7,8 @@ use anyhow::anyhow;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 
-use super::shape;
-use super::waiting::{self, Look};
+use super::request_spec;
+use super::wait::{self, Look};
 use crate::cli::{Request, Target};
 use crate::client::{self, Platform};
 use crate::exit::{Code, Failure, Outcome};
@@ -20,7 +20,7 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
     let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace);
-    let wanted = ClusterRequest::new(name, shape::spec(&arguments.shape));
+    let wanted = ClusterRequest::new(name, request_spec::spec(&arguments.shape));
     let params = PostParams { field_manager: Some("allot".to_owned()), ..PostParams::default() };
     let made = match api.create(&params, &wanted).await {
         Err(error) if is_conflict(&error) => {
@@ -42,7 +42,7 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
         Ok(made) => made,
     };
     let last = if arguments.waiting.wait {
-        let waited = waiting::until(api, name, arguments.waiting.timeout, look).await;
+        let waited = wait::until(api, name, arguments.waiting.timeout, look).await;
         waited.map_err(|failure| Failure {
             error: failure.error.context(format!("ClusterRequest {namespace}/{name}")),
             ..failure

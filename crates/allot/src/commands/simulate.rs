@@ -20,8 +20,8 @@ use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::reading::{self, Listed, Part, Unread, quiet};
-use super::shape;
+use super::listing::{self, Listed, Part, Unread, quiet};
+use super::request_spec;
 use crate::cli::{ExplainFormat, Simulate, Target};
 use crate::client::Platform;
 use crate::exit::Outcome;
@@ -40,7 +40,7 @@ const TOLD_EVERY: usize = 100;
 pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     let asked = arguments.file.is_some() || !arguments.shape.purposes.is_empty();
     let manifest = match asked {
-        true => Some(shape::manifest(arguments.file.as_deref(), &arguments.shape)?),
+        true => Some(request_spec::manifest(arguments.file.as_deref(), &arguments.shape)?),
         false => None,
     };
     let purposes = purposes(&arguments)?;
@@ -83,7 +83,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
 fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
     let mut purposes = Vec::new();
     for path in &arguments.purpose_file {
-        for document in shape::documents(path, "Purpose")? {
+        for document in request_spec::documents(path, "Purpose")? {
             let name = document["metadata"]["name"].as_str().unwrap_or_default().to_owned();
             if name.is_empty() {
                 bail!("{}: metadata.name of a Purpose is missing", path.display());
@@ -200,7 +200,7 @@ impl Reader<'_> {
         T: Part<K>,
     {
         let told = |count: usize| self.progress.hint(format!("reading {}: {count}", K::plural(&())));
-        let objects = reading::each::<K, T, Object>(self.platform, None, object, told).await.map_err(rights)?;
+        let objects = listing::each::<K, T, Object>(self.platform, None, object, told).await.map_err(rights)?;
         objects.into_iter().for_each(|object| self.snapshot.apply(object));
         Ok(())
     }

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::cli::{Format, StoreCheck, StoreRepair};
 use crate::exit::{Code, Failure, Outcome};
-use crate::folder;
 use crate::output::{self, note};
+use crate::paths;
 use crate::platform::{DataFolder, store_failure};
 
 /// Says what is there, or where it is damaged.
@@ -109,7 +109,7 @@ fn tell(repair: &Repair, done: bool) -> String {
 fn store_dir(data_dir: Option<PathBuf>) -> Result<PathBuf, Failure> {
     let root = match data_dir {
         Some(dir) => dir,
-        None => folder::default_data_dir()
+        None => paths::default_data_dir()
             .ok_or_else(|| anyhow!("there is no home folder; name a folder with --data-dir"))?,
     };
     let folder = DataFolder::inspect(&root)?;

@@ -2,7 +2,7 @@
 //! page; of each object only its row is kept.
 
 mod rows;
-mod seen;
+mod snapshot;
 mod watch;
 
 use anyhow::anyhow;
@@ -13,7 +13,7 @@ use crate::client::Platform;
 use crate::exit::Outcome;
 use crate::output;
 use crate::platform::seams;
-use seen::Seen;
+use snapshot::Seen;
 
 /// Shows it once, or again and again.
 pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {

@@ -9,7 +9,7 @@ use anyhow::anyhow;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::reading::{self, Listed, Unread};
+use super::listing::{self, Listed, Unread};
 use crate::cli::{Format, Target, Tree};
 use crate::client::Platform;
 use crate::exit::Outcome;
@@ -62,7 +62,7 @@ impl Look<'_> {
         K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
         K::Scope: Listed<K>,
     {
-        match reading::all::<K>(self.platform, self.only).await {
+        match listing::all::<K>(self.platform, self.only).await {
             Ok(all) => Ok(Some(all)),
             Err(Unread::Failed(error)) => Err(error),
             Err(Unread::Forbidden(why)) => {
@@ -75,7 +75,7 @@ impl Look<'_> {
     /// The Clusters: with a namespace named, those that lie elsewhere are shown as far as they may be seen.
     async fn clusters(&mut self) -> anyhow::Result<Clusters> {
         if self.only.is_some() {
-            match reading::all::<Cluster>(self.platform, None).await {
+            match listing::all::<Cluster>(self.platform, None).await {
                 Ok(all) => return Ok(Clusters { seen: all, everywhere: true }),
                 Err(Unread::Failed(error)) => return Err(error),
                 Err(Unread::Forbidden(_)) => {}
@@ -89,7 +89,7 @@ impl Look<'_> {
     async fn latecomers(&self, mut there: There) -> anyhow::Result<There> {
         let missing = there.missing(self.only);
         if let (false, Some(requests)) = (missing.is_empty(), &mut there.requests) {
-            match reading::all::<ClusterRequest>(self.platform, self.only).await {
+            match listing::all::<ClusterRequest>(self.platform, self.only).await {
                 Ok(all) => requests.extend(all.into_iter().filter(|request| missing.contains(&key(request)))),
                 Err(Unread::Failed(error)) => return Err(error),
                 Err(Unread::Forbidden(_)) => {}

@@ -8,8 +8,8 @@ use anyhow::anyhow;
 
 use crate::cli::{Lifetimes, Target, Up};
 use crate::exit::{Code, Failure, Outcome};
-use crate::folder;
 use crate::output::note;
+use crate::paths;
 use crate::platform::{Options, Platform, check_place, within, write_private};
 
 /// Tokens live no longer than this, whatever is asked for.
@@ -33,7 +33,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     }
     let data_dir = match arguments.data_dir {
         Some(dir) => dir,
-        None => folder::default_data_dir()
+        None => paths::default_data_dir()
             .ok_or_else(|| anyhow!("there is no home folder to keep data in; name a folder with --data-dir"))?,
     };
     let stop = stop_signal()?;

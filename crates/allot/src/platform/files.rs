@@ -114,7 +114,7 @@ impl DataFolder {
 
     /// The admin's kubeconfig.
     pub(crate) fn kubeconfig(&self) -> PathBuf {
-        crate::folder::kubeconfig(&self.root)
+        crate::paths::kubeconfig(&self.root)
     }
 
     /// The address that was served on last. Kubeconfigs name it, so one that cannot be read is an error,

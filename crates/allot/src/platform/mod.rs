@@ -1,17 +1,17 @@
 //! A landscape on a data folder, served over TLS. Wiring only; what runs in it is put together by
 //! `allotment-landscape`.
 
-mod beside;
-mod broken;
 mod certificates;
 mod children;
-mod duty;
+mod env;
+mod fatal;
 mod files;
-mod holder;
 mod listen;
+mod lock_holder;
+mod metrics;
 mod outputs;
 mod programs;
-mod seams;
+mod replica;
 mod service;
 mod webhooks;
 
@@ -31,14 +31,14 @@ use anyhow::Context as _;
 use tracing::warn;
 
 use crate::exit::{Code, Failure};
-pub(crate) use beside::{Replica, ReplicaOptions, Role};
-pub(crate) use broken::within;
 use certificates::Issuer;
 pub(crate) use children::try_lock;
 use children::{Children, ChildrenConfig};
+pub(crate) use env::seams;
+pub(crate) use fatal::within;
 pub(crate) use files::{DataFolder, write_private};
 pub(crate) use outputs::{check_place, is_written_by_up};
-pub(crate) use seams::seams;
+pub(crate) use replica::{Replica, ReplicaOptions, Role};
 
 /// What the platform is called in kubeconfigs.
 const CLUSTER_NAME: &str = "allotment";
@@ -113,7 +113,7 @@ impl Platform {
         let server = landscape.server().clone();
 
         let tasks = Tasks::ringing(alarm);
-        broken::listen(&tasks, &server, &store);
+        fatal::listen(&tasks, &server, &store);
         let children = Children::new(ChildrenConfig {
             provider_dir,
             folder: folder.providers()?,
@@ -219,7 +219,7 @@ fn kubeconfig(url: &str, root_ca_pem: &str, admin: CertificatePair) -> String {
 pub(crate) fn store_failure(error: OpenError) -> Failure {
     let code = match &error {
         OpenError::Locked { path } => {
-            let who = holder::describe(Path::new(path));
+            let who = lock_holder::describe(Path::new(path));
             return Failure::new(Code::FolderInUse, format!("{error}{who}"));
         }
         OpenError::Foreign { .. } => Code::FolderForeign,

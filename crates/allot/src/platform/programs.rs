@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::seams::RandomBytes;
+use super::env::RandomBytes;
 
 /// The programs of this machine.
 #[derive(Clone, Copy, Debug, Default)]

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use self::reviews::{Reviews, limits};
-use super::duty::Duty;
+use super::metrics::Duty;
 use super::seams;
 use crate::exit::{Code, Failure};
 

@@ -8,8 +8,8 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 use serde_json::json;
 
+use crate::external_providers::{Planes, make_provider, provider_dir};
 use crate::harness::{Folder, LIMIT, Up, client, create, is_beside, make_namespace, until};
-use crate::outside::{Planes, make_provider, provider_dir};
 use crate::requests::is_ready;
 
 /// Does not listen, and notes who runs: in `twice`, if somebody else does.

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::existing;
+use crate::external_providers::Planes;
 use crate::harness::{Folder, LIMIT, Up, by_token, client, client_of, code, create, make_namespace, until, until_gone};
-use crate::outside::Planes;
 use crate::requests::is_ready;
 
 /// Stands where the kind command would, and makes clusters that are an API server and its store.

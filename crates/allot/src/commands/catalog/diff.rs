@@ -6,7 +6,7 @@ use allotment_core::catalog::{self, Change, Difference, Rendered};
 use anyhow::anyhow;
 use serde_json::{Value, json};
 
-use super::judged::{Aim, Judged};
+use super::validate::{Aim, Judged};
 use crate::cli::{CatalogDiff, ExplainFormat, Target};
 use crate::client::Platform;
 use crate::commands::profiles;

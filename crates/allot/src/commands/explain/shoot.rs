@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use super::given::{Files, Given};
+use super::input::{Files, Given};
 use crate::cli::{ExplainFormat, ExplainShoot, Target};
 use crate::client::Platform;
 use crate::commands::profiles::{self, Landscape};

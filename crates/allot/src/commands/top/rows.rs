@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::seen::{ClusterSeen, ProviderSeen, PurposeSeen, RequestSeen, RequestsSeen, Seen};
+use super::snapshot::{ClusterSeen, ProviderSeen, PurposeSeen, RequestSeen, RequestsSeen, Seen};
 use crate::cli::{Section, SortBy, Top};
 use crate::output;
 

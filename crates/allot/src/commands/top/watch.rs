@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::seen::Seen;
 use super::shown;
+use super::snapshot::Seen;
 use crate::cli::{Top, TopFormat};
 use crate::client::Platform;
-use crate::commands::reading::Unauthorized;
+use crate::commands::listing::Unauthorized;
 use crate::exit::Outcome;
 use crate::output;
 use crate::platform::seams;

@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use super::credentials::{Credentials, LOOK_EVERY};
 use super::{ChildrenConfig, admit, output, tell};
 use crate::commands::STOP_LIMIT;
-use crate::platform::seams::WallClock;
+use crate::platform::env::WallClock;
 
 /// The first and the longest wait before a provider is started again.
 const FIRST_RETRY: Duration = Duration::from_secs(1);

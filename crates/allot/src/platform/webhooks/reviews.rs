@@ -21,7 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use crate::platform::duty::Duty;
+use crate::platform::metrics::Duty;
 
 /// The largest review: an object and its former state, each as large as the API server takes them, and their frame.
 const BODY_LIMIT: usize = 8 * 1024 * 1024;

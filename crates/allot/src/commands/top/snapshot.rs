@@ -12,7 +12,7 @@ use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 
 use crate::client::Platform;
-use crate::commands::reading::{self, Listed, Part, Unread};
+use crate::commands::listing::{self, Listed, Part, Unread};
 
 /// Prefixes of a Cluster that are kept to be shown.
 const MOST_PREFIXES: usize = 32;
@@ -232,7 +232,7 @@ impl Look<'_> {
         K::Scope: Listed<K>,
         T: Part<K>,
     {
-        let why = match reading::each::<K, T, R>(self.platform, namespace, &mut row, |_| {}).await {
+        let why = match listing::each::<K, T, R>(self.platform, namespace, &mut row, |_| {}).await {
             Ok(rows) => return Ok(Some((rows, Reach::Asked))),
             Err(Unread::Failed(error)) => return Err(error),
             Err(Unread::Forbidden(why)) => why,
@@ -241,7 +241,7 @@ impl Look<'_> {
             self.unseen.push(why);
             return Ok(None);
         }
-        match reading::each::<K, T, R>(self.platform, Some(fallback), &mut row, |_| {}).await {
+        match listing::each::<K, T, R>(self.platform, Some(fallback), &mut row, |_| {}).await {
             Ok(rows) => {
                 self.unseen.push(format!("{why}; those of namespace {fallback} are shown, -n names another"));
                 Ok(Some((rows, Reach::Fallback)))

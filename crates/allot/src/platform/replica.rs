@@ -37,10 +37,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use super::certificates::{self, Issuer};
-use super::duty::Duty;
+use super::metrics::Duty;
 use super::programs::MachinePrograms;
 use super::webhooks::Webhooks;
-use super::{DataFolder, broken, listen, seams, service};
+use super::{DataFolder, fatal, listen, seams, service};
 use crate::exit::{Code, Failure};
 
 /// How long a replica waits for the Lease before it says that it stands by.
@@ -178,7 +178,7 @@ impl Replica {
     /// Stands by and leads by turns until it is stopped or can do neither; tells what it does once it does it.
     pub(crate) async fn run(self, tell: impl FnMut(Role)) -> Result<(), Failure> {
         let alarm = self.tasks.alarm().clone();
-        broken::within(&alarm, self.take_turns(tell)).await
+        fatal::within(&alarm, self.take_turns(tell)).await
     }
 
     async fn take_turns(self, mut tell: impl FnMut(Role)) -> Result<(), Failure> {
@@ -229,7 +229,7 @@ impl Replica {
 
     /// Waits until something broke that serves clusters or reviews.
     async fn broken(&self) -> Failure {
-        broken::failure(&self.tasks.alarm().rung().await)
+        fatal::failure(&self.tasks.alarm().rung().await)
     }
 
     /// Waits for the Lease; nothing if it is told to stop before, and an error if it must not act, or if nobody can ask it
@@ -431,14 +431,14 @@ impl Replica {
         };
         let planes = Planes::serve(config, None, Vec::new());
         let tasks = Tasks::ringing(self.tasks.alarm().clone());
-        broken::listen(&tasks, planes.server(), &store);
+        fatal::listen(&tasks, planes.server(), &store);
         Ok(Served { planes, store, tasks, pending: Some(Pending { listener, certificates, issuer, since }) })
     }
 
     /// Takes folder and address, which a process before may still hold for a moment. Where a stranger holds them this is
     /// an error in the end: whoever holds the Lease and cannot act keeps others from it.
     async fn claim(&self) -> Result<Claimed, Failure> {
-        let (mut told, begin, limit) = (false, Instant::now(), self.lease_duration * 2 + broken::END_LIMIT);
+        let (mut told, begin, limit) = (false, Instant::now(), self.lease_duration * 2 + fatal::END_LIMIT);
         loop {
             let folder = DataFolder::inspect(&self.folder)?;
             folder.check_platform(Some(&self.platform))?;

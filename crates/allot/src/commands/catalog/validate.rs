@@ -15,7 +15,7 @@ use allotment_machinery::names::dns1123_subdomain;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-use super::bounds::Bounds;
+use super::schema::Bounds;
 use crate::commands::manifests::{self, Document, Kind};
 use crate::exit::{Code, Failure};
 use crate::output;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
 
-use super::asking::WISHES;
+use super::requests::WISHES;
 use super::{ExplainFormat, Format, Shape, namespace, place};
 use crate::duration;
 
