@@ -1,4 +1,4 @@
-//! The command line: what there is to type, and nothing of what it does.
+//! Command-line definitions. The doc comments on commands and arguments are the help text.
 
 mod catalog;
 mod inspect;
@@ -16,78 +16,77 @@ use crate::duration;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use requests::{
-    Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, Named, Request, Shape,
+    Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
 };
 
-/// Kubernetes clusters on request: in the right place, with no more access than was asked for.
+/// Kubernetes clusters on request, with least-privilege access.
 #[derive(Debug, Parser)]
 #[command(name = "allot", version, disable_help_subcommand = true)]
 #[command(
-    after_help = "Begin with `allot demo`, or `allot up` and then `allot request`. Exit codes: `allot help exit-codes`."
+    after_help = "To get started, run `allot demo`, or `allot up` and then `allot request`.\nFor exit codes, run `allot help \
+     exit-codes`."
 )]
 pub(crate) struct Cli {
-    /// Which API to talk to.
     #[command(flatten)]
     pub(crate) target: Target,
-    /// What to do.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// Which API to talk to.
+/// Global flags that select the API server.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Target {
-    /// Kubeconfig file of the platform; `up` writes one there [default: $KUBECONFIG, else that of `up`]
+    /// Path to the platform's kubeconfig, which `allot up` writes [default: $KUBECONFIG, or the one from `allot up`]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Context of the kubeconfig to use
+    /// Name of the kubeconfig context to use
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) context: Option<String>,
 }
 
-/// The commands.
+/// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run the whole landscape on this machine
+    /// Run the platform on this machine
     Up(Up),
-    /// Run the controllers and admission beside a Kubernetes API server
+    /// Run the controllers and admission webhooks against an existing Kubernetes API server
     Controllers(Controllers),
-    /// Watch the main job being done from nothing, in a temporary folder
+    /// Start a temporary platform, request a cluster and use it
     Demo(Demo),
-    /// Ask for a cluster
+    /// Request a cluster
     Request(Request),
     /// Print a kubeconfig for an AccessRequest
     Access(Access),
-    /// Print the current token of an AccessRequest, as kubectl's exec plugins do
+    /// Print an AccessRequest's current token for kubectl (exec credential plugin)
     #[command(hide = true)]
     Credential(Credential),
-    /// Say why something is as it is, or what would be decided
+    /// Explain the state of a request, Shoot or cloud profile
     #[command(subcommand)]
     Explain(Explain),
-    /// Show requests, clusters and access as one tree
+    /// Show clusters, requests and access as a tree
     Tree(Tree),
-    /// Show what is full, what waits and what is unwell
+    /// Show cluster capacity, pending requests and provider health
     Top(Top),
-    /// Say what would come of more requests, on a copy of what is there
+    /// Preview how requests would be scheduled, without changing anything
     Simulate(Simulate),
-    /// Look at cloud profiles, in files before anybody applies them, or on a server
+    /// Render, lint and compare cloud profiles
     #[command(subcommand)]
     Catalog(Catalog),
-    /// Look at the store of a data folder, or repair it; nothing may be running on it
+    /// Check or repair the store of a stopped server
     #[command(subcommand)]
     Store(Store),
     /// Print the CustomResourceDefinitions
     Crds(Crds),
-    /// List the known traits
+    /// List the well-known traits
     Traits(Traits),
     /// Print the version
     Version(Version),
-    /// Print a completion script
+    /// Generate a shell completion script
     Completion(Completion),
-    /// Run a provider for as long as the server that started it lives
+    /// Run a provider and stop it when the parent server exits
     #[command(hide = true)]
     ProviderGuard(ProviderGuard),
-    /// Print help of a command, or `exit-codes`
+    /// Show help for a command, or list the exit codes
     Help(Help),
 }
 
@@ -99,39 +98,39 @@ Examples:
   allot up --data-dir ./platform --kubeconfig platform.kubeconfig --listen 127.0.0.1:7443
   allot up --leaf-lifetime 7d --access-token-lifetime 1h
 
-It runs until Ctrl-C. Started again on the same folder it serves what was there on the same address.")]
+Runs until you press Ctrl-C. A restart with the same data directory keeps all clusters and the address.")]
 pub(crate) struct Up {
-    /// Folder that keeps everything [default: allot's folder below the user's data folder]
+    /// Directory for the store, keys and kubeconfig [default: `allot` in the user's data directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Address to serve on; port 0 takes a free one, which is kept [default: 127.0.0.1:7443]
+    /// Address to listen on. Port 0 picks a free port and reuses it after a restart [default: the previous address, or
+    /// 127.0.0.1:7443]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<SocketAddr>,
-    /// Write the process id there once everything is ready
+    /// Write the process ID to this file when the platform is ready
     #[arg(long, value_name = "FILE")]
     pub(crate) pid_file: Option<PathBuf>,
-    /// Folder that executables of ClusterProviders may lie in; without it none is run. They run as the server's user and
-    /// can read all that it can: put in only what you trust as you trust the server
+    /// Allow ClusterProviders to run executables from this directory. They run as the server's user and can read all
+    /// its data, so add only programs that you trust
     #[arg(long, value_name = "DIR")]
     pub(crate) provider_dir: Option<PathBuf>,
-    /// What providers are told that this landscape is called
+    /// Environment name to pass to providers
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = namespace)]
     pub(crate) environment: String,
     #[command(flatten)]
     pub(crate) lifetimes: Lifetimes,
 }
 
-/// How long what the controllers give or wait for lasts.
+/// Lifetimes and deadlines shared by `allot up` and `allot controllers`.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Lifetimes {
-    /// Lifetime of the tokens that AccessRequests get, at most 24h
+    /// Lifetime of the tokens issued for AccessRequests, from 5s to 24h
     #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) access_token_lifetime: Duration,
-    /// How long a new cluster may take before requests look for another one
+    /// Time that a new cluster has to become ready before the scheduler tries another one
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) provisioning_deadline: Duration,
-    /// Lifetime of the certificates that the process issues for itself, the admin's included, at least 60s; they are
-    /// replaced while it runs
+    /// Lifetime of the serving and admin certificates, at least 60s. They are renewed automatically
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) leaf_lifetime: Duration,
 }
@@ -143,52 +142,49 @@ Examples:
   allot controllers --data-dir ./clusters --kubeconfig cluster.kubeconfig
   allot controllers --data-dir /data --listen 0.0.0.0:7443 --url https://clusters.example.com:7443
 
-The API server is that of --kubeconfig or $KUBECONFIG, else the one around this pod. Of several replicas one acts; all \
-answer reviews. What rights are needed: docs/controllers.md.")]
+Connects using --kubeconfig, $KUBECONFIG or the in-cluster configuration. All replicas serve the webhooks, and \
+only the leader runs the controllers. For the required permissions, see docs/operations/run-on-kubernetes.md.")]
 pub(crate) struct Controllers {
-    /// Folder that keeps the clusters of provider `local`; only the replica that acts uses it
+    /// Directory that stores the clusters of the `local` provider. Only the leader uses it
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Address to serve these clusters on; port 0 takes a free one, which is kept [default: 127.0.0.1:7443]
+    /// Address to serve the `local` clusters on. Port 0 picks a free port and reuses it after a restart [default: the
+    /// previous address, or 127.0.0.1:7443]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<SocketAddr>,
-    /// Where clients reach these clusters, if not there
+    /// URL that clients use to reach the `local` clusters [default: the --listen address]
     #[arg(long, value_name = "URL", value_parser = url)]
     pub(crate) url: Option<String>,
     /// Address to serve admission webhooks on
     #[arg(long, value_name = "HOST:PORT", value_parser = address, default_value = "127.0.0.1:0")]
     pub(crate) webhook_listen: SocketAddr,
-    /// Where the API server reaches the webhooks, if not there
+    /// URL that the API server uses to reach the webhooks [default: the --webhook-listen address]
     #[arg(long, value_name = "URL", value_parser = url, conflicts_with = "webhook_service")]
     pub(crate) webhook_url: Option<String>,
-    /// The Service that leads to the webhooks of every replica
+    /// Service that the API server uses to reach the webhooks of all replicas
     #[arg(long, value_name = "NAMESPACE/NAME[:PORT]", value_parser = service)]
     pub(crate) webhook_service: Option<Service>,
-    /// How long the Lease holds that decides who acts: a replica that died is replaced after this time
-    /// and a few seconds
+    /// Duration of the leader election Lease. Failover takes this long, plus a few seconds
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) lease_duration: Duration,
-    /// Write the process id there once it acts or stands by
+    /// Write the process ID to this file when the replica becomes leader or standby
     #[arg(long, value_name = "FILE")]
     pub(crate) pid_file: Option<PathBuf>,
-    /// What providers are told that this landscape is called
+    /// Environment name to pass to providers
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = namespace)]
     pub(crate) environment: String,
-    /// Leave CloudProfiles, PrivateCloudProfiles and Shoots to whoever serves them there
+    /// Do not install or manage CloudProfiles, PrivateCloudProfiles and Shoots
     #[arg(long)]
     pub(crate) without_catalog: bool,
     #[command(flatten)]
     pub(crate) lifetimes: Lifetimes,
 }
 
-/// A Service of the API server's.
+/// A reference to a port of a Kubernetes Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Service {
-    /// Its namespace.
     pub(crate) namespace: String,
-    /// Its name.
     pub(crate) name: String,
-    /// Its port.
     pub(crate) port: u16,
 }
 
@@ -199,7 +195,7 @@ Examples:
   allot demo
   allot demo --keep")]
 pub(crate) struct Demo {
-    /// Keep the landscape running afterwards, until Ctrl-C
+    /// Keep the platform running until you press Ctrl-C
     #[arg(long)]
     pub(crate) keep: bool,
 }
@@ -207,9 +203,9 @@ pub(crate) struct Demo {
 /// `allot store`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Store {
-    /// Read everything and say what is there, or in which file and at which byte it is damaged
+    /// Verify the store and report the location of any damage
     Check(StoreCheck),
-    /// Keep what is right of a damaged store, put the rest aside
+    /// Recover the intact data from a damaged store
     Repair(StoreRepair),
 }
 
@@ -219,10 +215,10 @@ pub(crate) enum Store {
 Examples:
   allot store check --data-dir ./platform")]
 pub(crate) struct StoreCheck {
-    /// The data folder [default: that of `allot up`]
+    /// Data directory to check [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,
 }
@@ -234,16 +230,16 @@ Examples:
   allot store repair --data-dir ./platform
   allot store repair --data-dir ./platform --yes
 
-Without --yes it says what would be kept and lost, changes nothing and ends with code 1. What is lost is \
-kept in files `damaged-...` beside the store's own.")]
+Without --yes, shows what a repair would keep and lose, changes nothing and exits with 1. A repair saves the \
+damaged files as `damaged-*` in the store directory.")]
 pub(crate) struct StoreRepair {
-    /// The data folder [default: that of `allot up`]
+    /// Data directory to repair [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// The folder was restored from a backup: let revisions jump even if nothing is damaged
+    /// Advance the revision even if the store is intact. Use this after restoring a backup
     #[arg(long)]
     pub(crate) restored: bool,
-    /// Do it
+    /// Apply the repair instead of only showing the plan
     #[arg(long)]
     pub(crate) yes: bool,
 }
@@ -254,7 +250,7 @@ pub(crate) struct StoreRepair {
 Examples:
   allot crds | kubectl apply -f -")]
 pub(crate) struct Crds {
-    /// How to print them
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "yaml")]
     pub(crate) output: Format,
 }
@@ -266,7 +262,7 @@ Examples:
   allot traits
   allot traits -o name")]
 pub(crate) struct Traits {
-    /// How to print them
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,
 }
@@ -277,7 +273,7 @@ pub(crate) struct Traits {
 Examples:
   allot version -o json")]
 pub(crate) struct Version {
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,
 }
@@ -289,7 +285,7 @@ Examples:
   source <(allot completion bash)
   allot completion fish > ~/.config/fish/completions/allot.fish")]
 pub(crate) struct Completion {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     pub(crate) shell: clap_complete::Shell,
 }
@@ -297,12 +293,12 @@ pub(crate) struct Completion {
 /// `allot provider-guard`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ProviderGuard {
-    /// A file that is locked while the program runs, and waited for: a guard that a killed server left may still end its program
+    /// Lock file to hold while the provider runs. Waits if an earlier instance is still stopping
     #[arg(long, value_name = "FILE")]
     pub(crate) lock: PathBuf,
-    /// The program
+    /// Provider executable
     pub(crate) program: PathBuf,
-    /// Its arguments
+    /// Arguments to pass to the provider
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub(crate) arguments: Vec<std::ffi::OsString>,
 }
@@ -314,83 +310,84 @@ Examples:
   allot help explain request
   allot help exit-codes")]
 pub(crate) struct Help {
-    /// A command, or `exit-codes`
+    /// Command name, or `exit-codes`
     pub(crate) topic: Vec<String>,
 }
 
-/// How data is printed.
+/// The output format for objects and lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
     /// JSON
     Json,
     /// YAML
     Yaml,
-    /// A table with more columns
+    /// Text with additional details
     Wide,
-    /// `resource/name`, one a line
+    /// Names only, one per line
     Name,
 }
 
-/// How an explanation is printed.
+/// The output format for reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ExplainFormat {
-    /// For people
+    /// Human-readable text
     Text,
-    /// For programs
+    /// JSON
     Json,
-    /// The same as YAML
+    /// YAML
     Yaml,
 }
 
-/// An address to listen on: `localhost` is loopback, other names are not looked up.
+/// Parses a listen address. Accepts `localhost`, but does not resolve other host names.
 fn address(text: &str) -> Result<SocketAddr, String> {
     let numeric = text.strip_prefix("localhost:").map_or_else(|| text.to_owned(), |port| format!("127.0.0.1:{port}"));
-    numeric.parse().map_err(|_| "write an IP address or localhost, and a port: 127.0.0.1:7443, [::1]:0".to_owned())
+    numeric
+        .parse()
+        .map_err(|_| "expected an IP address or localhost with a port, such as 127.0.0.1:7443 or [::1]:0".to_owned())
 }
 
-/// The address of a server: `https://HOST[:PORT]`, nothing behind it.
+/// Parses a server URL of the form `https://HOST[:PORT]`.
 fn url(text: &str) -> Result<String, String> {
     let trimmed = text.strip_suffix('/').unwrap_or(text);
     let host = trimmed.strip_prefix("https://").unwrap_or_default();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._:[]".contains(c);
     if host.is_empty() || !host.chars().all(plain) {
-        return Err("write https://HOST or https://HOST:PORT".to_owned());
+        return Err("expected https://HOST or https://HOST:PORT".to_owned());
     }
     Ok(trimmed.to_owned())
 }
 
-/// `NAMESPACE/NAME[:PORT]`; the port of HTTPS where none is named.
+/// Parses `NAMESPACE/NAME[:PORT]`. The port defaults to 443.
 fn service(text: &str) -> Result<Service, String> {
-    let wrong = || "write NAMESPACE/NAME or NAMESPACE/NAME:PORT".to_owned();
-    let (namespace, rest) = text.split_once('/').ok_or_else(wrong)?;
+    let invalid = || "expected NAMESPACE/NAME or NAMESPACE/NAME:PORT".to_owned();
+    let (namespace, rest) = text.split_once('/').ok_or_else(invalid)?;
     let (name, port) = match rest.split_once(':') {
-        Some((name, port)) => (name, port.parse().map_err(|_| wrong())?),
+        Some((name, port)) => (name, port.parse().map_err(|_| invalid())?),
         None => (rest, 443),
     };
-    let namespace = checked(namespace, names::dns1123_label(namespace))?;
-    let name = checked(name, names::dns1123_label(name))?;
+    let namespace = first_violation(namespace, names::dns1123_label(namespace))?;
+    let name = first_violation(name, names::dns1123_label(name))?;
     Ok(Service { namespace, name, port })
 }
 
-/// A name that an object can have; anything else would be taken for a part of a path.
+/// Validates an object name, so that it cannot change the meaning of a URL path.
 fn object_name(text: &str) -> Result<String, String> {
-    checked(text, names::dns1123_subdomain(text))
+    first_violation(text, names::dns1123_subdomain(text))
 }
 
-/// A name that a namespace can have.
 fn namespace(text: &str) -> Result<String, String> {
-    checked(text, names::dns1123_label(text))
+    first_violation(text, names::dns1123_label(text))
 }
 
-/// A Cluster: `NAMESPACE/NAME`.
-fn place(text: &str) -> Result<String, String> {
-    let (space, name) = text.split_once('/').ok_or_else(|| "write NAMESPACE/NAME".to_owned())?;
-    namespace(space)?;
+/// Validates a reference of the form `NAMESPACE/NAME`.
+fn namespaced_name(text: &str) -> Result<String, String> {
+    let (namespace_name, name) = text.split_once('/').ok_or_else(|| "expected NAMESPACE/NAME".to_owned())?;
+    namespace(namespace_name)?;
     object_name(name)?;
     Ok(text.to_owned())
 }
 
-fn checked(text: &str, faults: names::Faults) -> Result<String, String> {
+fn first_violation(text: &str, faults: names::Faults) -> Result<String, String> {
     faults.into_iter().next().map_or_else(|| Ok(text.to_owned()), |fault| Err(fault.to_string()))
 }
 
@@ -399,7 +396,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn what_cannot_be_is_refused_before_anything_is_asked() {
+    fn rejects_invalid_arguments() {
         let parse =
             |words: &[&str]| super::Cli::command().try_get_matches_from(words).map_err(|error| error.to_string());
         let check = |words: &[&str], expect: Option<&str>| match (parse(words), expect) {
@@ -415,8 +412,8 @@ mod tests {
         check(&["allot", "access", "a", "-n", "c/d"], Some("RFC 1123 label"));
         check(&["allot", "access", "../a", "-n", "c"], Some("RFC 1123 subdomain"));
         check(&["allot", "tree", "-n", ".."], Some("RFC 1123 label"));
-        check(&["allot", "access", "a", "--timeout", "-1s"], Some("\"-1s\" is negative; write a duration as 90s"));
-        check(&["allot", "access", "a", "--timeout", "--wait"], Some("is no duration"));
+        check(&["allot", "access", "a", "--timeout", "-1s"], Some("\"-1s\" is negative; use a duration such as 90s"));
+        check(&["allot", "access", "a", "--timeout", "--wait"], Some("is not a valid duration"));
         check(&["allot", "access", "a", "--yes"], Some("--merge"));
         check(&["allot", "explain", "request", "a"], None);
         check(&["allot", "explain", "request"], Some("<NAME>"));
@@ -435,13 +432,13 @@ mod tests {
         check(&["allot", "simulate", "-p", "mcp", "--count", "100001"], Some("100000"));
         check(&["allot", "simulate", "--drain", "x"], Some("NAMESPACE/NAME"));
         check(&["allot", "simulate", "--drain", "n/x", "-p", "mcp"], None);
-        check(&["allot", "catalog", "render", "--at", "2023-08-8", "x"], Some("write it as 2023-08-08T00:00:00Z"));
+        check(&["allot", "catalog", "render", "--at", "2023-08-8", "x"], Some("did you mean 2023-08-08T00:00:00Z"));
         check(&["allot", "catalog", "lint"], Some("<FILE>"));
         check(&["allot", "catalog", "render", "-o", "wide", "x"], Some("yaml, json"));
         check(&["allot", "top", "--watch=1ms"], Some("at least 1s"));
         check(&["allot", "top", "requests", "--watch", "--sort", "age"], None);
-        let beside = ["allot", "controllers", "--data-dir", "d"];
-        let with = |more: &[&'static str]| [beside.as_slice(), more].concat();
+        let base = ["allot", "controllers", "--data-dir", "d"];
+        let with = |more: &[&'static str]| [base.as_slice(), more].concat();
         check(&with(&["--webhook-service", "allot-system/webhooks:9443"]), None);
         check(&with(&["--webhook-service", "webhooks"]), Some("NAMESPACE/NAME"));
         check(&with(&["--webhook-service", "n/webhooks:x"]), Some("NAMESPACE/NAME"));
@@ -451,19 +448,19 @@ mod tests {
         check(&["allot", "controllers"], Some("--data-dir"));
     }
 
-    /// Every command that does something, by its words.
+    /// Collects the visible commands that have no subcommands, with their full names.
     fn leaves(command: &clap::Command, words: &[String], found: &mut Vec<(Vec<String>, clap::Command)>) {
-        for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
-            let words = [words, &[below.get_name().to_owned()]].concat();
-            match below.has_subcommands() {
-                true => leaves(below, &words, found),
-                false => found.push((words, below.clone())),
+        for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+            let words = [words, &[subcommand.get_name().to_owned()]].concat();
+            match subcommand.has_subcommands() {
+                true => leaves(subcommand, &words, found),
+                false => found.push((words, subcommand.clone())),
             }
         }
     }
 
     #[test]
-    fn the_help_of_every_command_has_examples_and_each_is_taken() {
+    fn every_command_has_valid_examples() {
         let mut found = Vec::new();
         leaves(&super::Cli::command(), &["allot".to_owned()], &mut found);
         assert!(found.len() >= 15, "{found:?}");
@@ -473,10 +470,11 @@ mod tests {
             let mut examples = 0;
             for line in help.lines().filter(|line| line.contains(&name)) {
                 let Some(example) = line.strip_prefix("  ") else { continue };
-                let typed = example.trim_start_matches("source <(").split(['>', '|', ')']).next().unwrap_or_default();
-                let typed: Vec<String> = typed.split_whitespace().map(|word| word.replace('\'', "")).collect();
-                let taken = super::Cli::command().try_get_matches_from(&typed);
-                assert!(taken.is_ok(), "{example}: {}", taken.expect_err("refused"));
+                let arguments =
+                    example.trim_start_matches("source <(").split(['>', '|', ')']).next().unwrap_or_default();
+                let arguments: Vec<String> = arguments.split_whitespace().map(|word| word.replace('\'', "")).collect();
+                let parsed = super::Cli::command().try_get_matches_from(&arguments);
+                assert!(parsed.is_ok(), "{example}: {}", parsed.expect_err("the request is rejected"));
                 examples += 1;
             }
             assert!(help.starts_with("Examples:\n") && examples > 0, "{name} has no example in its help: {help}");
@@ -484,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_does_not_contradict_itself() {
+    fn clap_definitions_are_consistent() {
         super::Cli::command().debug_assert();
     }
 }

@@ -1,21 +1,21 @@
-//! Durations as Go writes them: `90s`, `1h30m`, `500ms`.
+//! Parses and formats durations in Go's syntax, such as `90s`, `1h30m` or `500ms`, plus `d` for days.
 
 use std::time::Duration;
 
-/// Reads a duration; errors say what one looks like.
+/// Parses a duration. Errors include examples of the syntax.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("\"{text}\" is no duration; write it as 90s, 5m or 1h30m");
+    let invalid = || format!("\"{text}\" is not a valid duration; use a value such as 90s, 5m or 1h30m");
     let mut rest = text;
     let mut total = Duration::ZERO;
     if rest.is_empty() {
-        return Err(wrong());
+        return Err(invalid());
     }
     if rest.starts_with('-') && parse(&rest[1..]).is_ok() {
-        return Err(format!("\"{text}\" is negative; write a duration as 90s, 5m or 1h30m"));
+        return Err(format!("\"{text}\" is negative; use a duration such as 90s, 5m or 1h30m"));
     }
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).filter(|end| *end > 0).ok_or_else(wrong)?;
-        let count: u64 = rest[..digits].parse().map_err(|_| wrong())?;
+        let digits = rest.find(|c: char| !c.is_ascii_digit()).filter(|end| *end > 0).ok_or_else(invalid)?;
+        let count: u64 = rest[..digits].parse().map_err(|_| invalid())?;
         rest = &rest[digits..];
         let unit = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
         let millis: u64 = match &rest[..unit] {
@@ -24,16 +24,16 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
             "m" => 60_000,
             "h" => 3_600_000,
             "d" => 86_400_000,
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         rest = &rest[unit..];
-        let part = count.checked_mul(millis).map(Duration::from_millis).ok_or_else(wrong)?;
-        total = total.checked_add(part).ok_or_else(wrong)?;
+        let part = count.checked_mul(millis).map(Duration::from_millis).ok_or_else(invalid)?;
+        total = total.checked_add(part).ok_or_else(invalid)?;
     }
     Ok(total)
 }
 
-/// A time span for people: `4.2 ms`, `1.7 s`.
+/// Formats a duration for messages, such as `4.2 ms` or `1.7 s`.
 pub(crate) fn human(span: Duration) -> String {
     if span < Duration::from_secs(1) {
         format!("{:.1} ms", span.as_secs_f64() * 1e3)
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_as_go_writes_them() {
+    fn parses_go_durations() {
         let check = |text: &str, expect: Option<u64>| {
             assert_eq!(parse(text).ok(), expect.map(Duration::from_millis), "{text}");
         };

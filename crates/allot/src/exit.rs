@@ -1,67 +1,73 @@
-//! Exit codes: a fixed list that scripts may rely on, and the error that carries one.
+//! The stable exit codes, and the error type that carries one.
 
 use std::fmt;
 
-/// What `allot help exit-codes` prints.
+/// The output of `allot help exit-codes`.
 pub(crate) const TABLE: &str = "\
-Exit codes of allot:
-   0  done; `request --wait`: the cluster is ready
-   1  an error, or the time limit of --wait passed; `catalog lint`: there are errors in the files
-   2  `request --wait`, `access --wait`: the request was denied
-   1  `catalog diff --exit-code`: something differs
-   2  `catalog lint`: a file cannot be read, or holds no profile, or the command line is wrong; `catalog diff --exit-code`: it cannot be told
-  10  `up`, `controllers`, `store`: another process uses the data folder
-  11  `up`, `controllers`, `store`: the data folder holds files that are not Allotment's
-  12  `up`, `controllers`, `store`: the data folder was written by a newer version
-  13  `up`, `controllers`: the address to listen on is in use
-  14  `up`, `controllers`, `store`: the data folder cannot be read or written, or is damaged
-  15  `up`, `controllers`: a part of the program failed by a fault of its own, which is in the log; starting it again is safe
-  64  the command line is wrong, but of `catalog lint`
- 130  stopped by Ctrl-C before it was done
+Exit codes:
+
+    0  Success. For `request --wait`, the cluster is ready.
+    1  Error, or --wait timed out.
+       `catalog lint`: the files have errors.
+       `catalog diff --exit-code`: the profiles differ.
+    2  `request --wait`, `access --wait`: the request was denied.
+       `catalog lint`, `catalog diff --exit-code`: the check could not run.
+   64  Usage error (`catalog lint` and `catalog diff --exit-code` use 2).
+  130  Interrupted by Ctrl-C before finishing.
+
+For `up`, `controllers` and `store`:
+
+   10  The data directory is in use by another process.
+   11  The data directory belongs to another program or platform.
+   12  The data directory was written by a newer version.
+   14  The data directory is unreadable, unwritable or damaged.
+
+For `up` and `controllers`:
+
+   13  The listen address is in use.
+   15  Internal error. See the log for details. It is safe to restart.
 ";
 
-/// The codes, by meaning.
+/// A nonzero exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Code {
-    /// An error, or a time limit.
+    /// A general error or a timeout.
     Failed = 1,
-    /// A request was denied; or a check could not do its work.
+    /// A request was denied, or a check could not run.
     Denied = 2,
-    /// Another process holds the data folder.
-    FolderInUse = 10,
-    /// The data folder is somebody else's.
-    FolderForeign = 11,
-    /// The data folder is of a newer version.
-    FolderNewer = 12,
-    /// The address is taken.
+    /// Another process has locked the data directory.
+    DataDirInUse = 10,
+    /// The data directory belongs to another program or platform.
+    DataDirForeign = 11,
+    /// A newer version wrote the data directory.
+    DataDirNewer = 12,
+    /// The listen address is in use.
     AddressInUse = 13,
-    /// The data folder cannot be used.
-    FolderUnusable = 14,
-    /// A part of the program panicked without which the rest cannot go on.
-    Broken = 15,
-    /// The command line is wrong.
+    /// The data directory is inaccessible or damaged.
+    DataDirUnusable = 14,
+    /// An essential task panicked.
+    Internal = 15,
+    /// The command line is invalid.
     Usage = 64,
-    /// Ctrl-C.
+    /// A stop signal arrived before the command finished.
     Interrupted = 130,
 }
 
-/// An error of a command: one line for people, and a code for scripts.
+/// A command's error, with its exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    /// The exit code.
     pub(crate) code: Code,
-    /// The error; without a text where the code says it all.
+    /// The error to print. Nothing is printed if its message is empty.
     pub(crate) error: anyhow::Error,
 }
 
 impl Failure {
-    /// An error with that code.
     pub(crate) fn new(code: Code, message: impl fmt::Display + fmt::Debug + Send + Sync + 'static) -> Self {
         Failure { code, error: anyhow::Error::msg(message) }
     }
 
-    /// An answer that only the code gives, and that is no error.
+    /// Sets the exit code without printing an error.
     pub(crate) fn silent(code: Code) -> Self {
         Failure { code, error: anyhow::Error::msg("") }
     }
@@ -73,5 +79,5 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
     }
 }
 
-/// What a command ends with.
+/// The result of a command.
 pub(crate) type Outcome = Result<(), Failure>;

@@ -1,4 +1,4 @@
-//! The `allot` command: commands and wiring, nothing else.
+//! The entry point of `allot`: parses arguments, sets up logging and runs a command.
 
 mod cli;
 mod client;
@@ -24,41 +24,41 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            // Help and the version are printed by way of an error; they go to stdout and are none.
+            // clap also returns --help and --version as errors. They go to stdout and exit with 0.
             let code = if error.use_stderr() { usage_code() as u8 } else { 0 };
             let _ = error.print();
             return ExitCode::from(code);
         }
     };
     log_to_stderr(&cli);
-    // Installed once for the whole process; a second try would only say that it is there.
+    // This fails only if a provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return end(&Failure::new(Code::Failed, format!("cannot start: {error}"))),
+        Err(error) => return report(&Failure::new(Code::Failed, format!("cannot start: {error}"))),
     };
-    let done = runtime.block_on(commands::run(cli));
-    // What still computes has nothing to say to anybody; dropping the runtime would wait for it.
+    let result = runtime.block_on(commands::run(cli));
+    // Dropping the runtime would wait for blocking tasks whose results are no longer needed.
     runtime.shutdown_background();
-    match done {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => end(&failure),
+        Err(failure) => report(&failure),
     }
 }
 
-/// How a wrong command line ends: a check says that it could not do its work.
+/// Returns the exit code for a usage error. Checks use 2 for every failure to run.
 fn usage_code() -> Code {
-    let typed = Cli::command().ignore_errors(true).try_get_matches().ok();
-    let catalog = typed.as_ref().and_then(|typed| typed.subcommand_matches("catalog"));
+    let matches = Cli::command().ignore_errors(true).try_get_matches().ok();
+    let catalog = matches.as_ref().and_then(|matches| matches.subcommand_matches("catalog"));
     match catalog.and_then(|catalog| catalog.subcommand()) {
         Some(("lint", _)) => Code::Denied,
-        Some(("diff", words)) if words.get_flag("exit_code") => Code::Denied,
+        Some(("diff", arguments)) if arguments.get_flag("exit_code") => Code::Denied,
         _ => Code::Usage,
     }
 }
 
-/// Says what went wrong, in one line with its causes, and gives the code for scripts.
-fn end(failure: &Failure) -> ExitCode {
+/// Prints the error with its causes, and returns its exit code.
+fn report(failure: &Failure) -> ExitCode {
     let text = format!("{:#}", failure.error);
     if !text.is_empty() {
         output::note(&format!("error: {text}"));
@@ -66,8 +66,7 @@ fn end(failure: &Failure) -> ExitCode {
     ExitCode::from(failure.code as u8)
 }
 
-/// Servers log what an operator should know, clients nothing: what goes wrong is their one line at the
-/// end. `ALLOT_LOG` says otherwise.
+/// Sets up logging. Only server commands log by default; `ALLOT_LOG` overrides the filter.
 fn log_to_stderr(cli: &Cli) {
     use tracing_subscriber::EnvFilter;
     let default = match cli.command {

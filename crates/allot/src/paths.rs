@@ -1,9 +1,9 @@
-//! Where things lie on this machine: the data folder of a user and the files in it.
+//! The default locations of the data directory and the admin kubeconfig.
 
 use std::env;
 use std::path::{Path, PathBuf};
 
-/// `allot` below the user's data folder: `$XDG_DATA_HOME`, or what the system has for it.
+/// Returns `allot` under `$XDG_DATA_HOME`, or under the operating system's default data directory.
 pub(crate) fn default_data_dir() -> Option<PathBuf> {
     let set = |name: &str| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let base = set("XDG_DATA_HOME").or_else(|| {
@@ -17,7 +17,7 @@ pub(crate) fn default_data_dir() -> Option<PathBuf> {
     Some(base.join("allot"))
 }
 
-/// The admin's kubeconfig in a data folder.
+/// Returns the path of the admin kubeconfig in a data directory.
 pub(crate) fn kubeconfig(data_dir: &Path) -> PathBuf {
     data_dir.join("kubeconfig")
 }

@@ -1,4 +1,4 @@
-//! What is going on, on stderr: a spinner on a terminal, a line for every step elsewhere.
+//! Progress reporting on stderr: a spinner on a terminal, and one line per status otherwise.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output::note;
 
-/// Turns of the spinner.
-const TICK: Duration = Duration::from_millis(80);
+/// The spinner's frame interval.
+const TICK_INTERVAL: Duration = Duration::from_millis(80);
 
-/// Shows one thing that is waited for.
+/// A progress indicator for one operation.
 #[derive(Debug)]
 pub(crate) struct Progress {
     bar: Option<ProgressBar>,
@@ -18,21 +18,20 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Begins to show.
     pub(crate) fn start() -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new_spinner();
             if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}") {
                 bar.set_style(style);
             }
-            bar.enable_steady_tick(TICK);
+            bar.enable_steady_tick(TICK_INTERVAL);
             bar
         });
         Progress { bar, last: String::new() }
     }
 
-    /// Says what is waited for; the same text again says nothing new.
-    pub(crate) fn say(&mut self, text: &str) {
+    /// Shows a status, unless it equals the previous one.
+    pub(crate) fn set_status(&mut self, text: &str) {
         if text == self.last {
             return;
         }
@@ -43,14 +42,14 @@ impl Progress {
         }
     }
 
-    /// Says how far it has come, on a terminal only: elsewhere nobody looks.
+    /// Updates the spinner's message. Does nothing without a terminal.
     pub(crate) fn hint(&self, text: String) {
         if let Some(bar) = &self.bar {
             bar.set_message(text);
         }
     }
 
-    /// Ends the show; what has been said on a terminal goes away.
+    /// Clears the spinner.
     pub(crate) fn end(self) {
         if let Some(bar) = self.bar {
             bar.finish_and_clear();

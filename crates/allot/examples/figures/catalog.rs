@@ -1,5 +1,5 @@
-//! The figure `catalog`: private profiles by the thousand on one CloudProfile, which changes: how long until each status
-//! shows it, and what that costs.
+//! The `catalog` benchmark: the time, CPU and memory needed to re-render thousands of private profiles after their
+//! parent changes.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -21,14 +21,11 @@ const NAMESPACES: usize = 100;
 const TYPES: usize = 500;
 const IMAGES: usize = 10;
 const VERSIONS: usize = 40;
-/// Writes of this client that are under way at once.
-const AT_ONCE: usize = 16;
-/// Objects of one list call.
-const PAGE: u32 = 250;
-/// How long the server is left alone before its memory is read as that of a server at rest.
-const REST: Duration = Duration::from_secs(20);
-/// How long anything may take.
-const LIMIT: Duration = Duration::from_secs(300);
+const MAX_CONCURRENCY: usize = 16;
+const PAGE_SIZE: u32 = 250;
+/// The idle time before measuring steady-state memory.
+const IDLE_TIME: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const PARENT: &str = "central";
 
 fn machine(number: usize) -> Value {
@@ -59,12 +56,12 @@ fn parent() -> Result<CloudProfile> {
 }
 
 fn child(index: usize) -> Result<PrivateCloudProfile> {
-    let own = json!({"name": format!("own-{index}"), "cpu": "8", "gpu": "0", "memory": "16Gi"});
+    let machine_type = json!({"name": format!("own-{index}"), "cpu": "8", "gpu": "0", "memory": "16Gi"});
     Ok(serde_json::from_value(json!({"metadata": {"name": format!("own-{index}")},
-        "spec": {"parent": PARENT, "machineTypes": [own]}}))?)
+        "spec": {"parent": PARENT, "machineTypes": [machine_type]}}))?)
 }
 
-/// Measures it.
+/// Runs the benchmark.
 pub(crate) async fn catalog(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let server = Server::start(binary, &dir).await?;
@@ -77,51 +74,51 @@ pub(crate) async fn catalog(binary: &Path) -> Result<()> {
         let namespace: Namespace = serde_json::from_value(json!({"metadata": {"name": format!("n{number}")}}))?;
         namespaces.create(&PostParams::default(), &namespace).await?;
     }
-    let (begun, before) = (Instant::now(), server.processor_time()?);
+    let (started, before) = (Instant::now(), server.cpu_time()?);
     let create = async |index: usize| {
         let api = Api::<PrivateCloudProfile>::namespaced(client.clone(), &format!("n{}", index % NAMESPACES));
         let body = serde_json::to_vec(&child(index)?)?;
         let request = kube::core::Request::new(api.resource_url()).create(&PostParams::default(), body)?;
-        // The reply is not looked at: it is as large as what is rendered.
+        // Do not parse the response, which is as large as the rendered profile.
         client.request_text(request).await?;
         Ok::<_, anyhow::Error>(())
     };
-    futures::stream::iter(0..CHILDREN).map(create).buffer_unordered(AT_ONCE).try_collect::<Vec<()>>().await?;
-    until_all_show(&client, TYPES + 1).await?;
+    futures::stream::iter(0..CHILDREN).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<Vec<()>>().await?;
+    wait_for_rendering(&client, TYPES + 1).await?;
     println!(
-        "{CHILDREN} private profiles made and rendered in {:.1} s, {:.1} s of processor time; resident {empty} MB before, {} MB now, folder {} MB",
-        begun.elapsed().as_secs_f64(),
-        server.processor_time()? - before,
+        "{CHILDREN} private profiles created and rendered in {:.1} s, {:.1} s of CPU time; resident {empty} MB before, {} MB now, on disk {} MB",
+        started.elapsed().as_secs_f64(),
+        server.cpu_time()? - before,
         megabytes(server.resident()?),
-        folder_megabytes(&dir)?
+        disk_megabytes(&dir)?
     );
-    tokio::time::sleep(REST).await;
-    println!("{} s later: resident {} MB", REST.as_secs(), megabytes(server.resident()?));
+    tokio::time::sleep(IDLE_TIME).await;
+    println!("{} s later: resident {} MB", IDLE_TIME.as_secs(), megabytes(server.resident()?));
 
-    let mut shown = Shown::watch(&client).await?;
+    let mut updates = Updates::watch(&client).await?;
     let mut machines: Vec<Value> = (0..TYPES).map(machine).collect();
     machines.push(machine(TYPES));
     let patch = json!({"spec": {"machineTypes": machines}});
-    let (begun, before) = (Instant::now(), server.processor_time()?);
+    let (started, before) = (Instant::now(), server.cpu_time()?);
     profiles.patch(PARENT, &PatchParams::default(), &Patch::Merge(patch)).await?;
-    println!("the parent's change was answered after {:.2} s", begun.elapsed().as_secs_f64());
-    let peak = shown.wait(&server).await?;
-    let (elapsed, spent) = (begun.elapsed(), server.processor_time()? - before);
+    println!("the parent update took {:.2} s", started.elapsed().as_secs_f64());
+    let peak = updates.wait(&server).await?;
+    let (elapsed, spent) = (started.elapsed(), server.cpu_time()? - before);
     println!(
-        "every status written anew after {:.1} s, {spent:.1} s of processor time ({:.2} ms each); resident {} MB at most, {} MB now, folder {} MB",
+        "all statuses updated after {:.1} s, {spent:.1} s of CPU time ({:.2} ms each); resident {} MB at peak, {} MB now, on disk {} MB",
         elapsed.as_secs_f64(),
         spent * 1e3 / CHILDREN as f64,
         megabytes(peak),
         megabytes(server.resident()?),
-        folder_megabytes(&dir)?
+        disk_megabytes(&dir)?
     );
-    until_all_show(&client, TYPES + 2).await?;
-    tokio::time::sleep(REST).await;
+    wait_for_rendering(&client, TYPES + 2).await?;
+    tokio::time::sleep(IDLE_TIME).await;
     println!(
-        "{} s later: resident {} MB, folder {} MB",
-        REST.as_secs(),
+        "{} s later: resident {} MB, on disk {} MB",
+        IDLE_TIME.as_secs(),
         megabytes(server.resident()?),
-        folder_megabytes(&dir)?
+        disk_megabytes(&dir)?
     );
     drop(server);
     std::fs::remove_dir_all(&dir)?;
@@ -132,16 +129,16 @@ fn megabytes(kib: u64) -> u64 {
     kib * 1024 / 1_000_000
 }
 
-fn folder_megabytes(dir: &Path) -> Result<u64> {
+fn disk_megabytes(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
-    let mut folders = vec![dir.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder)? {
+    let mut pending = vec![dir.to_owned()];
+    while let Some(current) = pending.pop() {
+        for entry in std::fs::read_dir(current)? {
             let entry = entry?;
             match entry.metadata() {
-                Ok(metadata) if metadata.is_dir() => folders.push(entry.path()),
+                Ok(metadata) if metadata.is_dir() => pending.push(entry.path()),
                 Ok(metadata) => bytes += metadata.len(),
-                // Files of the log come and go.
+                // Log segments can be deleted during the scan.
                 Err(_) => {}
             }
         }
@@ -149,54 +146,54 @@ fn folder_megabytes(dir: &Path) -> Result<u64> {
     Ok(bytes / 1_000_000)
 }
 
-/// Waits until each status has so many machine types, by lists of all of them.
-async fn until_all_show(client: &Client, types: usize) -> Result<()> {
-    let begun = Instant::now();
-    while let Err(error) = all_show(client, types).await {
-        ensure!(begun.elapsed() < LIMIT, "not after {LIMIT:?}: {error}");
+/// Polls until every rendered profile has `types` machine types.
+async fn wait_for_rendering(client: &Client, types: usize) -> Result<()> {
+    let started = Instant::now();
+    while let Err(error) = check_rendered(client, types).await {
+        ensure!(started.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?}: {error}");
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     Ok(())
 }
 
-async fn all_show(client: &Client, types: usize) -> Result<()> {
+async fn check_rendered(client: &Client, types: usize) -> Result<()> {
     let api = Api::<KeptProfile>::all(client.clone());
     let (mut token, mut seen) = (None::<String>, 0);
     loop {
-        let params = ListParams { limit: Some(PAGE), continue_token: token.take(), ..ListParams::default() };
+        let params = ListParams { limit: Some(PAGE_SIZE), continue_token: token.take(), ..ListParams::default() };
         let request = kube::core::Request::new(api.resource_url()).list(&params)?;
         let text = client.request_text(request).await?;
         let page: Value = serde_json::from_str(&text)?;
         for item in page["items"].as_array().context("no items")? {
-            let shown = item["status"]["cloudProfile"]["spec"]["machineTypes"].as_array().map_or(0, Vec::len);
-            ensure!(shown == types, "{} shows {shown} machine types of {types}", item["metadata"]["name"]);
+            let rendered = item["status"]["cloudProfile"]["spec"]["machineTypes"].as_array().map_or(0, Vec::len);
+            ensure!(rendered == types, "{} shows {rendered} machine types of {types}", item["metadata"]["name"]);
             seen += 1;
         }
         token = page["metadata"]["continue"].as_str().filter(|token| !token.is_empty()).map(str::to_owned);
         if token.is_none() {
-            ensure!(seen == CHILDREN, "{seen} are there");
+            ensure!(seen == CHILDREN, "found only {seen} profiles");
             return Ok(());
         }
     }
 }
 
-/// The private profiles that were written since, by a watch of their metadata.
-struct Shown {
+/// A metadata watch for updates to private profiles.
+struct Updates {
     events: futures::stream::BoxStream<
         'static,
         watcher::Result<watcher::Event<kube::core::PartialObjectMeta<KeptProfile>>>,
     >,
 }
 
-impl Shown {
-    async fn watch(client: &Client) -> Result<Shown> {
+impl Updates {
+    async fn watch(client: &Client) -> Result<Updates> {
         let api = Api::<kube::core::PartialObjectMeta<KeptProfile>>::all(client.clone());
         let mut events = watcher(api, watcher::Config::default()).boxed();
         while !matches!(events.try_next().await?.context("the watch ended")?, watcher::Event::InitDone) {}
-        Ok(Shown { events })
+        Ok(Updates { events })
     }
 
-    /// Waits until each was written; gives the most memory that the server had meanwhile, in KiB.
+    /// Waits until every profile is updated. Returns the server's peak resident memory in KiB.
     async fn wait(&mut self, server: &Server) -> Result<u64> {
         let (mut seen, mut peak) = (HashSet::new(), 0);
         while seen.len() < CHILDREN {

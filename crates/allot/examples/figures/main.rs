@@ -1,11 +1,10 @@
-//! Measures what `docs/benchmarks.md` reports of the platform as a whole: readiness, the way from a
-//! request to a working token, and what things cost in memory. Starts `allot up` as a child on loopback
-//! and is its only client.
+//! End-to-end benchmarks for `docs/reference/benchmarks.md`: startup time, request latency and memory use. Each one
+//! starts `allot up` on loopback and is its only client.
 //!
-//! `cargo run --release -p allot --example figures -- FIGURE target/release/allot`, where FIGURE is
-//! `ready`, `many`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape` or `catalog`.
+//! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
+//! `many`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape` or `catalog`.
 
-#![expect(clippy::print_stdout, reason = "its output is the report")]
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod catalog;
 mod requests;
@@ -28,40 +27,40 @@ use serde_json::json;
 
 const STARTS: usize = 20;
 const REQUESTS: usize = 300;
-const SOME: usize = 20;
+const SAMPLES: usize = 20;
 const TENANTS: usize = 1000;
-const DEFINITIONS: usize = 1000;
-const DEFINED: usize = 200;
+const CRDS: usize = 1000;
+const CLUSTERS_WITH_CRD: usize = 200;
 const ROUNDS: usize = 3;
 const OBJECTS: usize = 100;
-const MANY: usize = 100_000;
-const AT_ONCE: usize = 64;
-const BYTES: usize = 600;
-/// Ticks of a second in `/proc`.
-const TICKS: f64 = 100.0;
+const STORED_OBJECTS: usize = 100_000;
+const MAX_CONCURRENCY: usize = 64;
+const OBJECT_BYTES: usize = 600;
+/// Clock ticks per second in `/proc`.
+const TICKS_PER_SECOND: f64 = 100.0;
 const NAMESPACE: &str = "figures";
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 #[tokio::main]
 async fn main() -> Result<()> {
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let [what, binary] = words.as_slice() else {
-        bail!("usage: figures FIGURE PATH-OF-ALLOT; the figures are listed at the top of its source")
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [name, binary] = arguments.as_slice() else {
+        bail!("usage: figures BENCHMARK PATH_TO_ALLOT; examples/figures/main.rs lists the benchmarks")
     };
     let binary = Path::new(binary);
-    match what.as_str() {
+    match name.as_str() {
         "ready" => ready(binary).await,
         "many" => many(binary).await,
         "request" => request(binary).await,
         "tenants" => tenants(binary).await,
         "memory" => memory(binary).await,
-        "definitions" => definitions(binary).await,
+        "definitions" => crds(binary).await,
         "grants" => requests::grants(binary).await,
         "arrivals" => requests::arrivals(binary).await,
         "landscape" => requests::landscape(binary).await,
         "catalog" => catalog::catalog(binary).await,
-        other => bail!("no figure is called {other}"),
+        other => bail!("unknown benchmark {other}"),
     }
 }
 
@@ -83,7 +82,7 @@ impl Server {
             .spawn()?;
         while !kubeconfig.exists() {
             if let Some(status) = child.try_wait()? {
-                bail!("allot up ended with {status}");
+                bail!("allot up exited with {status}");
             }
             tokio::time::sleep(Duration::from_micros(500)).await;
         }
@@ -94,21 +93,21 @@ impl Server {
         client(Kubeconfig::read_from(&self.kubeconfig)?).await
     }
 
-    /// Resident memory in KiB.
+    /// Returns the resident memory in KiB.
     fn resident(&self) -> Result<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
         let line = status.lines().find(|line| line.starts_with("VmRSS:")).context("no VmRSS")?;
-        line.split_whitespace().nth(1).context("no figure")?.parse().context("not a figure")
+        line.split_whitespace().nth(1).context("VmRSS has no value")?.parse().context("VmRSS is not a number")
     }
 }
 
 impl Server {
-    /// Processor time spent so far, user and system, in seconds.
-    fn processor_time(&self) -> Result<f64> {
+    /// Returns the user and system CPU time in seconds.
+    fn cpu_time(&self) -> Result<f64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
         let (_, fields) = stat.rsplit_once(')').context("no command")?;
         let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
-        Ok(ticks.sum::<Result<u64, _>>()? as f64 / TICKS)
+        Ok(ticks.sum::<Result<u64, _>>()? as f64 / TICKS_PER_SECOND)
     }
 }
 
@@ -143,30 +142,34 @@ async fn ready(binary: &Path) -> Result<()> {
         again.push(start_to_accepted(binary, &dir, "second").await?);
         std::fs::remove_dir_all(&dir)?;
     }
-    report("ready on a new folder", &mut fresh);
-    report("ready on the default landscape's folder", &mut again);
+    report("ready with a new data directory", &mut fresh);
+    report("ready after a restart", &mut again);
     Ok(())
 }
 
-/// Starts on a folder that holds many objects, whose process was killed each time before.
+/// Measures startup after SIGKILL with many stored objects.
 async fn many(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let server = Server::start(binary, &dir).await?;
     let config_maps: Api<ConfigMap> = Api::namespaced(server.client().await?, "default");
     let create = async |number: usize| {
         let name = format!("object-{number}");
-        let body = json!({"metadata": {"name": name}, "data": {"text": "x".repeat(BYTES)}});
+        let body = json!({"metadata": {"name": name}, "data": {"text": "x".repeat(OBJECT_BYTES)}});
         config_maps.create(&PostParams::default(), &serde_json::from_value(body)?).await?;
         Ok::<_, anyhow::Error>(())
     };
-    futures::stream::iter(0..MANY).map(create).buffer_unordered(AT_ONCE).try_collect::<Vec<()>>().await?;
+    futures::stream::iter(0..STORED_OBJECTS)
+        .map(create)
+        .buffer_unordered(MAX_CONCURRENCY)
+        .try_collect::<Vec<()>>()
+        .await?;
     drop(server);
     let mut times = Vec::new();
-    for number in 0..SOME {
+    for number in 0..SAMPLES {
         times.push(start_to_accepted(binary, &dir, &format!("request-{number}")).await?);
     }
     std::fs::remove_dir_all(&dir)?;
-    report("ready on a folder with 100,000 objects", &mut times);
+    report("ready with 100,000 stored objects", &mut times);
     Ok(())
 }
 
@@ -175,8 +178,8 @@ async fn start_to_accepted(binary: &Path, dir: &Path, name: &str) -> Result<Dura
     let server = Server::start(binary, dir).await?;
     let client = server.client().await?;
     loop {
-        let answer = client.request_text(http_get("/readyz?verbose")?).await;
-        if answer.is_ok_and(|text| text.contains("readyz check passed")) {
+        let response = client.request_text(http_get("/readyz?verbose")?).await;
+        if response.is_ok_and(|text| text.contains("readyz check passed")) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -192,7 +195,7 @@ fn http_get(path: &str) -> Result<http::Request<Vec<u8>>> {
     Ok(http::Request::get(path).body(Vec::new())?)
 }
 
-async fn prepared(binary: &Path, dir: &Path) -> Result<(Server, Client)> {
+async fn start_platform(binary: &Path, dir: &Path) -> Result<(Server, Client)> {
     let server = Server::start(binary, dir).await?;
     let client = server.client().await?;
     while !client.request_text(http_get("/readyz")?).await.is_ok_and(|text| text == "ok") {
@@ -207,10 +210,10 @@ async fn prepared(binary: &Path, dir: &Path) -> Result<(Server, Client)> {
     Ok((server, client))
 }
 
-/// The Secrets of the namespace as they come.
+/// A watch on the Secrets in the benchmark namespace.
 type Secrets = BoxStream<'static, watcher::Result<watcher::Event<Secret>>>;
 
-/// A watch that has seen all there is.
+/// Starts the watch and waits for its initial list.
 async fn watch_secrets(client: &Client) -> Result<Secrets> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
     let mut events = watcher(secrets, watcher::Config::default()).boxed();
@@ -218,10 +221,10 @@ async fn watch_secrets(client: &Client) -> Result<Secrets> {
     Ok(events)
 }
 
-/// Asks for a cluster and access to it at once, and gives the time to the first 200 from that cluster, over
-/// a connection of its own, and that.
+/// Requests a cluster and access concurrently. Returns the time to the cluster's first 200 response over a new
+/// connection, and the client.
 async fn request_once(client: &Client, events: &mut Secrets, name: &str) -> Result<(Duration, Client)> {
-    let ask = object("v1alpha1", "ClusterRequest", name, json!({"purposes": ["figures"]}))?;
+    let request = object("v1alpha1", "ClusterRequest", name, json!({"purposes": ["figures"]}))?;
     let access = object(
         "v1",
         "AccessRequest",
@@ -231,7 +234,7 @@ async fn request_once(client: &Client, events: &mut Secrets, name: &str) -> Resu
     let (requests, accesses) = (api(client, "v1alpha1", "ClusterRequest"), api(client, "v1", "AccessRequest"));
     let params = PostParams::default();
     let started = Instant::now();
-    tokio::try_join!(requests.create(&params, &ask), accesses.create(&params, &access))?;
+    tokio::try_join!(requests.create(&params, &request), accesses.create(&params, &access))?;
     let kubeconfig = loop {
         let watcher::Event::Apply(secret) = events.try_next().await?.context("the watch ended")? else { continue };
         let owner = secret.metadata.owner_references.iter().flatten().any(|owner| owner.name == name);
@@ -253,7 +256,7 @@ async fn remove(client: &Client, name: &str) -> Result<()> {
 
 async fn request(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (_server, client) = prepared(binary, &dir).await?;
+    let (_server, client) = start_platform(binary, &dir).await?;
     let mut events = watch_secrets(&client).await?;
     let mut times = Vec::new();
     for index in 0..REQUESTS {
@@ -266,14 +269,14 @@ async fn request(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes a few clusters one after the other, says how long each took, and gives them back.
-async fn some(client: &Client, events: &mut Secrets, name: &str) -> Result<()> {
+/// Requests a few clusters sequentially, reports the latency and deletes them.
+async fn sample_latency(client: &Client, events: &mut Secrets, name: &str) -> Result<()> {
     let mut times = Vec::new();
-    for index in 0..SOME {
+    for index in 0..SAMPLES {
         times.push(request_once(client, events, &format!("{name}{index}")).await?.0);
     }
     report(&format!("the {name} clusters"), &mut times);
-    for index in 0..SOME {
+    for index in 0..SAMPLES {
         remove(client, &format!("{name}{index}")).await?;
     }
     Ok(())
@@ -288,27 +291,27 @@ async fn clusters(client: &Client, namespace: &str) -> Result<usize> {
 
 async fn tenants(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = prepared(binary, &dir).await?;
+    let (server, client) = start_platform(binary, &dir).await?;
     let mut events = watch_secrets(&client).await?;
-    some(&client, &mut events, "first").await?;
+    sample_latency(&client, &mut events, "first").await?;
     wait_for_clusters(&client, NAMESPACE, 0).await?;
     let before = server.resident()?;
     for round in 1..=ROUNDS {
         let requests = api(&client, "v1alpha1", "ClusterRequest");
         let started = Instant::now();
         for index in 0..TENANTS {
-            let ask = object("v1alpha1", "ClusterRequest", &format!("t{index}"), json!({"purposes": ["figures"]}))?;
-            requests.create(&PostParams::default(), &ask).await?;
+            let request = object("v1alpha1", "ClusterRequest", &format!("t{index}"), json!({"purposes": ["figures"]}))?;
+            requests.create(&PostParams::default(), &request).await?;
         }
         wait_for_clusters(&client, NAMESPACE, TENANTS).await?;
-        let with = server.resident()?;
+        let loaded = server.resident()?;
         println!(
-            "round {round}: {TENANTS} clusters in {:.1?}, resident {before} -> {with} KiB, {} KiB each",
+            "round {round}: {TENANTS} clusters in {:.1?}, resident {before} -> {loaded} KiB, {} KiB each",
             started.elapsed(),
-            with.saturating_sub(before) / TENANTS as u64
+            loaded.saturating_sub(before) / TENANTS as u64
         );
         if round == 1 {
-            some(&client, &mut events, "later").await?;
+            sample_latency(&client, &mut events, "later").await?;
         }
         for index in 0..TENANTS {
             remove(&client, &format!("t{index}")).await?;
@@ -323,11 +326,10 @@ async fn tenants(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What a platform takes after what a client begins with: discovery, `kubectl explain`, one definition, some
-/// objects of it.
+/// Measures memory after typical client activity: discovery, `kubectl explain`, one CRD and some custom resources.
 async fn memory(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = prepared(binary, &dir).await?;
+    let (server, client) = start_platform(binary, &dir).await?;
     println!("at the start: {} KiB", server.resident()?);
     for path in ["/api", "/apis"] {
         let request = http::Request::get(path).header(http::header::ACCEPT, AGGREGATED);
@@ -335,7 +337,7 @@ async fn memory(binary: &Path) -> Result<()> {
     }
     explain(&client, "api/v1").await?;
     client.request_text(http_get("/openapi/v2")?).await?;
-    create_definition(&client, &small_definition(0)?).await?;
+    create_crd(&client, &small_crd(0)?).await?;
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("figures.example", "v1", "Thing0"));
     let things: Api<DynamicObject> = Api::namespaced_with(client, NAMESPACE, &resource);
     for index in 0..OBJECTS {
@@ -351,80 +353,79 @@ async fn memory(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What definitions take: small ones that all differ, the same one in many logical clusters, and one as large as
-/// cert-manager's.
-async fn definitions(binary: &Path) -> Result<()> {
+/// Measures the memory cost of CRDs: many small ones, the same one in many logical clusters, and one large one.
+async fn crds(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = prepared(binary, &dir).await?;
+    let (server, client) = start_platform(binary, &dir).await?;
     tokio::time::sleep(Duration::from_secs(15)).await;
-    let each = |what: &str, count: usize, before: u64, after: u64| {
-        println!("{what}: {:.1} KiB each, n={count}", after.saturating_sub(before) as f64 / count as f64);
+    let report_memory = |name: &str, count: usize, before: u64, after: u64| {
+        println!("{name}: {:.1} KiB each, n={count}", after.saturating_sub(before) as f64 / count as f64);
     };
     let before = server.resident()?;
-    for index in 0..DEFINITIONS {
-        create_definition(&client, &small_definition(index)?).await?;
+    for index in 0..CRDS {
+        create_crd(&client, &small_crd(index)?).await?;
     }
     tokio::time::sleep(Duration::from_secs(15)).await;
-    each("small definitions", DEFINITIONS, before, server.resident()?);
+    report_memory("small CRDs", CRDS, before, server.resident()?);
 
     let mut events = watch_secrets(&client).await?;
-    let mut inside = Vec::new();
-    for index in 0..DEFINED {
+    let mut clients = Vec::new();
+    for index in 0..CLUSTERS_WITH_CRD {
         let (_, granted) = request_once(&client, &mut events, &format!("d{index}")).await?;
-        inside.push(granted);
+        clients.push(granted);
     }
     tokio::time::sleep(Duration::from_secs(15)).await;
     let before = server.resident()?;
-    for granted in &inside {
-        create_definition(granted, &small_definition(0)?).await?;
+    for granted in &clients {
+        create_crd(granted, &small_crd(0)?).await?;
     }
     tokio::time::sleep(Duration::from_secs(15)).await;
-    each("the same in as many logical clusters", DEFINED, before, server.resident()?);
+    report_memory("the same CRD in separate logical clusters", CLUSTERS_WITH_CRD, before, server.resident()?);
 
-    let large = large_definition()?;
+    let large = large_crd()?;
     let bytes = serde_json::to_vec(&large)?.len();
     let before = server.resident()?;
     let started = Instant::now();
-    create_definition(&client, &large).await?;
+    create_crd(&client, &large).await?;
     let created = started.elapsed();
     let started = Instant::now();
     let document = explain(&client, "apis/large.example/v1").await?;
     println!(
-        "a definition of {bytes} bytes: created in {created:.1?}, explained in {:.1?} by {document} bytes",
+        "a CRD of {bytes} bytes: created in {created:.1?}, OpenAPI fetched in {:.1?} ({document} bytes)",
         started.elapsed()
     );
     tokio::time::sleep(Duration::from_secs(15)).await;
-    println!("it takes {} KiB", server.resident()?.saturating_sub(before));
+    println!("the large CRD uses {} KiB", server.resident()?.saturating_sub(before));
     std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 
-/// Asks as `kubectl explain` does: for the index, then for one document by its digest; gives the bytes of that.
+/// Fetches the OpenAPI index and one document, as `kubectl explain` does. Returns the document's size in bytes.
 async fn explain(client: &Client, document: &str) -> Result<usize> {
     let index: serde_json::Value = serde_json::from_str(&client.request_text(http_get("/openapi/v3")?).await?)?;
     let url = index["paths"][document]["serverRelativeURL"].as_str().context("no such document")?;
     Ok(client.request_text(http_get(url)?).await?.len())
 }
 
-/// Creates a definition; gives the time until its objects are served.
-async fn create_definition(client: &Client, definition: &CustomResourceDefinition) -> Result<()> {
-    Api::all(client.clone()).create(&PostParams::default(), definition).await?;
-    let (group, plural) = (&definition.spec.group, &definition.spec.names.plural);
+/// Creates a CRD and checks that its resource is served.
+async fn create_crd(client: &Client, crd: &CustomResourceDefinition) -> Result<()> {
+    Api::all(client.clone()).create(&PostParams::default(), crd).await?;
+    let (group, plural) = (&crd.spec.group, &crd.spec.names.plural);
     client.request_text(http_get(&format!("/apis/{group}/v1/{plural}"))?).await?;
     Ok(())
 }
 
-fn small_definition(index: usize) -> Result<CustomResourceDefinition> {
+fn small_crd(index: usize) -> Result<CustomResourceDefinition> {
     let spec = json!({"type": "object", "properties": {
         "size": {"type": "integer", "minimum": 0},
         "name": {"type": "string", "maxLength": 63},
         format!("own{index}"): {"type": "string"}
     }});
-    definition("figures.example", &format!("Thing{index}"), spec)
+    crd("figures.example", &format!("Thing{index}"), spec)
 }
 
-/// As large as those of cert-manager: some 300 KB with thousands of described fields.
-fn large_definition() -> Result<CustomResourceDefinition> {
+/// Builds a CRD as large as cert-manager's: about 300 KB, with thousands of documented fields.
+fn large_crd() -> Result<CustomResourceDefinition> {
     fn level(depth: usize, path: &str) -> serde_json::Value {
         let mut properties = serde_json::Map::new();
         for index in 0..7 {
@@ -439,10 +440,10 @@ fn large_definition() -> Result<CustomResourceDefinition> {
         }
         json!({"type": "object", "description": format!("All of {path}."), "properties": properties})
     }
-    definition("large.example", "Large", level(3, "spec"))
+    crd("large.example", "Large", level(3, "spec"))
 }
 
-fn definition(group: &str, kind: &str, spec: serde_json::Value) -> Result<CustomResourceDefinition> {
+fn crd(group: &str, kind: &str, spec: serde_json::Value) -> Result<CustomResourceDefinition> {
     let plural = format!("{}s", kind.to_lowercase());
     Ok(serde_json::from_value(json!({
         "metadata": {"name": format!("{plural}.{group}")},
@@ -457,15 +458,15 @@ fn definition(group: &str, kind: &str, spec: serde_json::Value) -> Result<Custom
     }))?)
 }
 
-async fn wait_for_clusters(client: &Client, namespace: &str, wanted: usize) -> Result<()> {
-    let limit = Instant::now() + Duration::from_secs(300);
+async fn wait_for_clusters(client: &Client, namespace: &str, expected: usize) -> Result<()> {
+    let deadline = Instant::now() + Duration::from_secs(300);
     loop {
-        let there = clusters(client, namespace).await?;
-        if there == wanted {
+        let ready = clusters(client, namespace).await?;
+        if ready == expected {
             return Ok(());
         }
-        if Instant::now() > limit {
-            bail!("{there} clusters are there, not {wanted}");
+        if Instant::now() > deadline {
+            bail!("found {ready} ready clusters, expected {expected}");
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -478,11 +479,11 @@ fn tempdir() -> Result<PathBuf> {
     Ok(dir)
 }
 
-fn report(what: &str, times: &mut [Duration]) {
+fn report(name: &str, times: &mut [Duration]) {
     times.sort();
     let at = |share: f64| times[((times.len() - 1) as f64 * share).round() as usize].as_secs_f64() * 1e3;
     println!(
-        "{what}: n={} p50 {:.1} ms, p90 {:.1} ms, p99 {:.1} ms, max {:.1} ms",
+        "{name}: n={} p50 {:.1} ms, p90 {:.1} ms, p99 {:.1} ms, max {:.1} ms",
         times.len(),
         at(0.5),
         at(0.9),

@@ -1,5 +1,5 @@
-//! Requests by the thousand: how many are granted in a second, how long one waits at a steady rate, and what a
-//! landscape of 10,000 Clusters and 100,000 requests takes.
+//! Scheduler benchmarks: grant throughput, latency at a steady arrival rate, and a landscape with 10,000 Clusters and
+//! 100,000 requests.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -15,46 +15,46 @@ use kube::runtime::watcher;
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
 
-use super::{AT_ONCE, NAMESPACE, Server, api, http_get, object, prepared, report, tempdir};
+use super::{MAX_CONCURRENCY, NAMESPACE, Server, api, http_get, object, report, start_platform, tempdir};
 
-/// Clusters that the requests of `grants` and `arrivals` find, and how many requests these are.
+/// The number of existing Clusters in `grants` and `arrivals`.
 const CLUSTERS: usize = 100;
 const GRANTS: usize = 20_000;
-/// As many as one Cluster takes.
-const ROOM: usize = 1000;
-/// What `arrivals` sends in a second, and for how many seconds.
+/// The maximum number of tenants per Cluster.
+const CAPACITY: usize = 1000;
+/// The requests per second in `arrivals`.
 const RATE: usize = 200;
 const SECONDS: usize = 60;
-/// What `landscape` holds: requests, and how many share a Cluster.
+/// The number of requests in `landscape`.
 const REQUESTS: usize = 100_000;
-const SHARED: usize = 10;
-const EXPLAINED: usize = 50;
+const TENANTS_PER_CLUSTER: usize = 10;
+const EXPLAIN_SAMPLES: usize = 50;
 const PURPOSE: &str = "shared";
 
-/// How many requests are granted in a second: into many Clusters, then into one.
+/// Measures grants per second, first across many Clusters and then on a single one.
 pub(super) async fn grants(binary: &Path) -> Result<()> {
-    for (clusters, count) in [(CLUSTERS, GRANTS), (1, ROOM)] {
+    for (clusters, count) in [(CLUSTERS, GRANTS), (1, CAPACITY)] {
         let dir = tempdir()?;
-        let (server, client) = shared(binary, &dir, clusters, ROOM).await?;
+        let (server, client) = start_shared(binary, &dir, clusters, CAPACITY).await?;
         let mut granted = Granted::watch(&client).await?;
-        let before = server.processor_time()?;
+        let before = server.cpu_time()?;
         let started = Instant::now();
-        let (_, ()) = tokio::try_join!(ask(&client, 0..count), granted.wait(count))?;
+        let (_, ()) = tokio::try_join!(create_requests(&client, 0..count), granted.wait(count))?;
         let seconds = started.elapsed().as_secs_f64();
         println!(
-            "{count} requests into {clusters} Clusters: {seconds:.2} s, {:.0} grants/s, {:.2} ms of processor time each",
+            "{count} requests into {clusters} Clusters: {seconds:.2} s, {:.0} grants/s, {:.2} ms of CPU time each",
             count as f64 / seconds,
-            (server.processor_time()? - before) * 1e3 / count as f64
+            (server.cpu_time()? - before) * 1e3 / count as f64
         );
         std::fs::remove_dir_all(&dir)?;
     }
     Ok(())
 }
 
-/// How long a request waits for its grant when they come at a steady rate, whether or not earlier ones are answered.
+/// Measures grant latency under open-loop load.
 pub(super) async fn arrivals(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (_server, client) = shared(binary, &dir, CLUSTERS, ROOM).await?;
+    let (_server, client) = start_shared(binary, &dir, CLUSTERS, CAPACITY).await?;
     let mut granted = Granted::watch(&client).await?;
     let requests = api(&client, "v1alpha1", "ClusterRequest");
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / u32::try_from(RATE)?);
@@ -69,13 +69,13 @@ pub(super) async fn arrivals(binary: &Path) -> Result<()> {
                 let at: &Instant = sent.get(&name?).context("granted before it was sent")?;
                 times.push(at.elapsed());
             }
-            due = ticks.tick(), if sent.len() < RATE * SECONDS => {
+            scheduled = ticks.tick(), if sent.len() < RATE * SECONDS => {
                 let name = format!("a{}", sent.len());
-                let ask = object("v1alpha1", "ClusterRequest", &name, json!({"purposes": [PURPOSE]}))?;
-                // From when it was due: a generator that is late itself hides nothing.
-                sent.insert(name, due.into_std());
+                let request = object("v1alpha1", "ClusterRequest", &name, json!({"purposes": [PURPOSE]}))?;
+                // Measure from the scheduled time to avoid coordinated omission.
+                sent.insert(name, scheduled.into_std());
                 let requests = requests.clone();
-                creating.spawn(async move { requests.create(&PostParams::default(), &ask).await.map(drop) });
+                creating.spawn(async move { requests.create(&PostParams::default(), &request).await.map(drop) });
             }
         }
     }
@@ -87,10 +87,10 @@ pub(super) async fn arrivals(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What a whole landscape takes in memory and at a restart, and how soon a request of it is explained.
+/// Measures memory, restart time and `allot explain` latency on a large landscape.
 pub(super) async fn landscape(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = shared(binary, &dir, 0, SHARED).await?;
+    let (server, client) = start_shared(binary, &dir, 0, TENANTS_PER_CLUSTER).await?;
     let mut granted = Granted::watch(&client).await?;
     let started = Instant::now();
     let grow = async {
@@ -98,7 +98,7 @@ pub(super) async fn landscape(binary: &Path) -> Result<()> {
             let before = started.elapsed().as_secs_f64();
             granted.wait(REQUESTS / 10).await?;
             println!(
-                "{} granted after {:.0} s, {:.0}/s of late, resident {} MB",
+                "{} granted after {:.0} s, {:.0}/s in this batch, resident {} MB",
                 tenth * REQUESTS / 10,
                 started.elapsed().as_secs_f64(),
                 (REQUESTS / 10) as f64 / (started.elapsed().as_secs_f64() - before),
@@ -107,15 +107,15 @@ pub(super) async fn landscape(binary: &Path) -> Result<()> {
         }
         anyhow::Ok(())
     };
-    tokio::try_join!(ask(&client, 0..REQUESTS), grow)?;
+    tokio::try_join!(create_requests(&client, 0..REQUESTS), grow)?;
     let seconds = started.elapsed().as_secs_f64();
     println!(
-        "{REQUESTS} requests, {SHARED} to a Cluster: granted in {seconds:.0} s, {:.0}/s",
+        "{REQUESTS} requests, {TENANTS_PER_CLUSTER} to a Cluster: granted in {seconds:.0} s, {:.0}/s",
         REQUESTS as f64 / seconds
     );
-    super::wait_for_clusters(&client, "allot-clusters", REQUESTS / SHARED).await?;
+    super::wait_for_clusters(&client, "allot-clusters", REQUESTS / TENANTS_PER_CLUSTER).await?;
     println!("all Clusters are up after {:.0} s, resident {} MB", started.elapsed().as_secs_f64(), megabytes(&server)?);
-    explained(binary, &server, "grown")?;
+    measure_explain(binary, &server, "grown")?;
     drop((granted, client, server));
 
     let started = Instant::now();
@@ -131,15 +131,15 @@ pub(super) async fn landscape(binary: &Path) -> Result<()> {
     }
     let ready = started.elapsed();
     let mut granted = Granted::watch(&client).await?;
-    ask(&client, REQUESTS..REQUESTS + 1).await?;
+    create_requests(&client, REQUESTS..REQUESTS + 1).await?;
     granted.wait(1).await?;
     println!(
-        "started again: ready after {:.2} s, a new request granted after {:.2} s, resident {} MB",
+        "restarted: ready after {:.2} s, a new request granted after {:.2} s, resident {} MB",
         ready.as_secs_f64(),
         started.elapsed().as_secs_f64(),
         megabytes(&server)?
     );
-    explained(binary, &server, "started again")?;
+    measure_explain(binary, &server, "restarted")?;
     tokio::time::sleep(Duration::from_secs(60)).await;
     println!("60 s later: resident {} MB", megabytes(&server)?);
     std::fs::remove_dir_all(&dir)?;
@@ -150,11 +150,11 @@ fn megabytes(server: &Server) -> Result<u64> {
     Ok(server.resident()? / 1000)
 }
 
-/// Runs the command as a user would, its start included.
-fn explained(binary: &Path, server: &Server, when: &str) -> Result<()> {
+/// Measures `allot explain request`, including process startup.
+fn measure_explain(binary: &Path, server: &Server, when: &str) -> Result<()> {
     let mut times = Vec::new();
-    for number in 0..EXPLAINED {
-        let name = format!("a{}", number * (REQUESTS / EXPLAINED));
+    for number in 0..EXPLAIN_SAMPLES {
+        let name = format!("a{}", number * (REQUESTS / EXPLAIN_SAMPLES));
         let started = Instant::now();
         let output = Command::new(binary)
             .args(["explain", "request", &name, "-n", NAMESPACE, "--kubeconfig"])
@@ -169,44 +169,46 @@ fn explained(binary: &Path, server: &Server, when: &str) -> Result<()> {
     Ok(())
 }
 
-/// A server with a shared Purpose of so much room, and so many Clusters for it that are up.
-async fn shared(binary: &Path, dir: &Path, clusters: usize, room: usize) -> Result<(Server, Client)> {
-    let (server, client) = prepared(binary, dir).await?;
+/// Starts a server with a shared Purpose and `clusters` ready Clusters for it.
+async fn start_shared(binary: &Path, dir: &Path, clusters: usize, capacity: usize) -> Result<(Server, Client)> {
+    let (server, client) = start_platform(binary, dir).await?;
     let resource = |kind| ApiResource::from_gvk(&GroupVersionKind::gvk("cluster.openmcp.cloud", "v1alpha1", kind));
     let purposes: Api<DynamicObject> = Api::all_with(client.clone(), &resource("Purpose"));
-    let purpose = object("v1alpha1", "Purpose", PURPOSE, json!({"dedicated": false, "maxTenants": room}))?;
+    let purpose = object("v1alpha1", "Purpose", PURPOSE, json!({"dedicated": false, "maxTenants": capacity}))?;
     purposes.create(&PostParams::default(), &purpose).await?;
-    let there: Api<DynamicObject> = Api::namespaced_with(client.clone(), "allot-clusters", &resource("Cluster"));
+    let cluster_api: Api<DynamicObject> = Api::namespaced_with(client.clone(), "allot-clusters", &resource("Cluster"));
     for number in 0..clusters {
         let spec = json!({
             "clusterProviderRef": {"name": "local", "profile": "local"}, "purposes": [PURPOSE], "dedicated": false
         });
-        there.create(&PostParams::default(), &object("v1alpha1", "Cluster", &format!("c{number}"), spec)?).await?;
+        cluster_api
+            .create(&PostParams::default(), &object("v1alpha1", "Cluster", &format!("c{number}"), spec)?)
+            .await?;
     }
     super::wait_for_clusters(&client, "allot-clusters", clusters).await?;
     Ok((server, client))
 }
 
-/// Creates the requests of these numbers, many at once.
-async fn ask(client: &Client, numbers: std::ops::Range<usize>) -> Result<()> {
+/// Creates the numbered requests concurrently.
+async fn create_requests(client: &Client, numbers: std::ops::Range<usize>) -> Result<()> {
     let requests = api(client, "v1alpha1", "ClusterRequest");
     let create = async |number: usize| {
-        let ask = object("v1alpha1", "ClusterRequest", &format!("a{number}"), json!({"purposes": [PURPOSE]}))?;
-        requests.create(&PostParams::default(), &ask).await?;
+        let request = object("v1alpha1", "ClusterRequest", &format!("a{number}"), json!({"purposes": [PURPOSE]}))?;
+        requests.create(&PostParams::default(), &request).await?;
         Ok::<_, anyhow::Error>(())
     };
-    futures::stream::iter(numbers).map(create).buffer_unordered(AT_ONCE).try_collect::<Vec<()>>().await?;
+    futures::stream::iter(numbers).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<Vec<()>>().await?;
     Ok(())
 }
 
-/// The requests that are granted, each once.
+/// A watch that reports each granted request once.
 struct Granted {
     events: BoxStream<'static, watcher::Result<watcher::Event<DynamicObject>>>,
     seen: std::collections::HashSet<String>,
 }
 
 impl Granted {
-    /// Begins with what is granted from now on.
+    /// Starts the watch, ignoring existing requests.
     async fn watch(client: &Client) -> Result<Granted> {
         let requests = api(client, "v1alpha1", "ClusterRequest");
         let mut granted =
@@ -220,7 +222,7 @@ impl Granted {
         }
     }
 
-    /// The name of the next one.
+    /// Returns the name of the next granted request.
     async fn next(&mut self) -> Result<String> {
         loop {
             let watcher::Event::Apply(request) = self.events.try_next().await?.context("the watch ended")? else {

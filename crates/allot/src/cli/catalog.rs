@@ -1,5 +1,4 @@
-//! What there is to type about catalogs: `catalog render`, `lint`, `diff`, `expiring`. They work on files, without a server; the
-//! latter two on a server too.
+//! Arguments of `allot catalog render`, `lint`, `diff` and `expiring`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,13 +14,13 @@ use crate::duration;
 /// `allot catalog`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Catalog {
-    /// Print what private cloud profiles in files come to, over their parents in the same files
+    /// Merge private cloud profiles with their parents and print the result
     Render(CatalogRender),
-    /// Say what is wrong with the cloud profiles in files
+    /// Check cloud profile files for errors
     Lint(CatalogLint),
-    /// Show in what private cloud profiles differ from their parents
+    /// Show how private cloud profiles differ from their parents
     Diff(CatalogDiff),
-    /// List the versions that expire soon or have expired, and who uses them
+    /// List expired and soon-to-expire versions, and the Shoots that use them
     Expiring(CatalogExpiring),
 }
 
@@ -32,18 +31,19 @@ Examples:
   allot catalog render central.yaml team.yaml
   allot catalog render --at 2027-01-01T00:00:00Z -o json central.yaml team.yaml
 
-Every PrivateCloudProfile is rendered as if it were made at that time; parents may stand in any of the files. Versions \
-that are written as numbers and dates that lack a digit are put right, and told on stderr like all warnings. A \
-NamespacedCloudProfile is read as a PrivateCloudProfile, without its providerConfig. `-` reads stdin. It ends with code 1 \
-if a profile would be refused; then nothing is printed.")]
+Parents can be in any of the files. Use `-` to read stdin. If any profile is invalid, prints only the errors and \
+exits with 1.
+
+Unquoted versions and dates with a missing digit are corrected with a warning. A NamespacedCloudProfile is read as \
+a PrivateCloudProfile, without its providerConfig.")]
 pub(crate) struct CatalogRender {
     /// Files with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// When they are made, RFC 3339 [default: now]
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
+    #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
-    /// How to print them
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "yaml")]
     pub(crate) output: DocumentFormat,
 }
@@ -56,20 +56,21 @@ Examples:
   allot catalog lint --strict --at 2027-01-01T00:00:00Z central.yaml team.yaml
   allot catalog lint --server team.yaml
 
-With --server parents that stand in none of the files are those that the server has. It ends with code 0 if there are no errors, 1 if there are some, 2 if a file cannot be read or holds no profile, the \
-server cannot be asked, or the command line is wrong. An error \
-is what the API refuses, slips of the pen included; with --strict every warning is one.")]
+An error is anything that the API server would reject, including the formatting errors that `render` corrects.
+
+Exits with 0 if there are no errors and 1 if there are. Exits with 2 if the check cannot run: a file is \
+unreadable, there are no profiles, the server is unreachable, or the arguments are invalid.")]
 pub(crate) struct CatalogLint {
     /// Files with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// When they are made, RFC 3339 [default: now]
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
+    #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
-    /// Take warnings for errors
+    /// Treat warnings as errors
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Ask the server for parents that are in none of the files
+    /// Fetch parents that are not in the files from the server
     #[arg(long)]
     pub(crate) server: bool,
 }
@@ -82,23 +83,24 @@ Examples:
   allot catalog diff own -n team-a
   allot catalog diff own -n team-a -o json
 
-A line for each entry or field by its key: `+` is added, `~` has another value, `!` stands in both and means different \
-things, or cannot be meant: the parent's holds. With -n it asks the server, without it reads files as `allot catalog \
-render` does. With --exit-code it ends with 0 if nothing differs, 1 if something does, 2 if that cannot be told.")]
+Prints one line per difference: `+` is added, `~` is changed, and `!` is a conflicting or invalid entry for which \
+the parent takes precedence.
+
+Reads profiles from the server with -n, and from files otherwise.")]
 pub(crate) struct CatalogDiff {
-    /// Files with CloudProfiles and PrivateCloudProfiles; with -n names of PrivateCloudProfiles
+    /// Files with CloudProfiles and PrivateCloudProfiles or, with -n, names of PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE|NAME")]
-    pub(crate) what: Vec<String>,
-    /// Namespace of the PrivateCloudProfiles on the server
+    pub(crate) inputs: Vec<String>,
+    /// Read the PrivateCloudProfiles from this namespace on the server
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// When those of files are made, RFC 3339 [default: now]
-    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "namespace")]
+    /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
+    #[arg(long, value_name = "TIME", value_parser = timestamp, conflicts_with = "namespace")]
     pub(crate) at: Option<Timestamp>,
-    /// Say by the exit code whether anything differs
+    /// Exit with 1 if there are differences, 0 if there are none, and 2 on errors
     #[arg(long)]
     pub(crate) exit_code: bool,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
 }
@@ -111,40 +113,42 @@ Examples:
   allot catalog expiring -n team-a -o json
   allot catalog expiring --at 2027-01-01T00:00:00Z central.yaml team.yaml shoots.yaml
 
-Of a version that a private profile extends the later date counts, on a line of its own. A private profile is named if it \
-names the version itself, or one of its Shoots uses it. Without files it asks the server; without the right to list in all \
-namespaces name one with -n. What may not be seen is told on stderr, and in `unseen` with -o json.")]
+If a private profile extends a version, the later date gets its own row. A private profile is listed if it \
+specifies the version or one of its Shoots uses it.
+
+Without files, reads from the server. Pass -n if you cannot list all namespaces. Objects that you cannot list are \
+reported on stderr, and in `unseen` with -o json.")]
 pub(crate) struct CatalogExpiring {
-    /// Files with CloudProfiles, PrivateCloudProfiles and Shoots [default: what the server has]
+    /// Files with CloudProfiles, PrivateCloudProfiles and Shoots [default: read from the server]
     #[arg(value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// How far ahead to look
+    /// Include versions that expire within this period
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) within: Duration,
-    /// From when on, RFC 3339 [default: now]
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    /// Start of the period, as an RFC 3339 time [default: now]
+    #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
-    /// Only PrivateCloudProfiles and Shoots of this namespace of the server
+    /// Include only the PrivateCloudProfiles and Shoots in this namespace on the server
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace, conflicts_with = "files")]
     pub(crate) namespace: Option<String>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
 }
 
-/// How documents are printed.
+/// The output format for manifests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum DocumentFormat {
-    /// YAML, one document for each
+    /// YAML, one document per profile
     Yaml,
-    /// JSON, a List where there are several
+    /// JSON, as a List if there are several profiles
     Json,
 }
 
-/// A time, RFC 3339.
-fn moment(text: &str) -> Result<Timestamp, String> {
+/// Parses an RFC 3339 timestamp, and suggests a correction for near misses.
+fn timestamp(text: &str) -> Result<Timestamp, String> {
     time::parse(text).map_err(|_| match corrected_date(text) {
-        Some(corrected) => format!("write it as {corrected}"),
-        None => "write it as 2006-01-02T15:04:05Z".to_owned(),
+        Some(corrected) => format!("did you mean {corrected}?"),
+        None => "expected an RFC 3339 time, such as 2006-01-02T15:04:05Z".to_owned(),
     })
 }

@@ -1,12 +1,12 @@
-//! What there is to type for those who look after a landscape: `tree`, `top`, `simulate`.
+//! Arguments of the commands for operators: `tree`, `top` and `simulate`.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
 
-use super::requests::WISHES;
-use super::{ExplainFormat, Format, Shape, namespace, place};
+use super::requests::SPEC_OPTIONS;
+use super::{ExplainFormat, Format, SpecArgs, namespace, namespaced_name};
 use crate::duration;
 
 /// `allot tree`
@@ -19,17 +19,16 @@ Examples:
   allot tree -n team-a -o name | xargs kubectl get -n team-a
   allot tree -o name | xargs -L1 kubectl get
 
-Below each Cluster stand those who have room on it or had, whose prefix is not free yet, and below these who has access \
-and to whom an AccessPolicy opens it. Without the right to list in all namespaces, name one with -n; what may not be \
-seen is told on stderr.
+Shows each Cluster with its ClusterRequests and quarantined prefixes, and their AccessRequests and AccessPolicies. \
+Pass -n if you cannot list all namespaces. Objects that you cannot list are reported on stderr.
 
-kubectl takes names without a namespace: with -n, -o name lists what is in that namespace, as kubectl does; without, \
-each line has the namespace behind the name, as kubectl takes it one line at a time.")]
+With -n, `-o name` prints only the objects in that namespace. Without -n, each line ends with `-n NAMESPACE`, so \
+you can pass it to kubectl.")]
 pub(crate) struct Tree {
-    /// Only this namespace
+    /// Show only this namespace
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,
 }
@@ -43,118 +42,120 @@ Examples:
   allot top requests -n team-a -o wide
   allot top --watch
 
-What may not be seen is told on stderr, and in `unseen` with -o json. With --watch and no terminal, what changed is \
-printed as it is, one document a line with -o json.")]
+Objects that you cannot list are reported on stderr, and in `unseen` with -o json.
+
+If stdout is not a terminal, --watch prints only when something changes. With -o json, it prints one document per \
+line.")]
 pub(crate) struct Top {
-    /// What to show [default: all]
+    /// Section to show [default: all]
     #[arg(value_enum, value_name = "SECTION")]
     pub(crate) section: Option<Section>,
-    /// Only requests and access of this namespace, and the Clusters that they use
+    /// Show only the requests and access in this namespace, and the Clusters that they use
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// What comes first
+    /// Sort order
     #[arg(long, value_name = "BY", value_enum, default_value = "health")]
     pub(crate) sort: SortBy,
-    /// Most rows of a section; 0 shows all
+    /// Maximum number of rows per section, or 0 for no limit
     #[arg(long, value_name = "ROWS", default_value_t = 20)]
     pub(crate) limit: usize,
-    /// Look again and again, every so often; less often where looking takes long
-    #[arg(long, value_name = "EVERY", num_args = 0..=1, require_equals = true, default_missing_value = "2s", value_parser = every, allow_hyphen_values = true)]
+    /// Refresh at this interval (2s if omitted), or less often if the server is slow
+    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = "2s", value_parser = interval, allow_hyphen_values = true)]
     pub(crate) watch: Option<Duration>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: TopFormat,
 }
 
-/// What `allot top` shows.
+/// A section of `allot top`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Section {
     /// Clusters
     Clusters,
     /// Purposes
     Purposes,
-    /// Requests that are not granted
+    /// Pending and denied ClusterRequests
     Requests,
     /// ClusterProviders
     Providers,
 }
 
-/// What comes first.
+/// The row order of `allot top`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum SortBy {
-    /// What is unwell, then the name
+    /// Unhealthy first, then by name
     Health,
-    /// The name
+    /// By name
     Name,
-    /// The oldest; of requests, those that wait longest
+    /// Oldest first
     Age,
-    /// The fullest; of Purposes and providers, those with most Clusters
+    /// Fullest Clusters first; Purposes and providers by number of Clusters
     Tenants,
-    /// Those with most access
+    /// Most AccessRequests first
     Access,
-    /// Those that nobody uses, the longest first
+    /// Longest idle first
     Idle,
 }
 
-/// How `allot top` prints.
+/// The output format of `allot top`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum TopFormat {
-    /// For people
+    /// Tables
     Text,
-    /// The same with more columns
+    /// Tables with additional columns
     Wide,
-    /// For programs
+    /// JSON
     Json,
 }
 
 /// `allot simulate`
 #[derive(Clone, Debug, Args)]
-#[command(group = ArgGroup::new("asked").args(["file", "purposes"]))]
-#[command(group = ArgGroup::new("wishes").args(WISHES).multiple(true).requires("purposes").conflicts_with("file"))]
+#[command(group = ArgGroup::new("spec_source").args(["file", "purposes"]))]
+#[command(group = ArgGroup::new("spec_options").args(SPEC_OPTIONS).multiple(true).requires("purposes").conflicts_with("file"))]
 #[command(after_help = "\
 Examples:
+  allot simulate
   allot simulate -n team-a --purpose workload --count 500
   allot simulate -n team-a -f shape.yaml --count 500 --purpose-file purposes.yaml
   allot simulate --drain allot-clusters/workload-x7k2 --purpose workload --count 20
   allot simulate --without-provider local --purpose mcp -o json
 
-With none of these it says what becomes of the requests that wait, as things are: allot simulate
+Runs the real scheduler on a snapshot of the platform, with the clock stopped. Nothing is written. Requests that \
+are already pending take part, and without options only those are reported.
 
-What is there is read once and nothing is written. The scheduler's own decisions are carried out on the copy, to the \
-end, those that wait already among them; time stands still meanwhile. Wants the right to list namespaces, ClusterProviders, Purposes, TraitEquivalences, \
-Clusters, ClusterRequests and ClusterRequestGrants.")]
+Requires permission to list Namespaces, ClusterProviders, Purposes, TraitEquivalences, Clusters, ClusterRequests \
+and ClusterRequestGrants.")]
 pub(crate) struct Simulate {
-    /// Namespace of the requests [default: that of the file, else of the kubeconfig's context]
+    /// Namespace of the simulated requests [default: from the file or the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// How many requests come
-    #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100_000), requires = "asked")]
+    /// Number of requests to simulate
+    #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100_000), requires = "spec_source")]
     pub(crate) count: u32,
-    /// File with a ClusterRequest to take for a model, as YAML or JSON; `-` reads it from stdin
+    /// YAML or JSON file with a ClusterRequest to use as the template, or `-` for stdin
     #[arg(short, long, value_name = "FILE", conflicts_with = "purposes")]
     pub(crate) file: Option<PathBuf>,
-    /// What they ask for
     #[command(flatten)]
-    pub(crate) shape: Shape,
-    /// File with Purposes that are changed or new; may be repeated
+    pub(crate) spec_args: SpecArgs,
+    /// File with new or changed Purposes (repeatable)
     #[arg(long, value_name = "FILE")]
     pub(crate) purpose_file: Vec<PathBuf>,
-    /// A Cluster that takes nothing new; may be repeated
-    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = place)]
+    /// Simulate that this Cluster accepts no new requests (repeatable)
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
     pub(crate) drain: Vec<String>,
-    /// A ClusterProvider that is not ready; may be repeated
+    /// Simulate that this ClusterProvider is not ready (repeatable)
     #[arg(long, value_name = "NAME")]
     pub(crate) without_provider: Vec<String>,
-    /// How long a new cluster may take before requests look for another one, as the platform was told
+    /// The --provisioning-deadline that the platform runs with
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) provisioning_deadline: Duration,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
 }
 
-/// How often to look; what is faster only costs.
-fn every(text: &str) -> Result<Duration, String> {
-    let every = duration::parse(text)?;
-    if every < Duration::from_secs(1) { Err("at least 1s".to_owned()) } else { Ok(every) }
+/// Parses the refresh interval. Intervals below one second would only add load.
+fn interval(text: &str) -> Result<Duration, String> {
+    let interval = duration::parse(text)?;
+    if interval < Duration::from_secs(1) { Err("must be at least 1s".to_owned()) } else { Ok(interval) }
 }

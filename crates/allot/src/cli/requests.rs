@@ -1,4 +1,4 @@
-//! What there is to type for those who want a cluster: `request`, `access`, `credential`, `explain`.
+//! Arguments of the commands for requesters: `request`, `access`, `credential` and `explain`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,75 +8,72 @@ use clap::{ArgGroup, Args, Subcommand};
 use super::{ExplainFormat, Format, namespace, object_name};
 use crate::duration;
 
-/// A namespaced object.
+/// The name and namespace of an object.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Named {
+pub(crate) struct ObjectArgs {
     /// Name of the object
     #[arg(value_name = "NAME", value_parser = object_name)]
     pub(crate) name: String,
-    /// Its namespace [default: that of the kubeconfig's context]
+    /// Namespace of the object [default: from the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
 }
 
-/// Whether and how long to wait.
+/// The `--wait` and `--timeout` flags.
 #[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct Waiting {
-    /// Wait until it is ready
+pub(crate) struct WaitArgs {
+    /// Wait until the request is ready or denied
     #[arg(long)]
     pub(crate) wait: bool,
-    /// How long to wait
+    /// Maximum time to wait with --wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
 }
 
-/// What a request asks for.
+/// The flags that make up a ClusterRequest spec.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Shape {
-    /// What the cluster is for, in order of importance; may be repeated
+pub(crate) struct SpecArgs {
+    /// Purpose of the cluster (repeatable, most important first). To list them, run `allot top purposes`
     #[arg(short, long = "purpose", value_name = "PURPOSE")]
     pub(crate) purposes: Vec<String>,
-    /// Kubernetes version, whole or in part: 1.33, 1.33.2
+    /// Kubernetes version, such as 1.33 or 1.33.2
     #[arg(long, value_name = "VERSION")]
     pub(crate) version: Option<String>,
-    /// A trait that the cluster must have; `not:TRAIT` must not, `?TRAIT` would be liked; may be repeated
+    /// Trait that the cluster must have (repeatable). Use `not:TRAIT` to exclude one and `?TRAIT` to prefer one
     #[arg(long = "trait", value_name = "TRAIT")]
     pub(crate) traits: Vec<String>,
-    /// A cluster of one's own, or a shared one, whatever the purposes say
+    /// Request a dedicated (true) or shared (false) cluster, overriding the Purposes
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) dedicated: Option<bool>,
-    /// Prefix to propose for names of cluster-scoped objects, as `team-`
+    /// Preferred name prefix for your cluster-scoped objects on a shared cluster, such as `team-`
     #[arg(long, value_name = "PREFIX")]
     pub(crate) prefix: Option<String>,
-    /// Higher ones are decided first; a waiting request gains one per minute [default: 0]
+    /// Scheduling priority. Higher values go first, and a pending request gains 1 per minute [default: 0]
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     pub(crate) priority: Option<i32>,
 }
 
-/// The flags of [`Shape`] that say what is asked for beside the purposes.
-pub(super) const WISHES: [&str; 5] = ["version", "traits", "dedicated", "prefix", "priority"];
+/// The IDs of the [`SpecArgs`] flags other than `--purpose`.
+pub(super) const SPEC_OPTIONS: [&str; 5] = ["version", "traits", "dedicated", "prefix", "priority"];
 
 /// `allot request`
 #[derive(Clone, Debug, Args)]
-#[command(group = ArgGroup::new("asked").args(["purposes"]).required(true))]
+#[command(group = ArgGroup::new("spec_source").args(["purposes"]).required(true))]
 #[command(after_help = "\
 Examples:
   allot request build -n team-a --purpose mcp --wait
   allot request shop -n team-a --purpose workload --version 1.36 --prefix shop-
   allot request fast -n team-a -p workload --trait '?infrastructure/vendor/local'
 
-It ends with 0 once the cluster is ready, with 2 if the request is denied, with 1 at the time limit.")]
+With --wait, exits with 0 when the cluster is ready, 2 if the request is denied, and 1 on timeout.")]
 pub(crate) struct Request {
-    /// What to call the request
     #[command(flatten)]
-    pub(crate) object: Named,
-    /// What it asks for
+    pub(crate) object: ObjectArgs,
     #[command(flatten)]
-    pub(crate) shape: Shape,
-    /// Whether to wait for the cluster
+    pub(crate) spec_args: SpecArgs,
     #[command(flatten)]
-    pub(crate) waiting: Waiting,
-    /// How to print the request
+    pub(crate) waiting: WaitArgs,
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,
 }
@@ -90,25 +87,24 @@ Examples:
   allot access build -n team-a --merge
   kubectl --context team-a/build get namespaces
 
-With --merge nothing is printed but the name of the context, NAMESPACE/NAME: it is put, with a cluster and a user of that \
-name, into the file that kubectl would write to, of $KUBECONFIG or ~/.kube/config, and everything else there stays. It \
-asks first; scripts agree with --yes, which replaces nothing that is not of this AccessRequest.
+The kubeconfig runs `allot credential` to fetch the current token, so it survives token renewal. That requires \
+allot and the platform's kubeconfig on the same machine. Use --static for a self-contained file.
 
-The kubeconfig calls `allot credential` for the token of now, so a copied file outlives renewals.")]
+--merge adds a context, cluster and user named NAMESPACE/NAME to $KUBECONFIG or ~/.kube/config, and prints that \
+name. It keeps your other entries and asks before writing. With --yes, it replaces only entries that belong to the \
+same AccessRequest.")]
 pub(crate) struct Access {
-    /// The AccessRequest
     #[command(flatten)]
-    pub(crate) object: Named,
-    /// Whether to wait for it to be granted
+    pub(crate) object: ObjectArgs,
     #[command(flatten)]
-    pub(crate) waiting: Waiting,
-    /// Print the kubeconfig with the token in it, which ends with the token
+    pub(crate) waiting: WaitArgs,
+    /// Embed the current token. The kubeconfig stops working when that token expires
     #[arg(long = "static")]
-    pub(crate) fixed: bool,
-    /// Put it into kubectl's own kubeconfig as a context, after asking
+    pub(crate) static_token: bool,
+    /// Add a context to your kubectl configuration instead of printing a kubeconfig
     #[arg(long)]
     pub(crate) merge: bool,
-    /// Do not ask
+    /// Skip the confirmation prompt of --merge
     #[arg(long, requires = "merge")]
     pub(crate) yes: bool,
 }
@@ -116,22 +112,21 @@ pub(crate) struct Access {
 /// `allot credential`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Credential {
-    /// The AccessRequest
     #[command(flatten)]
-    pub(crate) object: Named,
+    pub(crate) object: ObjectArgs,
 }
 
 /// `allot explain`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Explain {
-    /// Say how a ClusterRequest stands, or what would become of one, and what stands in the way
+    /// Explain the scheduling decision for a ClusterRequest, or preview one with --dry-run
     Request(ExplainRequest),
-    /// Say how each thing stands that a Shoot uses of its cloud profile, and what it could change to
+    /// Check a Shoot against its cloud profile, and list the profiles it can switch to
     Shoot(ExplainShoot),
-    /// Say who uses a CloudProfile, which versions of it until when, and what its deletion would wait for
+    /// Show a CloudProfile's dependents, the versions they use, and what blocks its deletion
     #[command(name = "cloudprofile")]
     CloudProfile(ExplainProfile),
-    /// Say what is wrong with a PrivateCloudProfile, who uses it, and what its deletion would wait for
+    /// Show a PrivateCloudProfile's conflicts, its Shoots, and what blocks its deletion
     #[command(name = "privatecloudprofile", visible_alias = "pcp")]
     PrivateCloudProfile(ExplainProfile),
 }
@@ -145,21 +140,24 @@ Examples:
   allot explain shoot -n team-a -f shoot.yaml -f profile.yaml
   allot explain shoot web -n team-a -o json
 
-What is said of each thing is what admission would say of a new Shoot; one that is there keeps what it has. With -f it \
-tells of a Shoot that is not there yet. CloudProfiles and PrivateCloudProfiles in the files count in the place of those that \
-the server has by their names; whether it would take them `allot catalog lint` tells. What may not be seen is told on stderr, and in \
-`unseen` with -o json. It ends with 0 whatever the answer is.")]
+Each verdict is what admission would decide for a new Shoot. An existing Shoot can keep its current settings.
+
+Use -f to check a Shoot before you create it. Profiles in the files override those with the same name on the \
+server. To validate them, run `allot catalog lint`.
+
+Objects that you cannot list are reported on stderr, and in `unseen` with -o json. Exits with 0 regardless of the \
+verdict.")]
 pub(crate) struct ExplainShoot {
     /// Name of the Shoot
     #[arg(value_name = "NAME", value_parser = object_name, required_unless_present = "files", conflicts_with = "files")]
     pub(crate) name: Option<String>,
-    /// Its namespace [default: that of the file, else of the kubeconfig's context]
+    /// Namespace of the Shoot [default: from the file or the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// File with the Shoot, or with profiles, as YAML or JSON; `-` reads stdin; may be given several times
+    /// YAML or JSON file with the Shoot or with profiles, or `-` for stdin (repeatable)
     #[arg(short, long = "file", value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
 }
@@ -172,46 +170,44 @@ Examples:
   allot explain cloudprofile central -n team-a
   allot explain privatecloudprofile own -n team-a
 
-Who may not list PrivateCloudProfiles and Shoots in all namespaces sees those of a CloudProfile in one, named with -n. What \
-may not be seen is told on stderr, and in `unseen` with -o json.")]
+For a CloudProfile, -n limits the search for dependents to one namespace. Use it if you cannot list all \
+namespaces. Objects that you cannot list are reported on stderr, and in `unseen` with -o json.")]
 pub(crate) struct ExplainProfile {
-    /// The profile; of a CloudProfile the namespace says where to look for those that use it
     #[command(flatten)]
-    pub(crate) object: Named,
-    /// How to print it
+    pub(crate) object: ObjectArgs,
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
 }
 
 /// `allot explain request`
 #[derive(Clone, Debug, Args)]
-#[command(group = ArgGroup::new("wishes").args(WISHES).multiple(true).requires("purposes").conflicts_with("file"))]
-#[command(group = ArgGroup::new("asked").args(["purposes", "file"]).requires("dry_run"))]
+#[command(group = ArgGroup::new("spec_options").args(SPEC_OPTIONS).multiple(true).requires("purposes").conflicts_with("file"))]
+#[command(group = ArgGroup::new("spec_source").args(["purposes", "file"]).requires("dry_run"))]
 #[command(after_help = "\
 Examples:
   allot explain request build -n team-a
   allot explain request --dry-run -n team-a --purpose mcp --version 1.99
   allot explain request build -n team-a --dry-run -f request.yaml -o json
 
-A dry run asks the platform itself, and wants the right to create ClusterRequests; nothing is stored. It ends with 0 \
-whatever the answer is.")]
+--dry-run requires permission to create ClusterRequests, but stores nothing. Exits with 0 regardless of the \
+decision.")]
 pub(crate) struct ExplainRequest {
     /// Name of the ClusterRequest
     #[arg(value_name = "NAME", value_parser = object_name, required_unless_present = "dry_run")]
     pub(crate) name: Option<String>,
-    /// Its namespace [default: that of the file, else of the kubeconfig's context]
+    /// Namespace of the request [default: from the file or the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// Say what would be decided about one that asks for what is named here
-    #[arg(long, requires = "asked")]
+    /// Preview the decision for the request given by flags or --file, without creating it
+    #[arg(long, requires = "spec_source")]
     pub(crate) dry_run: bool,
-    /// File with the ClusterRequest, as YAML or JSON; `-` reads it from stdin
+    /// YAML or JSON file with the ClusterRequest, or `-` for stdin
     #[arg(short, long, value_name = "FILE", conflicts_with = "purposes")]
     pub(crate) file: Option<PathBuf>,
-    /// What it asks for
     #[command(flatten)]
-    pub(crate) shape: Shape,
-    /// How to print it
+    pub(crate) spec_args: SpecArgs,
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
 }

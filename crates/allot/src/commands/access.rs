@@ -1,5 +1,7 @@
-//! `allot access`: prints a kubeconfig for an AccessRequest. The one with the exec plugin outlives the
-//! renewal of tokens; the static one is the Secret's.
+//! `allot access`: prints a kubeconfig for an AccessRequest.
+//!
+//! By default the kubeconfig uses an exec plugin, so it survives token renewal. `--static` prints the one in the
+//! Secret.
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::Verdict;
@@ -12,17 +14,16 @@ use kube::{Api, ResourceExt};
 use zeroize::Zeroizing;
 
 use super::merge;
-use super::wait::{self, Look};
+use super::wait::{self, WaitStatus};
 use crate::cli::{Access, Target};
 use crate::client::{self, Platform};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output;
 
-/// Prints the kubeconfig.
+/// Prints or merges the kubeconfig.
 pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
-    if arguments.merge && !arguments.yes && !merge::can_ask() {
-        let message =
-            "--merge asks before it changes kubectl's kubeconfig, and there is no terminal to ask at; add --yes";
+    if arguments.merge && !arguments.yes && !merge::can_prompt() {
+        let message = "--merge needs a terminal to ask for confirmation; pass --yes to skip the prompt";
         return Err(Failure::new(Code::Failed, message));
     }
     let platform = Platform::connect(target).await?;
@@ -30,7 +31,7 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let name = arguments.object.name.as_str();
     let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = if arguments.waiting.wait {
-        let waited = wait::until(requests, name, arguments.waiting.timeout, look).await;
+        let waited = wait::until(requests, name, arguments.waiting.timeout, readiness).await;
         waited.map_err(|failure| Failure {
             error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
             ..failure
@@ -41,12 +42,12 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     };
     let denied = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
     let code = if denied && arguments.waiting.wait { Code::Denied } else { Code::Failed };
-    let secret = secret_of(&platform, &request, &namespace).await.map_err(|error| Failure { code, error })?;
-    // It is printed to be used, and whoever wrote it may have changed it since the platform looked.
-    let fault = kubeconfig_fault(&secret).filter(|_| arguments.fixed || holds_issuer(&secret));
+    let secret = fetch_secret(&platform, &request, &namespace).await.map_err(|error| Failure { code, error })?;
+    // A kubeconfig can run commands, and the Secret may have changed since the controller validated it.
+    let fault = kubeconfig_fault(&secret).filter(|_| arguments.static_token || is_oidc(&secret));
     if let Some(fault) = fault {
-        let at = format!("key {} of Secret {namespace}/{}", access_secret::KUBECONFIG, secret.name_any());
-        let error = anyhow!("{at} is not printed, since it cannot be trusted: {fault}; tell who operates the platform");
+        let location = format!("key {} of Secret {namespace}/{}", access_secret::KUBECONFIG, secret.name_any());
+        let error = anyhow!("{location} is not safe to use: {fault}; report this to the platform operator");
         return Err(Failure { code: Code::Failed, error });
     }
     let text = kubeconfig(&platform, &arguments, &namespace, &secret)?;
@@ -58,19 +59,19 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     output::data(&text)
 }
 
-/// What is printed or merged.
+/// Builds the kubeconfig to print or merge.
 fn kubeconfig(
     platform: &Platform,
     arguments: &Access,
     namespace: &str,
     secret: &Secret,
 ) -> anyhow::Result<Zeroizing<String>> {
-    let oidc = holds_issuer(secret);
-    if arguments.fixed && oidc {
-        output::note("access of type OIDC has no token that could stand in it: its user logs in at the issuer");
+    let oidc = is_oidc(secret);
+    if arguments.static_token && oidc {
+        output::note("--static has no effect: OIDC access has no token, and you log in at the issuer");
     }
-    if arguments.fixed || oidc {
-        // Of OIDC nothing in it ends: what the Secret holds is the kubeconfig whose plugin has the user log in.
+    if arguments.static_token || oidc {
+        // An OIDC kubeconfig does not expire. It already has a login plugin.
         return Ok(text(secret, access_secret::KUBECONFIG)?.into());
     }
     let name = arguments.object.name.as_str();
@@ -85,15 +86,15 @@ fn kubeconfig(
     Ok(kubeconfig.to_yaml())
 }
 
-/// The user that fetches the current token each time.
+/// Builds a kubeconfig user that runs `allot credential` to fetch the current token.
 fn plugin(platform: &Platform, namespace: &str, name: &str) -> anyhow::Result<KubeconfigUser> {
     let mut args = vec!["credential".to_owned(), name.to_owned(), "-n".to_owned(), namespace.to_owned()];
     let kubeconfig = std::path::absolute(&platform.kubeconfig).unwrap_or_else(|_| platform.kubeconfig.clone());
     args.extend(["--kubeconfig".to_owned(), kubeconfig.to_string_lossy().into_owned()]);
-    // By name: the current one may be another by then, this very one even.
+    // Pin the context. The current context can change later, even to the one being generated.
     args.extend(["--context".to_owned(), platform.context.clone()]);
-    let program = std::env::current_exe().context("cannot tell where this program lies")?;
-    let hint = "the kubeconfig was printed by `allot access`; print it again where allot lies";
+    let program = std::env::current_exe().context("cannot find the path of the allot executable")?;
+    let hint = "this kubeconfig needs allot; run `allot access` again on a machine where it is installed";
     Ok(KubeconfigUser::Exec {
         command: program.to_string_lossy().into_owned(),
         args,
@@ -102,42 +103,46 @@ fn plugin(platform: &Platform, namespace: &str, name: &str) -> anyhow::Result<Ku
     })
 }
 
-/// Whether the Secret names an issuer in place of a token.
-pub(super) fn holds_issuer(secret: &Secret) -> bool {
+/// Returns whether the Secret holds an OIDC issuer instead of a token.
+pub(super) fn is_oidc(secret: &Secret) -> bool {
     secret.data.as_ref().is_some_and(|data| data.contains_key(access_secret::ISSUER))
 }
 
-fn look(request: &AccessRequest) -> Look {
+fn readiness(request: &AccessRequest) -> WaitStatus {
     let status = request.status.clone().unwrap_or_default();
     if status.observed_generation != request.metadata.generation {
-        return Look::NotYet("waiting to be decided".to_owned());
+        return WaitStatus::Pending("waiting for a decision".to_owned());
     }
     match status.status {
-        Some(Verdict::Granted | Verdict::Denied) => Look::Done,
-        Some(Verdict::Pending) => Look::NotYet(format!("Pending: {}: {}", status.reason, status.message)),
-        None => Look::NotYet("waiting to be decided".to_owned()),
+        Some(Verdict::Granted | Verdict::Denied) => WaitStatus::Done,
+        Some(Verdict::Pending) => WaitStatus::Pending(format!("Pending: {}: {}", status.reason, status.message)),
+        None => WaitStatus::Pending("waiting for a decision".to_owned()),
     }
 }
 
-/// The Secret that answers the request, or an error that says why there is none.
-pub(super) async fn secret_of(platform: &Platform, request: &AccessRequest, namespace: &str) -> anyhow::Result<Secret> {
+/// Fetches the Secret of a granted AccessRequest. Fails with the request's reason if it is not granted.
+pub(super) async fn fetch_secret(
+    platform: &Platform,
+    request: &AccessRequest,
+    namespace: &str,
+) -> anyhow::Result<Secret> {
     let name = request.name_any();
     let status = request.status.clone().unwrap_or_default();
     let Some(access) = status.access.filter(|_| status.status == Some(Verdict::Granted)) else {
         let verdict = status.status.map_or("not decided", Verdict::as_str);
-        let why = match status.reason.as_str() {
+        let details = match status.reason.as_str() {
             "" => String::new(),
             reason => format!(": {reason}: {}", status.message),
         };
-        let next = match status.status {
+        let hint = match status.status {
             Some(Verdict::Denied) => {
-                "ask for less, or have that changed which stands against it: it is decided again by itself"
+                "change the request, or ask an operator to allow it; it is then re-evaluated automatically"
             }
-            Some(Verdict::Granted | Verdict::Pending) | None => "wait for it with --wait",
+            Some(Verdict::Granted | Verdict::Pending) | None => "pass --wait to wait for it",
         };
         return Err(anyhow!(
-            "AccessRequest {namespace}/{name} is {verdict}{why}; {next}; all of it: kubectl describe accessrequest \
-             {name} -n {namespace}"
+            "AccessRequest {namespace}/{name} is {verdict}{details}\nhint: {hint}\nhint: for details, run `kubectl \
+             describe accessrequest {name} -n {namespace}`"
         ));
     };
     let secrets = Api::<Secret>::namespaced(platform.client.clone(), namespace);
@@ -145,7 +150,7 @@ pub(super) async fn secret_of(platform: &Platform, request: &AccessRequest, name
     secret.map_err(|error| anyhow!("Secret {namespace}/{}: {}", access.secret_ref.name, client::explain(&error)))
 }
 
-/// One entry of the Secret.
+/// Returns the value of a Secret key as a string.
 pub(super) fn text(secret: &Secret, key: &str) -> anyhow::Result<String> {
     let bytes = secret.data.as_ref().and_then(|data| data.get(key));
     let text = bytes.and_then(|bytes| String::from_utf8(bytes.0.clone()).ok());

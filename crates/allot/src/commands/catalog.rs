@@ -1,5 +1,4 @@
-//! `allot catalog`: what private cloud profiles come to, in what they differ from their parents, what is wrong with them, and
-//! what of them expires. The rules are those of `allotment_core`.
+//! `allot catalog`: renders, lints and compares cloud profiles, using the rules in `allotment_core`.
 
 mod diff;
 mod expiring;
@@ -11,23 +10,23 @@ use std::collections::BTreeMap;
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 
-use self::validate::{Aim, Finding, Judged, Level, Over};
+use self::validate::{Finding, Level, MergedProfile, Operation, Validation};
 use crate::cli::{CatalogLint, CatalogRender, DocumentFormat, Target};
 use crate::client::Platform;
 use crate::commands::manifests::{self, Kind};
 use crate::commands::profiles;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output;
-use crate::platform::seams;
+use crate::platform::system_env;
 
 pub(crate) use diff::run as diff;
 pub(crate) use expiring::run as expiring;
 
 /// Prints rendered profiles.
 pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
-    let now = arguments.at.unwrap_or_else(|| seams().now());
-    let rendered = Judged::accepted(&arguments.files, now, Aim::RENDER)?;
-    let mut all = rendered.into_iter().map(Over::object).collect::<anyhow::Result<Vec<Value>>>()?;
+    let now = arguments.at.unwrap_or_else(|| system_env().now());
+    let rendered = Validation::accepted(&arguments.files, now, Operation::RENDER)?;
+    let mut all = rendered.into_iter().map(MergedProfile::object).collect::<anyhow::Result<Vec<Value>>>()?;
     match arguments.output {
         DocumentFormat::Yaml => {
             let documents: Vec<String> = all.iter().map(yaml::to_string).collect();
@@ -46,28 +45,29 @@ pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
     }
 }
 
-/// Judges the profiles of the files, over parents of the server where that is asked for.
-async fn judge(target: &Target, arguments: &CatalogLint) -> Result<Judged, Failure> {
-    let now = arguments.at.unwrap_or_else(|| seams().now());
+/// Validates the profiles in the files. With `--server`, fetches missing parents from the server.
+async fn validate_files(target: &Target, arguments: &CatalogLint) -> Result<Validation, Failure> {
+    let now = arguments.at.unwrap_or_else(|| system_env().now());
     let documents = manifests::read(&arguments.files, &Kind::PROFILES)?;
     if !arguments.server {
-        return Judged::over(&documents, None, now);
+        return Validation::from_documents(&documents, None, now);
     }
     let platform = Platform::connect(target).await?;
     let mut parents = BTreeMap::new();
-    for name in validate::lacking(&documents) {
-        if let Some(found) = profiles::parent_if_there(&platform, &name).await? {
+    for name in validate::missing_parents(&documents) {
+        if let Some(found) = profiles::find_parent(&platform, &name).await? {
             parents.insert(name, found.map(|parent| (parent, None)));
         }
     }
-    Judged::over(&documents, Some(parents), now)
+    Validation::from_documents(&documents, Some(parents), now)
 }
 
-/// Prints what is wrong.
+/// Prints the errors and warnings for the profiles in the files.
 pub(crate) async fn lint(target: &Target, arguments: &CatalogLint) -> Outcome {
-    let judged = judge(target, arguments).await.map_err(|failure| Failure { code: Code::Denied, ..failure })?;
+    let validation =
+        validate_files(target, arguments).await.map_err(|failure| Failure { code: Code::Denied, ..failure })?;
     let is_error = |finding: &&Finding| arguments.strict || finding.level != Level::Warning;
-    let lines: Vec<String> = judged
+    let lines: Vec<String> = validation
         .findings
         .iter()
         .map(|finding| format!("{}: {finding}", if is_error(&finding) { "error" } else { "warning" }))
@@ -75,7 +75,7 @@ pub(crate) async fn lint(target: &Target, arguments: &CatalogLint) -> Outcome {
     if !lines.is_empty() {
         output::data(&output::lines(&lines))?;
     }
-    match judged.findings.iter().filter(is_error).count() {
+    match validation.findings.iter().filter(is_error).count() {
         0 => Ok(()),
         count => Err(Failure::new(Code::Failed, format!("{} in the profiles", output::counted(count, "error")))),
     }

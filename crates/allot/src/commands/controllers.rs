@@ -1,4 +1,4 @@
-//! `allot controllers`: controllers and admission beside an API server of somebody else's, until Ctrl-C.
+//! `allot controllers`: runs the controllers and admission webhooks against an external API server.
 
 use std::time::Duration;
 
@@ -13,42 +13,42 @@ use crate::cli::{Controllers, Target};
 use crate::client;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::note;
-use crate::platform::{Replica, ReplicaOptions, Role, check_place, write_private};
+use crate::platform::{Replica, ReplicaOptions, Role, check_output_path, write_private};
 
-/// A shorter Lease would be lost by every hiccup of the API server.
-const SHORTEST_LEASE: Duration = Duration::from_secs(3);
-/// With a longer one nobody would act for minutes after a process died.
-const LONGEST_LEASE: Duration = Duration::from_secs(600);
+/// A shorter Lease would be lost whenever the API server is briefly slow.
+const MIN_LEASE_DURATION: Duration = Duration::from_secs(3);
+/// A longer Lease would delay failover for too long.
+const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 
-/// Runs one replica until it is told to stop.
+/// Runs one replica until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     check(&arguments)?;
     let pid_file = arguments.pid_file.clone();
-    let options = options(client::of_server(target).await?, arguments);
+    let options = options(client::connect_external(target).await?, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
         biased;
         replica = Replica::start(options, stop.clone()) => replica?,
-        () = &mut stopped => return Err(Failure::new(Code::Interrupted, "stopped before it was ready")),
+        () = &mut stopped => return Err(Failure::new(Code::Interrupted, "interrupted during startup")),
     };
-    let mut unwritten = None;
-    let tell = |role: Role| {
+    let mut pid_file_error = None;
+    let on_role = |role: Role| {
         note(match role {
-            Role::Leads => "acting; Ctrl-C stops it",
-            Role::StandsBy => "standing by: another replica acts; Ctrl-C stops it",
+            Role::Leader => "acting; this replica is the leader. Press Ctrl-C to stop",
+            Role::Standby => "standing by: another replica is the leader. Press Ctrl-C to stop",
         });
         if let Some(path) = &pid_file
             && let Err(error) = write_private(path, format!("{}\n", std::process::id()).as_bytes())
         {
-            unwritten = Some(anyhow!("cannot write --pid-file {}: {error}", path.display()));
+            pid_file_error = Some(anyhow!("cannot write --pid-file {}: {error}", path.display()));
             stop.cancel();
         }
     };
-    let ended = {
-        let mut running = std::pin::pin!(replica.run(tell));
+    let result = {
+        let mut running = std::pin::pin!(replica.run(on_role));
         tokio::select! {
             biased;
-            ended = &mut running => ended,
+            result = &mut running => result,
             () = &mut stopped => {
                 note("stopping");
                 stop.cancel();
@@ -59,25 +59,24 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     if let Some(path) = &pid_file {
         remove_own_pid_file(path);
     }
-    match unwritten {
+    match pid_file_error {
         Some(error) => Err(error).context("stopped").map_err(Failure::from),
-        None => ended,
+        None => result,
     }
 }
 
-/// What is wrong with the command line, before anything is begun.
+/// Validates the flags before anything starts.
 fn check(arguments: &Controllers) -> Result<(), Failure> {
     check_lifetimes(arguments.lifetimes)?;
-    if !(SHORTEST_LEASE..=LONGEST_LEASE).contains(&arguments.lease_duration) {
-        return Err(Failure::new(Code::Usage, "--lease-duration must lie between 3s and 10m"));
+    if !(MIN_LEASE_DURATION..=MAX_LEASE_DURATION).contains(&arguments.lease_duration) {
+        return Err(Failure::new(Code::Usage, "--lease-duration must be between 3s and 10m"));
     }
     if arguments.lease_duration.subsec_nanos() > 0 {
-        return Err(Failure::new(Code::Usage, "--lease-duration must be whole seconds: a Lease knows no others"));
+        return Err(Failure::new(Code::Usage, "--lease-duration must be a whole number of seconds"));
     }
-    arguments.pid_file.as_ref().map_or(Ok(()), |path| check_place("--pid-file", path))
+    arguments.pid_file.as_ref().map_or(Ok(()), |path| check_output_path("--pid-file", path))
 }
 
-/// What a replica is started with.
 fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
     let (service, url) = (arguments.webhook_service, arguments.webhook_url);
     let service = service.map(|service| WebhookAddress::Service {

@@ -1,10 +1,9 @@
-//! `allot crds`: the CustomResourceDefinitions, to be applied to any cluster.
+//! `allot crds`: prints the CustomResourceDefinitions.
 
 use crate::cli::{Crds, Format};
 use crate::exit::Outcome;
 use crate::output;
 
-/// Prints all definitions.
 pub(crate) fn run(arguments: Crds) -> Outcome {
     let crds = allotment_api::crds();
     match arguments.output {

@@ -1,5 +1,4 @@
-//! `allot credential`: the exec plugin that kubeconfigs of `allot access` name. Prints the current token
-//! (`client.authentication.k8s.io/v1`).
+//! `allot credential`: the `client.authentication.k8s.io/v1` exec plugin used by kubeconfigs from `allot access`.
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::AccessRequest;
@@ -7,13 +6,13 @@ use anyhow::anyhow;
 use kube::Api;
 use serde_json::json;
 
-use super::access::{holds_issuer, secret_of, text};
+use super::access::{fetch_secret, is_oidc, text};
 use crate::cli::{Credential, Target};
 use crate::client::{self, Platform};
 use crate::exit::Outcome;
 use crate::output;
 
-/// Prints an ExecCredential.
+/// Prints an ExecCredential with the current token.
 pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
     let platform = Platform::connect(target).await?;
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
@@ -21,11 +20,11 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
     let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = requests.get(name).await;
     let request = request.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)))?;
-    let secret = secret_of(&platform, &request, &namespace).await?;
-    if holds_issuer(&secret) {
+    let secret = fetch_secret(&platform, &request, &namespace).await?;
+    if is_oidc(&secret) {
         return Err(anyhow!(
-            "AccessRequest {namespace}/{name} is of type OIDC and has no token: its user logs in at the issuer; print its \
-             kubeconfig with allot access {name} -n {namespace}"
+            "AccessRequest {namespace}/{name} uses OIDC and has no token; to get a kubeconfig that logs in at \
+             the issuer, run `allot access {name} -n {namespace}`"
         )
         .into());
     }
@@ -34,7 +33,7 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         "kind": "ExecCredential",
         "status": {
             "token": text(&secret, access_secret::TOKEN)?,
-            // Clients ask again at this time; the token has been renewed long before.
+            // Clients call the plugin again at this time. The controller renews the token well before it.
             "expirationTimestamp": text(&secret, access_secret::EXPIRATION)?,
         }
     });

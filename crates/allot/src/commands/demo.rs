@@ -1,5 +1,4 @@
-//! `allot demo`: the main job before one's eyes, from nothing to an answer of a new cluster, in a
-//! temporary folder that is gone afterwards.
+//! `allot demo`: starts a platform in a temporary directory, requests a cluster and uses it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,46 +16,49 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::up::stop_signal;
-use super::wait::{self, Look};
+use super::wait::{self, WaitStatus};
 use crate::cli::Demo;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{data, note};
-use crate::platform::{Options, Platform, within};
+use crate::platform::{Options, Platform, run_supervised};
 
-/// How long one step may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const NAMESPACE: &str = "team-a";
 
-/// Does the main job and cleans up, whatever happens.
+/// Runs the demo, and removes its directory even if the demo fails.
 pub(crate) async fn run(arguments: Demo) -> Outcome {
-    let folder = temporary_folder()?;
-    let (stop, alarm) = (stop_signal()?, Alarm::default());
-    let result = within(&alarm, perform(&folder, &arguments, &alarm, stop)).await;
-    std::fs::remove_dir_all(&folder)
-        .with_context(|| format!("cannot remove the temporary folder {}", folder.display()))?;
+    let dir = temporary_folder()?;
+    let (stop, failure_signal) = (stop_signal()?, Alarm::default());
+    let result = run_supervised(&failure_signal, run_until_stopped(&dir, &arguments, &failure_signal, stop)).await;
+    std::fs::remove_dir_all(&dir).with_context(|| format!("cannot remove the temporary folder {}", dir.display()))?;
     if result.is_ok() {
         note(
-            "\ncleaned up. To do it yourself:\n\n  allot up\n  allot request try -n default --purpose mcp --wait\n  allot tree",
+            "\nCleaned up. To try it yourself:\n\n  allot up\n  allot request try -n default --purpose mcp --wait\n  allot tree",
         );
     }
     result
 }
 
-async fn perform(folder: &Path, arguments: &Demo, alarm: &Alarm, stop: impl Future<Output = ()>) -> Outcome {
+async fn run_until_stopped(
+    dir: &Path,
+    arguments: &Demo,
+    failure_signal: &Alarm,
+    stop: impl Future<Output = ()>,
+) -> Outcome {
     let mut stop = std::pin::pin!(stop);
     let platform = tokio::select! {
         biased;
-        shown = show(folder, arguments, alarm) => shown?,
-        () = &mut stop => return Err(Failure::new(Code::Interrupted, "stopped before it was done")),
+        result = run_steps(dir, arguments, failure_signal) => result?,
+        () = &mut stop => return Err(Failure::new(Code::Interrupted, "interrupted before the demo finished")),
     };
     if arguments.keep {
         note(&format!(
-            "\nrunning until Ctrl-C; in another terminal:\n\n  export KUBECONFIG={}",
+            "\nThe platform runs until you press Ctrl-C. To use it from another terminal:\n\n  export KUBECONFIG={}",
             platform.kubeconfig().display()
         ));
         tokio::select! {
             biased;
-            _ = alarm.rung() => {}
+            _ = failure_signal.rung() => {}
             () = stop => {}
         }
     }
@@ -64,7 +66,7 @@ async fn perform(folder: &Path, arguments: &Demo, alarm: &Alarm, stop: impl Futu
     Ok(())
 }
 
-/// A line for every step that is done, with the time it took.
+/// A progress log that prints each completed step with its duration.
 struct Steps {
     last: Instant,
 }
@@ -77,11 +79,11 @@ impl Steps {
     }
 }
 
-async fn show(folder: &Path, arguments: &Demo, alarm: &Alarm) -> Result<Platform, Failure> {
-    let begin = Instant::now();
-    let mut steps = Steps { last: begin };
+async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &Alarm) -> Result<Platform, Failure> {
+    let start = Instant::now();
+    let mut steps = Steps { last: start };
     let options = Options {
-        data_dir: folder.join("data"),
+        data_dir: dir.join("data"),
         listen: Some(([127, 0, 0, 1], 0).into()),
         access_token_lifetime: Duration::from_secs(12 * 3600),
         provisioning_deadline: Duration::from_secs(30 * 60),
@@ -90,25 +92,25 @@ async fn show(folder: &Path, arguments: &Demo, alarm: &Alarm) -> Result<Platform
         provider_dir: None,
         environment: "demo".to_owned(),
     };
-    let platform = Platform::start(options, alarm.clone()).await?;
+    let platform = Platform::start(options, failure_signal.clone()).await?;
     steps.done(&format!("platform ready at {}", platform.url()));
-    let worked = main_job(&platform, &mut steps).await;
-    if let Err(failure) = worked {
+    let result = request_and_use_cluster(&platform, &mut steps).await;
+    if let Err(failure) = result {
         platform.stop().await;
         return Err(failure);
     }
-    note(&format!("{:>9}  in all", crate::duration::human(begin.elapsed())));
+    note(&format!("{:>9}  total", crate::duration::human(start.elapsed())));
     if !arguments.keep {
-        // What was made is taken back the way a user would, so that this is seen to work too.
-        take_back(&platform, &mut steps).await?;
+        // Delete the requests through the API to demonstrate cleanup too.
+        delete_requests(&platform, &mut steps).await?;
     }
     Ok(platform)
 }
 
-async fn main_job(platform: &Platform, steps: &mut Steps) -> Outcome {
+async fn request_and_use_cluster(platform: &Platform, steps: &mut Steps) -> Outcome {
     let text = std::fs::read_to_string(platform.kubeconfig())?;
-    let client = client_of(&text).await?;
-    make_namespace(&client).await?;
+    let client = client_from_kubeconfig(&text).await?;
+    create_namespace(&client).await?;
 
     let requests = Api::<ClusterRequest>::namespaced(client.clone(), NAMESPACE);
     let request: ClusterRequest = serde_json::from_value(json!({
@@ -116,18 +118,18 @@ async fn main_job(platform: &Platform, steps: &mut Steps) -> Outcome {
         "metadata": {"name": "build"}, "spec": {"purposes": ["mcp"]},
     }))?;
     requests.create(&PostParams::default(), &request).await?;
-    steps.done("asked for a cluster: ClusterRequest team-a/build, purpose mcp");
-    let granted = wait::until(requests, "build", PATIENCE, |request| {
+    steps.done("requested a cluster: ClusterRequest team-a/build, purpose mcp");
+    let granted = wait::until(requests, "build", STEP_TIMEOUT, |request| {
         let status = request.status.clone().unwrap_or_default();
         let ready = ConditionType::Ready.is_true(&status.conditions);
         match status.status {
-            Some(Verdict::Granted) if ready => Look::Done,
-            _ => Look::NotYet("            waiting for the ClusterRequest".to_owned()),
+            Some(Verdict::Granted) if ready => WaitStatus::Done,
+            _ => WaitStatus::Pending("            waiting for the ClusterRequest".to_owned()),
         }
     })
     .await?;
     let cluster = granted.status.and_then(|status| status.cluster_ref).map(|cluster| cluster.name).unwrap_or_default();
-    steps.done(&format!("granted and ready: a cluster of its own, {cluster}"));
+    steps.done(&format!("granted and ready: dedicated cluster {cluster}"));
 
     let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
     let request: AccessRequest = serde_json::from_value(json!({
@@ -136,64 +138,66 @@ async fn main_job(platform: &Platform, steps: &mut Steps) -> Outcome {
             {"rules": [{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get", "list"]}]}]},
     }))?;
     access.create(&PostParams::default(), &request).await?;
-    steps.done("asked for access: AccessRequest team-a/build, get and list namespaces, nothing else");
-    let granted = wait::until(access, "build", PATIENCE, |request| {
+    steps.done("requested access: AccessRequest team-a/build, only to get and list namespaces");
+    let granted = wait::until(access, "build", STEP_TIMEOUT, |request| {
         let status = request.status.clone().unwrap_or_default();
         match status.status {
-            Some(Verdict::Granted) => Look::Done,
-            _ => Look::NotYet("            waiting for the AccessRequest".to_owned()),
+            Some(Verdict::Granted) => WaitStatus::Done,
+            _ => WaitStatus::Pending("            waiting for the AccessRequest".to_owned()),
         }
     })
     .await?;
     let secret = granted.status.and_then(|status| status.access).map(|access| access.secret_ref.name);
-    let secret = secret.ok_or_else(|| anyhow!("AccessRequest team-a/build is Granted and names no Secret"))?;
+    let secret = secret.ok_or_else(|| anyhow!("AccessRequest team-a/build is Granted but refers to no Secret"))?;
     let secret = Api::<Secret>::namespaced(client, NAMESPACE).get(&secret).await?;
-    steps.done("granted: a Secret with a kubeconfig that can do just that");
+    steps.done("granted: a Secret holds a kubeconfig with exactly those permissions");
 
     let text = super::access::text(&secret, access_secret::KUBECONFIG)?;
-    let inside = client_of(&text).await?;
-    let namespaces = Api::<Namespace>::all(inside.clone()).list(&ListParams::default()).await?;
-    steps.done("GET namespaces in the new cluster, with the issued kubeconfig:");
+    let cluster_client = client_from_kubeconfig(&text).await?;
+    let namespaces = Api::<Namespace>::all(cluster_client.clone()).list(&ListParams::default()).await?;
+    steps.done("listed the namespaces of the new cluster with that kubeconfig:");
     for namespace in &namespaces.items {
         data(&format!("namespace/{}", namespace.metadata.name.clone().unwrap_or_default()))?;
     }
-    match Api::<Secret>::all(inside).list(&ListParams::default()).await {
+    match Api::<Secret>::all(cluster_client).list(&ListParams::default()).await {
         Err(kube::Error::Api(status)) if status.code == 403 => {
-            steps.done("GET secrets there is forbidden, as it was not asked for");
+            steps.done("listing Secrets is forbidden, because it was not requested");
             Ok(())
         }
         Err(error) => Err(error.into()),
-        Ok(_) => Err(anyhow!("the kubeconfig can read Secrets, which nobody asked for; this is a defect").into()),
+        Ok(_) => {
+            Err(anyhow!("the kubeconfig can list Secrets without having requested it; please report this bug").into())
+        }
     }
 }
 
-async fn take_back(platform: &Platform, steps: &mut Steps) -> Outcome {
-    let client = client_of(&std::fs::read_to_string(platform.kubeconfig())?).await?;
+async fn delete_requests(platform: &Platform, steps: &mut Steps) -> Outcome {
+    let client = client_from_kubeconfig(&std::fs::read_to_string(platform.kubeconfig())?).await?;
     let params = kube::api::DeleteParams::default();
     let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
     access.delete("build", &params).await?;
-    gone(access, "build").await?;
-    steps.done("deleted the AccessRequest: token and Secret are gone");
+    wait_for_deletion(access, "build").await?;
+    steps.done("deleted the AccessRequest: its token is revoked and its Secret is deleted");
     let requests = Api::<ClusterRequest>::namespaced(client, NAMESPACE);
     requests.delete("build", &params).await?;
-    gone(requests, "build").await?;
-    steps.done("deleted the ClusterRequest: its room is free, the cluster goes after its grace");
+    wait_for_deletion(requests, "build").await?;
+    steps.done("deleted the ClusterRequest: the cluster is deleted after its idle grace period");
     Ok(())
 }
 
-/// Waits until no object of that name is left.
-async fn gone<K>(api: Api<K>, name: &str) -> Outcome
+/// Waits until the object is deleted.
+async fn wait_for_deletion<K>(api: Api<K>, name: &str) -> Outcome
 where
     K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
 {
     let deleted = kube::runtime::wait::await_condition(api, name, |object: Option<&K>| object.is_none());
-    tokio::time::timeout(PATIENCE, deleted)
-        .await
-        .map_err(|_| anyhow!("{} {name} is still there after {}", K::kind(&()), crate::duration::human(PATIENCE)))??;
+    tokio::time::timeout(STEP_TIMEOUT, deleted).await.map_err(|_| {
+        anyhow!("{} {name} still exists after {}", K::kind(&()), crate::duration::human(STEP_TIMEOUT))
+    })??;
     Ok(())
 }
 
-async fn make_namespace(client: &Client) -> Outcome {
+async fn create_namespace(client: &Client) -> Outcome {
     let namespace = Namespace {
         metadata: ObjectMeta { name: Some(NAMESPACE.to_owned()), ..ObjectMeta::default() },
         ..Namespace::default()
@@ -202,7 +206,7 @@ async fn make_namespace(client: &Client) -> Outcome {
     Ok(())
 }
 
-async fn client_of(kubeconfig: &str) -> anyhow::Result<Client> {
+async fn client_from_kubeconfig(kubeconfig: &str) -> anyhow::Result<Client> {
     let kubeconfig = Kubeconfig::from_yaml(kubeconfig)?;
     let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     config.proxy_url = None;
@@ -212,7 +216,7 @@ async fn client_of(kubeconfig: &str) -> anyhow::Result<Client> {
 /// A folder for this run only, readable by this user only.
 fn temporary_folder() -> anyhow::Result<PathBuf> {
     use std::os::unix::fs::DirBuilderExt;
-    let seams = crate::platform::seams();
+    let seams = crate::platform::system_env();
     let path = std::env::temp_dir().join(format!("allot-demo-{}", seams.entropy.suffix(10)));
     std::fs::DirBuilder::new()
         .mode(0o700)

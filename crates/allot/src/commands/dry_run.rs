@@ -1,5 +1,6 @@
-//! `allot explain request --dry-run`: what would become of a request that is not there, or of a change of one that
-//! is. The answer is the platform's own: its admission tells it in warnings of a server-side dry run.
+//! `allot explain request --dry-run`: previews the decision for a new or changed ClusterRequest.
+//!
+//! The command sends a server-side dry run. Admission returns the predicted decision in warnings.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,82 +18,82 @@ use crate::client::{self, Platform};
 use crate::exit::Outcome;
 use crate::output;
 
-/// What dry-run objects are called that nobody gave a name.
-const NAMELESS: &str = "dry-run-";
+/// The `generateName` prefix for requests without a name.
+const GENERATE_NAME: &str = "dry-run-";
 
-/// Asks about what the flags or the file say.
+/// Previews the request described by the flags or the file.
 pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
-    let mut manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.shape)?;
-    let heard = Arc::new(Mutex::new(Vec::new()));
-    let ears = heard.clone();
-    let hear = move |text: &str| ears.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
-    let platform = Platform::listening(target, hear).await?;
+    let mut manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?;
+    let received = Arc::new(Mutex::new(Vec::new()));
+    let sink = received.clone();
+    let on_warning = move |text: &str| sink.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
+    let platform = Platform::connect_with_warnings(target, on_warning).await?;
 
-    let own = |field: &str| manifest["metadata"][field].as_str().map(str::to_owned);
-    let namespace = arguments.namespace.or_else(|| own("namespace")).unwrap_or_else(|| platform.namespace.clone());
-    let name = arguments.name.or_else(|| own("name"));
+    let metadata = |field: &str| manifest["metadata"][field].as_str().map(str::to_owned);
+    let namespace = arguments.namespace.or_else(|| metadata("namespace")).unwrap_or_else(|| platform.namespace.clone());
+    let name = arguments.name.or_else(|| metadata("name"));
     manifest["metadata"]["namespace"] = json!(namespace);
     match &name {
         Some(name) => manifest["metadata"]["name"] = json!(name),
-        None => manifest["metadata"]["generateName"] = json!(NAMELESS),
+        None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
     }
-    let said = ask(&platform, &heard, &namespace, name.as_deref(), &manifest).await?;
-    let Some(said) = said else {
-        // It is there, and asks for just this: it was decided already.
-        return explain::standing(&platform, &namespace, &name.unwrap_or_default(), arguments.output).await;
+    let stored = submit(&platform, &received, &namespace, name.as_deref(), &manifest).await?;
+    let Some(stored) = stored else {
+        // An identical request exists, so explain its actual state.
+        return explain::explain_existing(&platform, &namespace, &name.unwrap_or_default(), arguments.output).await;
     };
-    let warnings = std::mem::take(&mut *heard.lock().unwrap_or_else(PoisonError::into_inner));
-    let answer = Answer::read(warnings).ok_or_else(|| {
+    let warnings = std::mem::take(&mut *received.lock().unwrap_or_else(PoisonError::into_inner));
+    let preview = Preview::parse(warnings).ok_or_else(|| {
         anyhow!(
-            "the platform does not tell what it would decide: its admission is not asked, or has not seen everything \
-             yet; try again, and see whether its controllers run"
+            "the server returned no scheduling preview: admission is not configured, or its cache has not \
+             synced; check that the controllers are running, then retry"
         )
     })?;
-    let purposes = said["spec"]["purposes"].clone();
+    let purposes = stored["spec"]["purposes"].clone();
     match arguments.output {
-        ExplainFormat::Json => output::data(&output::json(&answer.as_value(&namespace, name, purposes))?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&answer.as_value(&namespace, name, purposes))?),
-        ExplainFormat::Text => output::data(&answer.as_text(&namespace, name.as_deref(), &purposes)),
+        ExplainFormat::Json => output::data(&output::json(&preview.as_value(&namespace, name, purposes))?),
+        ExplainFormat::Yaml => output::data(&output::yaml(&preview.as_value(&namespace, name, purposes))?),
+        ExplainFormat::Text => output::data(&preview.as_text(&namespace, name.as_deref(), &purposes)),
     }
 }
 
-/// Puts the request, or its change, to the platform; gives what would be stored, or nothing where the request is
-/// there and asks for just this.
-async fn ask(
+/// Dry-runs a create, or an update if the request exists. Returns the object that would be stored, or `None` if the
+/// existing request has the same spec.
+async fn submit(
     platform: &Platform,
-    heard: &Mutex<Vec<String>>,
+    received: &Mutex<Vec<String>>,
     namespace: &str,
     name: Option<&str>,
     manifest: &Value,
 ) -> anyhow::Result<Option<Value>> {
-    let told = |error: &kube::Error| anyhow!("{}: {}", shown(namespace, name), client::explain(error));
+    let api_error = |error: &kube::Error| anyhow!("{}: {}", describe(namespace, name), client::explain(error));
     let created = send(platform, "POST", namespace, None, manifest).await;
     let Some(name) = name.filter(|_| matches!(&created, Err(kube::Error::Api(status)) if status.code == 409)) else {
-        return created.map(Some).map_err(|error| told(&error));
+        return created.map(Some).map_err(|error| api_error(&error));
     };
     let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
-    let there = requests.get(name).await.map_err(|error| told(&error))?;
-    let mut changed = serde_json::to_value(&there)?;
+    let existing = requests.get(name).await.map_err(|error| api_error(&error))?;
+    let mut changed = serde_json::to_value(&existing)?;
     changed["spec"] = manifest["spec"].clone();
     let same =
-        serde_json::from_value::<ClusterRequest>(changed.clone()).is_ok_and(|changed| changed.spec == there.spec);
+        serde_json::from_value::<ClusterRequest>(changed.clone()).is_ok_and(|changed| changed.spec == existing.spec);
     if same {
         return Ok(None);
     }
-    // What was said of another request of this name answers nothing.
-    heard.lock().unwrap_or_else(PoisonError::into_inner).clear();
-    send(platform, "PUT", namespace, Some(name), &changed).await.map(Some).map_err(|error| told(&error))
+    // Discard the warnings from the failed create.
+    received.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    send(platform, "PUT", namespace, Some(name), &changed).await.map(Some).map_err(|error| api_error(&error))
 }
 
-/// The request as people are told of it.
-fn shown(namespace: &str, name: Option<&str>) -> String {
+/// Describes the request for messages.
+fn describe(namespace: &str, name: Option<&str>) -> String {
     match name {
         Some(name) => format!("ClusterRequest {namespace}/{name}"),
         None => format!("a ClusterRequest in namespace {namespace}"),
     }
 }
 
-/// A dry run, with unknown fields refused: a misspelt one would be another question.
+/// Sends a dry run with strict field validation, so that a misspelled field cannot silently change the result.
 async fn send(
     platform: &Platform,
     method: &str,
@@ -111,61 +112,62 @@ async fn send(
     platform.client.request(request.map_err(kube::Error::HttpError)?).await
 }
 
-/// What the platform answers.
+/// The decision that the platform predicts.
 #[derive(Debug, Default, PartialEq)]
-struct Answer {
-    /// In one sentence.
-    would: String,
+struct Preview {
+    /// The one-line summary, which starts with "would".
+    summary: String,
     verdict: Option<Verdict>,
     reason: Option<String>,
     cluster: Option<String>,
-    /// `PROVIDER/PROFILE` of a Cluster that would be made.
+    /// The `PROVIDER/PROFILE` of the Cluster that would be created.
     profile: Option<String>,
-    why: Option<String>,
+    message: Option<String>,
     prefix: Option<String>,
     findings: Vec<Finding>,
     omitted: usize,
-    /// Further warnings.
+    /// Warnings that are not part of the prediction.
     warnings: Vec<String>,
 }
 
-impl Answer {
-    /// Reads it off the warnings; nothing if none of them is an answer.
-    fn read(warnings: Vec<String>) -> Option<Self> {
-        let mut answer = Answer::default();
-        let mut all = 0_usize;
+impl Preview {
+    /// Parses the prediction from API warnings. Returns `None` if they contain none.
+    fn parse(warnings: Vec<String>) -> Option<Self> {
+        let mut preview = Preview::default();
+        let mut total = 0_usize;
         for warning in warnings {
             let rest = |start: &str| warning.strip_prefix(start);
-            if rest("would ").is_some() && answer.would.is_empty() {
-                answer.take(&warning);
-            } else if answer.would.is_empty() {
-                answer.warnings.push(warning);
-            } else if let Some(why) = rest("why: ") {
-                answer.why = Some(why.to_owned());
+            if rest("would ").is_some() && preview.summary.is_empty() {
+                preview.set_summary(&warning);
+            } else if preview.summary.is_empty() {
+                preview.warnings.push(warning);
+            } else if let Some(message) = rest("why: ") {
+                preview.message = Some(message.to_owned());
             } else if let Some(reason) = rest("spec.prefix: would not be honored: ") {
-                answer.prefix = Some(reason.to_owned());
+                preview.prefix = Some(reason.to_owned());
             } else if let Some(count) = rest("findings: ").and_then(|text| text.split(" of ").nth(1)) {
-                all = count.parse().unwrap_or(0);
+                total = count.parse().unwrap_or(0);
             } else if let Some(finding) = rest("finding: ").and_then(finding) {
-                answer.findings.push(finding);
+                preview.findings.push(finding);
             } else {
-                answer.warnings.push(warning);
+                preview.warnings.push(warning);
             }
         }
-        answer.omitted = all.saturating_sub(answer.findings.len());
-        (!answer.would.is_empty()).then_some(answer)
+        preview.omitted = total.saturating_sub(preview.findings.len());
+        (!preview.summary.is_empty()).then_some(preview)
     }
 
-    fn take(&mut self, would: &str) {
-        would.clone_into(&mut self.would);
+    fn set_summary(&mut self, summary: &str) {
+        summary.clone_into(&mut self.summary);
         let granted = ["would be Granted on Cluster ", "would stay Granted on Cluster "];
-        if let Some(cluster) = granted.iter().find_map(|start| would.strip_prefix(start)) {
+        if let Some(cluster) = granted.iter().find_map(|start| summary.strip_prefix(start)) {
             self.verdict = Some(Verdict::Granted);
             self.cluster = Some(cluster.to_owned());
-        } else if let Some(profile) = would.strip_prefix("would create a Cluster from ") {
+        } else if let Some(profile) = summary.strip_prefix("would create a Cluster from ") {
             self.verdict = Some(Verdict::Granted);
             self.profile = Some(profile.to_owned());
-        } else if let Some((verdict, reason)) = would.strip_prefix("would be ").and_then(|rest| rest.split_once(": ")) {
+        } else if let Some((verdict, reason)) = summary.strip_prefix("would be ").and_then(|rest| rest.split_once(": "))
+        {
             self.verdict = Verdict::from_text(verdict);
             self.reason = Some(reason.to_owned());
         }
@@ -173,8 +175,8 @@ impl Answer {
 
     fn as_value(&self, namespace: &str, name: Option<String>, purposes: Value) -> Value {
         json!({
-            "namespace": namespace, "name": name, "purposes": purposes, "dryRun": true, "answer": self.would,
-            "status": self.verdict, "reason": self.reason, "message": self.why, "cluster": self.cluster,
+            "namespace": namespace, "name": name, "purposes": purposes, "dryRun": true, "answer": self.summary,
+            "status": self.verdict, "reason": self.reason, "message": self.message, "cluster": self.cluster,
             "profile": self.profile, "prefixNotHonored": self.prefix, "findings": self.findings,
             "findingsOmitted": self.omitted, "warnings": self.warnings,
         })
@@ -182,14 +184,17 @@ impl Answer {
 
     fn as_text(&self, namespace: &str, name: Option<&str>, purposes: &Value) -> String {
         let purposes: Vec<&str> = purposes.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        let mut lines = vec![format!("{} (dry run)", shown(namespace, name))];
+        let mut lines = vec![format!("{} (dry run)", describe(namespace, name))];
         lines.push(format!("  purposes   {}", purposes.join(", ")));
-        lines.push(format!("  answer     {}", self.would));
-        let further = [("why", &self.why), ("prefix", &self.prefix)];
-        for (what, text) in further.into_iter().filter_map(|(what, text)| text.as_ref().map(|text| (what, text))) {
-            let text =
-                if what == "prefix" { format!("the one proposed would not be honored: {text}") } else { text.clone() };
-            lines.push(format!("  {what:<8}   {text}"));
+        lines.push(format!("  answer     {}", self.summary));
+        let details = [("why", &self.message), ("prefix", &self.prefix)];
+        for (label, text) in details.into_iter().filter_map(|(label, text)| text.as_ref().map(|text| (label, text))) {
+            let text = if label == "prefix" {
+                format!("the requested prefix would not be honored: {text}")
+            } else {
+                text.clone()
+            };
+            lines.push(format!("  {label:<8}   {text}"));
         }
         lines.extend(self.warnings.iter().map(|warning| format!("  warning    {warning}")));
         lines.extend(explain::findings(&self.findings, self.omitted));
@@ -197,28 +202,34 @@ impl Answer {
     }
 }
 
-/// Reads `[PROVIDER/PROFILE [NAMESPACE/CLUSTER]] REASON[: DETAIL]`.
+/// Parses `[PROVIDER/PROFILE [NAMESPACE/CLUSTER]] REASON[: DETAIL]`.
 fn finding(text: &str) -> Option<Finding> {
     let (head, detail) = text.split_once(": ").map_or((text, ""), |(head, detail)| (head, detail));
     let mut words: Vec<&str> = head.split(' ').collect();
     let reason = words.pop()?.to_owned();
     let (provider, profile) = words.first().and_then(|word| word.split_once('/')).unwrap_or_default();
     let cluster = words.get(1).copied().unwrap_or_default();
-    let own = str::to_owned;
-    Some(Finding { provider: own(provider), profile: own(profile), cluster: own(cluster), reason, detail: own(detail) })
+    let owned = str::to_owned;
+    Some(Finding {
+        provider: owned(provider),
+        profile: owned(profile),
+        cluster: owned(cluster),
+        reason,
+        detail: owned(detail),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(warnings: &[&str]) -> Option<Answer> {
-        Answer::read(warnings.iter().map(|text| (*text).to_owned()).collect())
+    fn parse(warnings: &[&str]) -> Option<Preview> {
+        Preview::parse(warnings.iter().map(|text| (*text).to_owned()).collect())
     }
 
     #[test]
-    fn the_answer_and_what_each_candidate_lacks_are_read_off_the_warnings() {
-        let answer = read(&[
+    fn parses_decision_and_findings() {
+        let preview = parse(&[
             "spec.traits[0].trait: UnknownTrait: no profile publishes \"x/y\"",
             "would be Denied: NoProfileWithTrait",
             "why: no profile of a provider that is ready has \"x/y\"",
@@ -228,28 +239,28 @@ mod tests {
             "finding: UnknownPurpose: nope",
             "something else",
         ])
-        .expect("an answer");
-        assert_eq!((answer.verdict, answer.reason.as_deref()), (Some(Verdict::Denied), Some("NoProfileWithTrait")));
-        assert_eq!(answer.why.as_deref(), Some("no profile of a provider that is ready has \"x/y\""));
-        assert_eq!((answer.findings.len(), answer.omitted, answer.warnings.len()), (3, 37, 2));
-        let first = &answer.findings[0];
+        .expect("a preview");
+        assert_eq!((preview.verdict, preview.reason.as_deref()), (Some(Verdict::Denied), Some("NoProfileWithTrait")));
+        assert_eq!(preview.message.as_deref(), Some("no profile of a provider that is ready has \"x/y\""));
+        assert_eq!((preview.findings.len(), preview.omitted, preview.warnings.len()), (3, 37, 2));
+        let first = &preview.findings[0];
         assert_eq!((first.provider.as_str(), first.profile.as_str(), first.cluster.as_str()), ("p", "q", ""));
         assert_eq!(first.detail, "not or(x/y, z)");
-        assert_eq!((answer.findings[1].cluster.as_str(), answer.findings[1].reason.as_str()), ("n/c", "Dedicated"));
-        assert_eq!((answer.findings[2].provider.as_str(), answer.findings[2].detail.as_str()), ("", "nope"));
+        assert_eq!((preview.findings[1].cluster.as_str(), preview.findings[1].reason.as_str()), ("n/c", "Dedicated"));
+        assert_eq!((preview.findings[2].provider.as_str(), preview.findings[2].detail.as_str()), ("", "nope"));
     }
 
     #[test]
-    fn every_answer_says_where_the_request_would_be() {
+    fn parses_cluster_or_profile_of_granted_request() {
         let check = |text: &str, cluster: Option<&str>, profile: Option<&str>| {
-            let answer = read(&[text, "spec.prefix: would not be honored: Taken"]).expect("an answer");
-            assert_eq!((answer.cluster.as_deref(), answer.profile.as_deref()), (cluster, profile), "{text}");
-            assert_eq!((answer.verdict, answer.prefix.as_deref()), (Some(Verdict::Granted), Some("Taken")), "{text}");
+            let preview = parse(&[text, "spec.prefix: would not be honored: Taken"]).expect("a preview");
+            assert_eq!((preview.cluster.as_deref(), preview.profile.as_deref()), (cluster, profile), "{text}");
+            assert_eq!((preview.verdict, preview.prefix.as_deref()), (Some(Verdict::Granted), Some("Taken")), "{text}");
         };
         check("would be Granted on Cluster n/c", Some("n/c"), None);
         check("would stay Granted on Cluster n/c", Some("n/c"), None);
         check("would create a Cluster from p/q", None, Some("p/q"));
-        assert_eq!(read(&["unknown field \"a\""]), None);
-        assert_eq!(read(&[]), None);
+        assert_eq!(parse(&["unknown field \"a\""]), None);
+        assert_eq!(parse(&[]), None);
     }
 }

@@ -1,5 +1,6 @@
-//! `allot explain request`: how a ClusterRequest stands, and what stood in the way. What would become of one is asked
-//! by `dry_run`. Shoots and profiles are explained by modules of their own.
+//! `allot explain request`: shows a ClusterRequest's status and why candidates were rejected.
+//!
+//! `dry_run` handles `--dry-run`. The submodules explain Shoots and profiles.
 
 mod input;
 pub(super) mod profile;
@@ -23,23 +24,28 @@ pub(crate) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
     }
     let platform = Platform::connect(target).await?;
     let namespace = arguments.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
-    standing(&platform, &namespace, &arguments.name.unwrap_or_default(), arguments.output).await
+    explain_existing(&platform, &namespace, &arguments.name.unwrap_or_default(), arguments.output).await
 }
 
-/// Says how a request stands that is there.
-pub(super) async fn standing(platform: &Platform, namespace: &str, name: &str, format: ExplainFormat) -> Outcome {
+/// Explains an existing request.
+pub(super) async fn explain_existing(
+    platform: &Platform,
+    namespace: &str,
+    name: &str,
+    format: ExplainFormat,
+) -> Outcome {
     let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let grants = Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), namespace);
     let (request, grant) = futures::future::join(requests.get(name), grants.get_opt(name)).await;
     let request = request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", client::explain(&error)))?;
-    // What the request says of itself stands without its Grant too.
+    // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
         Err(kube::Error::Api(status)) if status.code == 403 => {
-            let why = format!("ClusterRequestGrant {namespace}/{name}: {}", status.message);
-            output::note(&format!("not shown: {why}; told is what the request itself says"));
-            Granted::Unseen
+            let cause = format!("ClusterRequestGrant {namespace}/{name}: {}", status.message);
+            output::note(&format!("not shown: {cause}; showing only the request's status"));
+            GrantLookup::Forbidden
         }
-        Ok(grant) => grant.map_or(Granted::Not, |grant| Granted::By(Box::new(grant))),
+        Ok(grant) => grant.map_or(GrantLookup::NotFound, |grant| GrantLookup::Found(Box::new(grant))),
         Err(error) => {
             return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", client::explain(&error)).into());
         }
@@ -51,36 +57,33 @@ pub(super) async fn standing(platform: &Platform, namespace: &str, name: &str, f
     }
 }
 
-/// What is known of the Grant of a request.
-enum Granted {
-    /// It is there.
-    By(Box<ClusterRequestGrant>),
-    /// There is none.
-    Not,
-    /// It may not be seen.
-    Unseen,
+/// The result of fetching a request's Grant.
+enum GrantLookup {
+    Found(Box<ClusterRequestGrant>),
+    NotFound,
+    Forbidden,
 }
 
-impl Granted {
-    /// The Cluster: what the Grant says, or as far as the request itself tells.
+impl GrantLookup {
+    /// Returns the Cluster reference from the Grant, or from the request's status if reading the Grant is forbidden.
     fn cluster(&self, request: &ClusterRequest) -> serde_json::Value {
-        let own = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+        let from_status = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
         match self {
-            Granted::By(grant) => json!(grant.spec.cluster_ref),
-            Granted::Unseen => json!(own),
-            Granted::Not => serde_json::Value::Null,
+            GrantLookup::Found(grant) => json!(grant.spec.cluster_ref),
+            GrantLookup::Forbidden => json!(from_status),
+            GrantLookup::NotFound => serde_json::Value::Null,
         }
     }
 
     fn grant(&self) -> Option<&ClusterRequestGrant> {
         match self {
-            Granted::By(grant) => Some(grant),
-            Granted::Not | Granted::Unseen => None,
+            GrantLookup::Found(grant) => Some(grant),
+            GrantLookup::NotFound | GrantLookup::Forbidden => None,
         }
     }
 }
 
-fn as_value(request: &ClusterRequest, grant: &Granted) -> serde_json::Value {
+fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Value {
     let status = request.status.clone().unwrap_or_default();
     json!({
         "namespace": request.namespace(),
@@ -89,7 +92,7 @@ fn as_value(request: &ClusterRequest, grant: &Granted) -> serde_json::Value {
         "status": status.status,
         "reason": status.reason,
         "message": status.message,
-        "grantSeen": !matches!(grant, Granted::Unseen),
+        "grantSeen": !matches!(grant, GrantLookup::Forbidden),
         "cluster": grant.cluster(request),
         "prefix": grant.grant().map(|grant| &grant.spec.prefix),
         "resolved": grant.grant().map(|grant| &grant.spec.resolved),
@@ -99,7 +102,7 @@ fn as_value(request: &ClusterRequest, grant: &Granted) -> serde_json::Value {
     })
 }
 
-fn as_text(request: &ClusterRequest, grant: &Granted) -> String {
+fn as_text(request: &ClusterRequest, grant: &GrantLookup) -> String {
     let status = request.status.clone().unwrap_or_default();
     let mut lines = vec![format!("ClusterRequest {}/{}", request.namespace().unwrap_or_default(), request.name_any())];
     lines.push(format!("  purposes   {}", request.spec.purposes.join(", ")));
@@ -109,23 +112,23 @@ fn as_text(request: &ClusterRequest, grant: &Granted) -> String {
         reason => lines.push(format!("  status     {verdict} ({reason}): {}", status.message)),
     }
     if status.observed_generation != request.metadata.generation {
-        lines.push("             about an earlier spec; the latest is being decided".to_owned());
+        lines.push("             this status is outdated; the latest spec has not been scheduled yet".to_owned());
     }
     match grant {
-        Granted::By(grant) => {
+        GrantLookup::Found(grant) => {
             let cluster = &grant.spec.cluster_ref;
             lines.push(format!("  cluster    {}/{} ({})", cluster.namespace, cluster.name, cluster.uid));
             let dedicated = grant.spec.prefix.is_empty();
             let prefix = if dedicated { "none, the cluster is dedicated" } else { &grant.spec.prefix };
             lines.push(format!("  prefix     {prefix}"));
         }
-        Granted::Unseen => {
+        GrantLookup::Forbidden => {
             if let Some(cluster) = &status.cluster_ref {
-                let place = cluster.namespace.as_deref().unwrap_or_default();
-                lines.push(format!("  cluster    {place}/{}", cluster.name));
+                let namespace = cluster.namespace.as_deref().unwrap_or_default();
+                lines.push(format!("  cluster    {namespace}/{}", cluster.name));
             }
         }
-        Granted::Not => {}
+        GrantLookup::NotFound => {}
     }
     for condition in &status.conditions {
         let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);
@@ -136,7 +139,7 @@ fn as_text(request: &ClusterRequest, grant: &Granted) -> String {
     lines.join("\n")
 }
 
-/// What each candidate lacks, as lines below the rest.
+/// Formats the rejected candidates as a table.
 pub(super) fn findings(findings: &[Finding], omitted: usize) -> Vec<String> {
     let mut lines = Vec::new();
     if !findings.is_empty() {

@@ -1,4 +1,4 @@
-//! Reads what users name as files: whole, or not at all.
+//! Reads input files, with a size limit.
 
 use std::io::Read;
 use std::path::Path;
@@ -6,30 +6,30 @@ use std::path::Path;
 use allotment_machinery::yaml;
 use anyhow::{Context as _, bail};
 
-/// The text of a file, or of stdin where it is called `-`.
+/// Reads a file, or stdin if the path is `-`.
 ///
 /// # Errors
-/// It cannot be read, or is larger than what is read of YAML. They name it.
+/// Fails if the file is unreadable or exceeds the YAML size limit. The error includes the path.
 pub(super) fn text(path: &Path) -> anyhow::Result<String> {
     let text = || match path.to_str() {
-        Some("-") => whole(std::io::stdin().lock(), yaml::MAX_LENGTH),
-        _ => whole(std::fs::File::open(path)?, yaml::MAX_LENGTH),
+        Some("-") => read_limited(std::io::stdin().lock(), yaml::MAX_LENGTH),
+        _ => read_limited(std::fs::File::open(path)?, yaml::MAX_LENGTH),
     };
-    text().with_context(|| format!("cannot read {}", shown(path)))
+    text().with_context(|| format!("cannot read {}", display_name(path)))
 }
 
-fn whole(source: impl Read, most: usize) -> anyhow::Result<String> {
+fn read_limited(source: impl Read, max_bytes: usize) -> anyhow::Result<String> {
     let mut text = String::new();
-    // One more than is read, so that a text which is cut off is told from one that ends.
-    source.take(most as u64 + 1).read_to_string(&mut text)?;
-    if text.len() > most {
-        bail!("it has more than {most} bytes");
+    // Read one extra byte to detect input that exceeds the limit.
+    source.take(max_bytes as u64 + 1).read_to_string(&mut text)?;
+    if text.len() > max_bytes {
+        bail!("the input exceeds {max_bytes} bytes");
     }
     Ok(text)
 }
 
-/// A file as messages name it.
-pub(super) fn shown(path: &Path) -> String {
+/// Returns the name to use for an input file in messages.
+pub(super) fn display_name(path: &Path) -> String {
     match path.to_str() {
         Some("-") => "stdin".to_owned(),
         _ => path.display().to_string(),
@@ -41,13 +41,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_read_whole_or_not_at_all() {
-        let check = |most: usize, expect: Result<&str, &str>| {
-            let read = whole("a: b\n".as_bytes(), most).map_err(|error| error.to_string());
-            assert_eq!(read, expect.map(str::to_owned).map_err(str::to_owned), "{most}");
+    fn rejects_input_over_the_limit() {
+        let check = |max_bytes: usize, expect: Result<&str, &str>| {
+            let read = read_limited("a: b\n".as_bytes(), max_bytes).map_err(|error| error.to_string());
+            assert_eq!(read, expect.map(str::to_owned).map_err(str::to_owned), "{max_bytes}");
         };
         check(6, Ok("a: b\n"));
         check(5, Ok("a: b\n"));
-        check(4, Err("it has more than 4 bytes"));
+        check(4, Err("the input exceeds 4 bytes"));
     }
 }

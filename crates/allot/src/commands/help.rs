@@ -6,7 +6,7 @@ use crate::cli::{Cli, Completion, Help};
 use crate::exit::{self, Code, Failure, Outcome};
 use crate::output;
 
-/// Prints help of a command, or the exit codes.
+/// Prints a command's help, or the exit codes.
 pub(crate) fn run(arguments: &Help) -> Outcome {
     if arguments.topic.first().is_some_and(|topic| topic == "exit-codes") {
         return output::data(exit::TABLE);
@@ -16,7 +16,8 @@ pub(crate) fn run(arguments: &Help) -> Outcome {
     let mut found = &mut command;
     for word in &arguments.topic {
         found = found.find_subcommand_mut(word).ok_or_else(|| {
-            let message = format!("no command is called \"{}\"; `allot help` lists them", arguments.topic.join(" "));
+            let message =
+                format!("unknown command \"{}\"; run `allot help` to list the commands", arguments.topic.join(" "));
             Failure::new(Code::Usage, message)
         })?;
     }

@@ -1,4 +1,4 @@
-//! Reads all objects of a kind, page by page, and tells apart what may not be seen from what went wrong.
+//! Paginated list calls that distinguish missing permissions from other errors.
 
 use std::fmt::Debug;
 
@@ -10,35 +10,34 @@ use serde::de::DeserializeOwned;
 
 use crate::client::{self, Platform};
 
-/// Items of one page of a list. kubectl takes 500; of a large landscape that is two hundred turns, each with its wait.
-/// These are a few megabytes, and some ten where every request has all its findings.
-const PAGE: u32 = 2_000;
-/// How often a list is begun anew since its pages are too old by now.
-const MOST_STARTS: usize = 3;
+/// Objects per page. kubectl's 500 would take 200 round trips on a large landscape. A page of this size is a few
+/// megabytes, or tens of megabytes if every request has the maximum number of findings.
+const PAGE_SIZE: u32 = 2_000;
+/// Maximum attempts at a list whose continue token keeps expiring.
+const MAX_ATTEMPTS: usize = 3;
 
-/// Why a list could not be read.
+/// The error of a list call.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unread {
-    /// The caller may not list these.
+pub(super) enum ListError {
+    /// The user is not allowed to list the resource.
     #[error("{0}")]
     Forbidden(String),
-    /// Anything else.
     #[error(transparent)]
     Failed(#[from] anyhow::Error),
 }
 
-/// The server does not know who asks, or not any more.
+/// A 401 response: the credentials are invalid or expired.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct Unauthorized(String);
 
-/// How objects of a scope are listed.
-pub(super) trait Listed<K> {
-    /// The API of these objects.
+/// A resource scope that can build an [`Api`] for listing.
+pub(super) trait ListScope<K> {
+    /// Returns the API for one namespace, or for all. Cluster-scoped resources ignore `namespace`.
     fn api(platform: &Platform, namespace: Option<&str>) -> Api<K>;
 }
 
-impl<K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>> Listed<K>
+impl<K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>> ListScope<K>
     for kube::core::NamespaceResourceScope
 {
     fn api(platform: &Platform, namespace: Option<&str>) -> Api<K> {
@@ -49,7 +48,7 @@ impl<K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>> 
     }
 }
 
-impl<K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>> Listed<K>
+impl<K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>> ListScope<K>
     for kube::core::ClusterResourceScope
 {
     fn api(platform: &Platform, _namespace: Option<&str>) -> Api<K> {
@@ -57,106 +56,106 @@ impl<K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>> Li
     }
 }
 
-/// What of each object is read: all of it, or names, labels and annotations only, which is a part of the bytes.
-pub(super) trait Part<K>: Clone {
-    /// One page.
+/// The form in which objects are listed: complete, or metadata only, which is much smaller.
+pub(super) trait ListItem<K>: Clone {
+    /// Fetches one page.
     async fn page(api: &Api<K>, params: &ListParams) -> kube::Result<ObjectList<Self>>;
 }
 
-impl<K: Clone + Debug + DeserializeOwned> Part<K> for K {
+impl<K: Clone + Debug + DeserializeOwned> ListItem<K> for K {
     async fn page(api: &Api<K>, params: &ListParams) -> kube::Result<ObjectList<Self>> {
         api.list(params).await
     }
 }
 
-impl<K: Clone + Debug + DeserializeOwned> Part<K> for PartialObjectMeta<K> {
+impl<K: Clone + Debug + DeserializeOwned> ListItem<K> for PartialObjectMeta<K> {
     async fn page(api: &Api<K>, params: &ListParams) -> kube::Result<ObjectList<Self>> {
         api.list_metadata(params).await
     }
 }
 
-/// What `keep` makes of each object, in one namespace or everywhere, page by page: of what is not kept no more than a
-/// page is in memory. `told` hears how many were read so far. Objects of the whole cluster are in no namespace.
-pub(super) async fn each<K, T, R>(
+/// Lists objects in one namespace or all, and maps each through `convert`.
+///
+/// Only one page of unconverted objects is in memory at a time. `on_progress` receives the running count.
+pub(super) async fn list_with<K, T, R>(
     platform: &Platform,
     namespace: Option<&str>,
-    keep: impl FnMut(T) -> R,
-    told: impl FnMut(usize),
-) -> Result<Vec<R>, Unread>
+    convert: impl FnMut(T) -> R,
+    on_progress: impl FnMut(usize),
+) -> Result<Vec<R>, ListError>
 where
     K: Resource<DynamicType = ()>,
-    K::Scope: Listed<K>,
-    T: Part<K>,
+    K::Scope: ListScope<K>,
+    T: ListItem<K>,
 {
-    by_pages::<K, T, R>(platform, namespace, PAGE, keep, told).await
+    list_paged::<K, T, R>(platform, namespace, PAGE_SIZE, convert, on_progress).await
 }
 
-/// The same by pages of another length, for objects that are large.
-pub(super) async fn by_pages<K, T, R>(
+/// Lists like [`list_with`] with a custom page size, for large objects.
+pub(super) async fn list_paged<K, T, R>(
     platform: &Platform,
     namespace: Option<&str>,
     page: u32,
-    mut keep: impl FnMut(T) -> R,
-    mut told: impl FnMut(usize),
-) -> Result<Vec<R>, Unread>
+    mut convert: impl FnMut(T) -> R,
+    mut on_progress: impl FnMut(usize),
+) -> Result<Vec<R>, ListError>
 where
     K: Resource<DynamicType = ()>,
-    K::Scope: Listed<K>,
-    T: Part<K>,
+    K::Scope: ListScope<K>,
+    T: ListItem<K>,
 {
     let api = K::Scope::api(platform, namespace);
-    let mut kept = Vec::new();
-    let mut starts = 1;
+    let mut converted = Vec::new();
+    let mut attempts = 1;
     let first = ListParams::default().limit(page);
     let mut params = first.clone();
     loop {
         match T::page(&api, &params).await {
             Ok(page) => {
-                kept.extend(page.items.into_iter().map(&mut keep));
-                told(kept.len());
+                converted.extend(page.items.into_iter().map(&mut convert));
+                on_progress(converted.len());
                 match page.metadata.continue_.filter(|token| !token.is_empty()) {
                     Some(token) => params = first.clone().continue_token(&token),
-                    None => return Ok(kept),
+                    None => return Ok(converted),
                 }
             }
-            // The pages are too old by now: all is read anew.
-            Err(kube::Error::Api(status)) if status.code == 410 && starts < MOST_STARTS => {
-                starts += 1;
+            // The continue token expired. Restart the list.
+            Err(kube::Error::Api(status)) if status.code == 410 && attempts < MAX_ATTEMPTS => {
+                attempts += 1;
                 params = first.clone();
-                kept.clear();
+                converted.clear();
             }
-            Err(error) => return Err(Unread::of(&error, &what::<K>(namespace))),
+            Err(error) => return Err(ListError::new(&error, &describe::<K>(namespace))),
         }
     }
 }
 
-/// All objects of a kind, without what is only noise here: who owns which field.
-pub(super) async fn all<K>(platform: &Platform, namespace: Option<&str>) -> Result<Vec<K>, Unread>
+/// Lists all objects of a kind, without their managed fields.
+pub(super) async fn all<K>(platform: &Platform, namespace: Option<&str>) -> Result<Vec<K>, ListError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-    K::Scope: Listed<K>,
+    K::Scope: ListScope<K>,
 {
-    each::<K, K, K>(platform, namespace, quiet, |_| {}).await
+    list_with::<K, K, K>(platform, namespace, without_managed_fields, |_| {}).await
 }
 
-/// An object without who owns which field.
-pub(super) fn quiet<K: Resource<DynamicType = ()>>(mut object: K) -> K {
+pub(super) fn without_managed_fields<K: Resource<DynamicType = ()>>(mut object: K) -> K {
     object.meta_mut().managed_fields = None;
     object
 }
 
-fn what<K: Resource<DynamicType = ()>>(namespace: Option<&str>) -> String {
+fn describe<K: Resource<DynamicType = ()>>(namespace: Option<&str>) -> String {
     let plural = K::plural(&());
     namespace.map_or_else(|| plural.to_string(), |name| format!("{plural} in namespace {name}"))
 }
 
-impl Unread {
-    fn of(error: &kube::Error, what: &str) -> Self {
-        let why = format!("cannot list {what}: {}", client::explain(error));
+impl ListError {
+    fn new(error: &kube::Error, target: &str) -> Self {
+        let message = format!("cannot list {target}: {}", client::explain(error));
         match error {
-            kube::Error::Api(status) if status.code == 403 => Unread::Forbidden(why),
-            kube::Error::Api(status) if status.code == 401 => Unread::Failed(Unauthorized(why).into()),
-            _ => Unread::Failed(anyhow!(why)),
+            kube::Error::Api(status) if status.code == 403 => ListError::Forbidden(message),
+            kube::Error::Api(status) if status.code == 401 => ListError::Failed(Unauthorized(message).into()),
+            _ => ListError::Failed(anyhow!(message)),
         }
     }
 }

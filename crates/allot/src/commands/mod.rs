@@ -1,4 +1,4 @@
-//! One file per command. A command reads its arguments, does its work and says with which code it ends.
+//! The command implementations and their shared helpers.
 
 mod access;
 mod catalog;
@@ -31,7 +31,7 @@ use crate::cli::{Catalog, Cli, Command, Explain, Store};
 use crate::exit::Outcome;
 pub(crate) use provider_guard::STOP_LIMIT;
 
-/// Runs the command that was typed.
+/// Runs the selected command.
 pub(crate) async fn run(cli: Cli) -> Outcome {
     let target = &cli.target;
     match cli.command {

@@ -1,11 +1,10 @@
-//! `allot provider-guard`: stands between a server and the provider that it started, and ends the provider once the server
-//! says so, or is no more. Nobody types it.
+//! `allot provider-guard`: an internal command that runs a provider and stops it when the server exits.
 //!
-//! It holds a lock from before the provider begins until it is gone: a server that was killed and started again would else run
-//! the next provider beside the last one, which has ten seconds to end.
+//! The guard holds a lock for the provider's whole lifetime. Otherwise a restarted server could start a second instance
+//! during the first one's ten-second grace period.
 //!
-//! The server's sign is the end of our standard input: it closes when the server wants so, and when the server dies, even
-//! by a signal that nothing can catch. The provider has a process group of its own, so that what it started ends with it.
+//! The stop signal is EOF on stdin, which also arrives if the server is killed. The provider gets its own process
+//! group, so that its children stop with it.
 
 use std::fs::File;
 use std::os::fd::AsFd as _;
@@ -28,19 +27,18 @@ use crate::platform::try_lock;
 
 /// How long a provider may take to end by itself.
 pub(crate) const STOP_LIMIT: Duration = Duration::from_secs(10);
-/// How often it is tried to take the lock.
-const LOCK_AGAIN: Duration = Duration::from_millis(50);
-/// What the shell adds to the number of a signal.
-const SIGNALLED: i32 = 128;
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The offset that shells add to a signal number to form an exit code.
+const SIGNAL_EXIT_BASE: i32 = 128;
 
-/// Runs the program, and ends with its exit code.
+/// Runs the provider and exits with its exit code.
 pub(crate) async fn run(arguments: ProviderGuard) -> Outcome {
-    let mut terminate = signal(SignalKind::terminate()).context("cannot listen to SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen to SIGINT")?;
+    let mut terminate = signal(SignalKind::terminate()).context("cannot install a handler for SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot install a handler for SIGINT")?;
     let lock = tokio::select! {
         biased;
-        lock = locked(&arguments.lock) => lock?,
-        () = input_ends() => return Ok(()),
+        lock = acquire_lock(&arguments.lock) => lock?,
+        () = stdin_closed() => return Ok(()),
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
@@ -48,56 +46,56 @@ pub(crate) async fn run(arguments: ProviderGuard) -> Outcome {
     command.args(&arguments.arguments).stdin(Stdio::null()).process_group(0);
     let mut child = command.spawn().with_context(|| format!("cannot start {}", arguments.program.display()))?;
     let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-    let ended = tokio::select! {
+    let exited = tokio::select! {
         biased;
         status = child.wait() => Some(status),
-        () = input_ends() => None,
+        () = stdin_closed() => None,
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
     };
-    let status = match ended {
+    let status = match exited {
         Some(status) => Some(status.context("cannot wait for the provider")?),
         None => {
-            signal_all(group, Signal::TERM);
+            signal_group(group, Signal::TERM);
             timeout(STOP_LIMIT, child.wait()).await.ok().and_then(Result::ok)
         }
     };
-    // What it started and left behind, and itself if it did not listen.
-    signal_all(group, Signal::KILL);
+    // Kill any remaining children, and the provider itself if it ignored SIGTERM.
+    signal_group(group, Signal::KILL);
     let status = match status {
         Some(status) => status,
         None => child.wait().await.context("cannot wait for the provider")?,
     };
     drop(lock);
-    let code = status.code().or_else(|| status.signal().map(|signal| SIGNALLED + signal)).unwrap_or(1);
+    let code = status.code().or_else(|| status.signal().map(|signal| SIGNAL_EXIT_BASE + signal)).unwrap_or(1);
     std::process::exit(code)
 }
 
-/// The lock on that file, once nobody else has it. What is started does not inherit it.
-async fn locked(path: &Path) -> anyhow::Result<File> {
-    let mut told = false;
+/// Waits for the lock. The provider does not inherit it.
+async fn acquire_lock(path: &Path) -> anyhow::Result<File> {
+    let mut logged = false;
     loop {
         if let Some(file) = try_lock(path).with_context(|| format!("cannot lock {}", path.display()))? {
             return Ok(file);
         }
-        if !std::mem::replace(&mut told, true) {
-            crate::output::note("waits for the process that an earlier server left, which is being ended");
+        if !std::mem::replace(&mut logged, true) {
+            crate::output::note("waiting for the previous provider process to stop");
         }
-        sleep(LOCK_AGAIN).await;
+        sleep(LOCK_RETRY_INTERVAL).await;
     }
 }
 
-/// Waits until nobody holds the other end of our standard input any more.
-async fn input_ends() {
-    let own = std::io::stdin().as_fd().try_clone_to_owned();
-    let Ok(mut input) = own.and_then(Receiver::from_owned_fd) else { return };
+/// Waits for EOF on stdin.
+async fn stdin_closed() {
+    let fd = std::io::stdin().as_fd().try_clone_to_owned();
+    let Ok(mut input) = fd.and_then(Receiver::from_owned_fd) else { return };
     let mut buffer = [0; 64];
     while input.read(&mut buffer).await.is_ok_and(|read| read > 0) {}
 }
 
-fn signal_all(group: Option<Pid>, signal: Signal) {
+fn signal_group(group: Option<Pid>, signal: Signal) {
     if let Some(group) = group {
-        // There may be nobody left in it.
+        // The group may already be empty.
         let _ = kill_process_group(group, signal);
     }
 }

@@ -1,4 +1,4 @@
-//! `allot store check|repair`: what a data folder's store holds, and what can be kept of a damaged one.
+//! `allot store check` and `allot store repair`: offline verification and recovery of the store.
 
 use std::path::PathBuf;
 
@@ -10,22 +10,22 @@ use crate::cli::{Format, StoreCheck, StoreRepair};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
 use crate::paths;
-use crate::platform::{DataFolder, store_failure};
+use crate::platform::{DataDir, store_failure};
 
-/// Says what is there, or where it is damaged.
+/// Verifies the store. Prints a summary, or fails with the location of the damage.
 pub(crate) async fn check(arguments: StoreCheck) -> Outcome {
     let dir = store_dir(arguments.data_dir)?;
     let report = allotment_store::check(&dir).await.map_err(store_failure)?;
     for segment in report.segments.iter().filter(|segment| segment.torn > 0) {
         note(&format!(
-            "{} ends with {} bytes of a write that was not finished, from byte {}; they are cut at the next start",
+            "{} ends with an incomplete write of {} bytes at offset {}; the next start discards it",
             segment.name, segment.torn, segment.bytes
         ));
     }
     let segments: Vec<_> = report
         .segments
         .iter()
-        .map(|one| json!({"name": one.name, "writes": one.records, "bytes": one.bytes, "torn": one.torn}))
+        .map(|segment| json!({"name": segment.name, "writes": segment.records, "bytes": segment.bytes, "torn": segment.torn}))
         .collect();
     let value = json!({
         "folder": dir, "revision": report.revision, "objects": report.objects, "tenants": report.tenants,
@@ -38,7 +38,7 @@ pub(crate) async fn check(arguments: StoreCheck) -> Outcome {
 
 fn describe(report: &Report, wide: bool) -> String {
     let Report { revision, objects, tenants, .. } = report;
-    let mut text = format!("the store is right: revision {revision}, {objects} objects of {tenants} tenants");
+    let mut text = format!("No damage found: revision {revision}, {objects} objects in {tenants} storage tenants.");
     if wide {
         if let Some((name, bytes)) = &report.snapshot {
             text.push_str(&format!("\n{name}: {bytes} bytes"));
@@ -50,24 +50,24 @@ fn describe(report: &Report, wide: bool) -> String {
     text
 }
 
-/// Says what a repair would keep and lose; does it with `--yes`.
+/// Prints the repair plan, or applies it with `--yes`.
 pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
     let dir = store_dir(arguments.data_dir)?;
     let planned = allotment_store::plan_repair(&dir, arguments.restored).await.map_err(store_failure)?;
     if planned.jumps_to.is_none() {
-        return output::data("the store is right; there is nothing to repair");
+        return output::data("No damage found. There is nothing to repair.");
     }
     if !arguments.yes {
-        output::data(&tell(&planned, false))?;
-        let message = "nothing was changed; to do this, add --yes";
+        output::data(&describe_repair(&planned, false))?;
+        let message = "nothing was changed; pass --yes to apply this repair";
         return Err(Failure::new(Code::Failed, message));
     }
     let done = allotment_store::repair(&dir, arguments.restored).await.map_err(store_failure)?;
-    output::data(&tell(&done, true))
+    output::data(&describe_repair(&done, true))
 }
 
-/// What was done, or would be.
-fn tell(repair: &Repair, done: bool) -> String {
+/// Describes a planned or completed repair.
+fn describe_repair(repair: &Repair, done: bool) -> String {
     let verb = |past: &'static str, future: &'static str| if done { past } else { future };
     let mut lines = Vec::new();
     if let Some(damage) = &repair.damage {
@@ -77,14 +77,14 @@ fn tell(repair: &Repair, done: bool) -> String {
                 Some(count) => format!("{count} objects"),
                 None => "an unknown number of objects".to_owned(),
             };
-            lines.push(format!("{}  {count} of the snapshot", verb("lost:   ", "to lose:")));
+            lines.push(format!("{}  {count} from the snapshot", verb("lost:   ", "to lose:")));
             lines.extend(losses.gaps.iter().map(|gap| format!("missing:  {gap}")));
         }
     }
     if repair.lost_bytes > 0 {
         let readable = match repair.lost_writes {
-            0 => "no write of which can be read".to_owned(),
-            count => format!("with at least {count} whole writes"),
+            0 => "with no readable writes".to_owned(),
+            count => format!("with at least {count} complete writes"),
         };
         lines.push(format!(
             "{}  {} bytes at the end of the log, {readable}",
@@ -98,24 +98,24 @@ fn tell(repair: &Repair, done: bool) -> String {
         repair.objects,
         repair.revision
     ));
-    lines.extend(repair.aside.iter().map(|file| format!("{}  {file}", verb("aside:  ", "aside:  "))));
+    lines.extend(repair.aside.iter().map(|file| format!("{}  {file}", verb("saved:  ", "to save:"))));
     if let Some(target) = repair.jumps_to {
-        lines.push(format!("revision: {} {target}, so that clients list everything anew", verb("is now", "jumps to")));
+        lines.push(format!("revision: {} {target}, which forces clients to relist", verb("is now", "jumps to")));
     }
     lines.join("\n")
 }
 
-/// The store of a data folder that is there.
+/// Returns the store's directory. Fails if the data directory has no store.
 fn store_dir(data_dir: Option<PathBuf>) -> Result<PathBuf, Failure> {
     let root = match data_dir {
         Some(dir) => dir,
-        None => paths::default_data_dir()
-            .ok_or_else(|| anyhow!("there is no home folder; name a folder with --data-dir"))?,
+        None => paths::default_data_dir().ok_or_else(|| anyhow!("cannot find your home directory; pass --data-dir"))?,
     };
-    let folder = DataFolder::inspect(&root)?;
-    if folder.is_new() {
-        let message = format!("data folder {}: it holds no store; name another one with --data-dir", root.display());
-        return Err(Failure::new(Code::FolderUnusable, message));
+    let data_dir = DataDir::inspect(&root)?;
+    if data_dir.is_new() {
+        let message =
+            format!("data directory {} contains no store; select another one with --data-dir", root.display());
+        return Err(Failure::new(Code::DataDirUnusable, message));
     }
-    Ok(folder.store())
+    Ok(data_dir.store())
 }

@@ -1,5 +1,6 @@
-//! `allot top`: Clusters, Purposes, requests that wait and providers at a glance. Each kind is listed once, page by
-//! page; of each object only its row is kept.
+//! `allot top`: an overview of Clusters, Purposes, pending requests and providers.
+//!
+//! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
 mod rows;
 mod snapshot;
@@ -12,32 +13,32 @@ use crate::cli::{Target, Top, TopFormat};
 use crate::client::Platform;
 use crate::exit::Outcome;
 use crate::output;
-use crate::platform::seams;
-use snapshot::Seen;
+use crate::platform::system_env;
+use snapshot::Snapshot;
 
-/// Shows it once, or again and again.
+/// Prints the overview once, or repeatedly with `--watch`.
 pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
     let platform = Platform::connect(target).await?;
-    if let Some(every) = arguments.watch {
-        return watch::run(&platform, &arguments, every).await;
+    if let Some(interval) = arguments.watch {
+        return watch::run(&platform, &arguments, interval).await;
     }
-    let mut seen = Seen::read(&platform, arguments.namespace.as_deref()).await?;
-    if seen.is_nothing() {
-        // Whoever reads JSON has asked for what is known, which is that nothing is; and is not told that all is well.
+    let mut snapshot = Snapshot::read(&platform, arguments.namespace.as_deref()).await?;
+    if snapshot.is_all_forbidden() {
+        // Print valid JSON for scripts, but still fail so that an empty result does not look healthy.
         if arguments.output == TopFormat::Json {
-            output::data(&shown(&seen, &arguments, seams().now())?)?;
+            output::data(&render(&snapshot, &arguments, system_env().now())?)?;
         }
-        return Err(anyhow!(seen.unseen.swap_remove(0)).into());
+        return Err(anyhow!(snapshot.omissions.swap_remove(0)).into());
     }
-    seen.unseen.iter().for_each(|why| output::note(&format!("not shown: {why}")));
-    output::data(&shown(&seen, &arguments, seams().now())?)
+    snapshot.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}")));
+    output::data(&render(&snapshot, &arguments, system_env().now())?)
 }
 
-fn shown(seen: &Seen, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {
-    let sections = rows::sections(seen, arguments, now);
+fn render(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {
+    let sections = rows::sections(snapshot, arguments, now);
     Ok(match (arguments.output, arguments.watch) {
-        (TopFormat::Json, Some(_)) => serde_json::to_string(&rows::as_value(&sections, &seen.unseen))?,
-        (TopFormat::Json, None) => output::json(&rows::as_value(&sections, &seen.unseen))?,
+        (TopFormat::Json, Some(_)) => serde_json::to_string(&rows::as_value(&sections, &snapshot.omissions))?,
+        (TopFormat::Json, None) => output::json(&rows::as_value(&sections, &snapshot.omissions))?,
         (format, _) => rows::as_text(&sections, format == TopFormat::Wide),
     })
 }

@@ -1,4 +1,4 @@
-//! `allot traits`: the traits that have a meaning everywhere.
+//! `allot traits`: lists the traits that mean the same for every provider.
 
 use serde_json::json;
 

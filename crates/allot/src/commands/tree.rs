@@ -1,4 +1,4 @@
-//! `allot tree`: Clusters, who has room on them, and who has access, as one tree.
+//! `allot tree`: shows Clusters, their tenants and their AccessRequests as a tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,229 +9,232 @@ use anyhow::anyhow;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::listing::{self, Listed, Unread};
+use super::listing::{self, ListError, ListScope};
 use crate::cli::{Format, Target, Tree};
 use crate::client::Platform;
 use crate::exit::Outcome;
 use crate::output;
 
-/// Prints the tree: what may be seen of it, and what may not.
+/// Prints the tree, and reports forbidden lists on stderr.
 pub(crate) async fn run(target: &Target, arguments: Tree) -> Outcome {
     let platform = Platform::connect(target).await?;
-    let only = arguments.namespace.as_deref();
-    let mut look = Look { platform: &platform, only, unseen: Vec::new() };
-    let requests = look.at::<ClusterRequest>().await?;
-    let there = There {
-        // After the requests: what one of them is bound to is there, if it is at all.
-        clusters: look.clusters().await?,
+    let filter = arguments.namespace.as_deref();
+    let mut lister = Lister { platform: &platform, filter, omissions: Vec::new() };
+    let requests = lister.list::<ClusterRequest>().await?;
+    let objects = Objects {
+        // List Clusters after requests, so that a newly assigned Cluster does not appear to be missing.
+        clusters: lister.clusters().await?,
         requests,
-        access: look.at::<AccessRequest>().await?.unwrap_or_default(),
-        policies: look.at::<AccessPolicy>().await?.unwrap_or_default(),
+        access: lister.list::<AccessRequest>().await?.unwrap_or_default(),
+        policies: lister.list::<AccessPolicy>().await?.unwrap_or_default(),
     };
-    let there = look.latecomers(there).await?;
-    let hint = if only.is_none() { "; name a namespace of yours with -n" } else { "" };
-    if look.unseen.len() == KINDS {
-        return Err(anyhow!("{}{hint}", look.unseen.swap_remove(0)).into());
+    let objects = lister.add_late_requests(objects).await?;
+    let hint = if filter.is_none() { "; select one of your namespaces with -n" } else { "" };
+    if lister.omissions.len() == KINDS {
+        return Err(anyhow!("{}{hint}", lister.omissions.swap_remove(0)).into());
     }
-    look.unseen.iter().for_each(|why| output::note(&format!("not shown: {why}{hint}")));
-    let tree = Builder::new(&there, only).build();
+    lister.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}{hint}")));
+    let tree = Builder::new(&objects, filter).build();
     match arguments.output {
         Some(Format::Json | Format::Yaml) => output::object(&tree, arguments.output, "", String::new),
-        Some(Format::Name) => output::data(&resource_names(&tree, only).join("\n")),
+        Some(Format::Name) => output::data(&resource_names(&tree, filter).join("\n")),
         Some(Format::Wide) | None => {
-            let nothing = if look.unseen.is_empty() { "nothing" } else { "nothing that may be seen" };
-            output::data(&render(&tree, only, nothing))
+            let empty_text = if lister.omissions.is_empty() { "nothing" } else { "nothing visible" };
+            output::data(&render(&tree, filter, empty_text))
         }
     }
 }
 
-/// How many kinds the tree is made of.
+/// The number of kinds in the tree.
 const KINDS: usize = 4;
 
-/// Reads one kind after another, and keeps what may not be seen.
-struct Look<'a> {
+/// A helper that lists resources and records which lists were forbidden.
+struct Lister<'a> {
     platform: &'a Platform,
-    only: Option<&'a str>,
-    unseen: Vec<String>,
+    filter: Option<&'a str>,
+    omissions: Vec<String>,
 }
 
-impl Look<'_> {
-    /// All of a kind in one namespace, or everywhere; nothing where they may not be listed.
-    async fn at<K>(&mut self) -> anyhow::Result<Option<Vec<K>>>
+impl Lister<'_> {
+    /// Lists a kind in the selected namespace or in all. Returns `None` if that is forbidden.
+    async fn list<K>(&mut self) -> anyhow::Result<Option<Vec<K>>>
     where
         K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
-        K::Scope: Listed<K>,
+        K::Scope: ListScope<K>,
     {
-        match listing::all::<K>(self.platform, self.only).await {
+        match listing::all::<K>(self.platform, self.filter).await {
             Ok(all) => Ok(Some(all)),
-            Err(Unread::Failed(error)) => Err(error),
-            Err(Unread::Forbidden(why)) => {
-                self.unseen.push(why);
+            Err(ListError::Failed(error)) => Err(error),
+            Err(ListError::Forbidden(cause)) => {
+                self.omissions.push(cause);
                 Ok(None)
             }
         }
     }
 
-    /// The Clusters: with a namespace named, those that lie elsewhere are shown as far as they may be seen.
+    /// Lists Clusters in all namespaces if permitted, because requests can use Clusters in other namespaces.
     async fn clusters(&mut self) -> anyhow::Result<Clusters> {
-        if self.only.is_some() {
+        if self.filter.is_some() {
             match listing::all::<Cluster>(self.platform, None).await {
-                Ok(all) => return Ok(Clusters { seen: all, everywhere: true }),
-                Err(Unread::Failed(error)) => return Err(error),
-                Err(Unread::Forbidden(_)) => {}
+                Ok(all) => return Ok(Clusters { visible: all, complete: true }),
+                Err(ListError::Failed(error)) => return Err(error),
+                Err(ListError::Forbidden(_)) => {}
             }
         }
-        let seen = self.at::<Cluster>().await?;
-        Ok(Clusters { everywhere: self.only.is_none() && seen.is_some(), seen: seen.unwrap_or_default() })
+        let visible = self.list::<Cluster>().await?;
+        Ok(Clusters { complete: self.filter.is_none() && visible.is_some(), visible: visible.unwrap_or_default() })
     }
 
-    /// With the requests of tenants that came after the requests were read.
-    async fn latecomers(&self, mut there: There) -> anyhow::Result<There> {
-        let missing = there.missing(self.only);
-        if let (false, Some(requests)) = (missing.is_empty(), &mut there.requests) {
-            match listing::all::<ClusterRequest>(self.platform, self.only).await {
+    /// Adds the requests of tenants that joined a Cluster after the requests were listed.
+    async fn add_late_requests(&self, mut objects: Objects) -> anyhow::Result<Objects> {
+        let missing = objects.missing(self.filter);
+        if let (false, Some(requests)) = (missing.is_empty(), &mut objects.requests) {
+            match listing::all::<ClusterRequest>(self.platform, self.filter).await {
                 Ok(all) => requests.extend(all.into_iter().filter(|request| missing.contains(&key(request)))),
-                Err(Unread::Failed(error)) => return Err(error),
-                Err(Unread::Forbidden(_)) => {}
+                Err(ListError::Failed(error)) => return Err(error),
+                Err(ListError::Forbidden(_)) => {}
             }
         }
-        Ok(there)
+        Ok(objects)
     }
 }
 
-/// What is in the tree, as kubectl takes it, with the group: there are other kinds of such names. kubectl takes a
-/// namespace apart from names: with one named only what is in it is listed, else each with its own.
-fn resource_names(tree: &Value, only: Option<&str>) -> Vec<String> {
-    fn visit(nodes: &Value, only: Option<&str>, names: &mut Vec<String>) {
+/// Returns the objects as kubectl arguments. Includes the API group, because the kind names are not unique.
+///
+/// With a namespace filter, returns only the objects in that namespace. Otherwise appends `-n NAMESPACE` to each name.
+fn resource_names(tree: &Value, filter: Option<&str>) -> Vec<String> {
+    fn visit(nodes: &Value, filter: Option<&str>, names: &mut Vec<String>) {
         for node in nodes.as_array().into_iter().flatten() {
-            let place = node["name"].as_str().and_then(|name| name.split_once('/'));
+            let parts = node["name"].as_str().and_then(|name| name.split_once('/'));
             let kind = node["kind"].as_str().unwrap_or_default().to_lowercase();
-            let is_there = node["there"] != false && kind != "releasedtenant";
-            if let Some((namespace, name)) = place.filter(|_| is_there) {
+            let exists = node["there"] != false && kind != "releasedtenant";
+            if let Some((namespace, name)) = parts.filter(|_| exists) {
                 let named = format!("{kind}.{}/{name}", names::GROUP);
-                match only {
+                match filter {
                     None => names.push(format!("{named} -n {namespace}")),
-                    Some(only) if only == namespace => names.push(named),
+                    Some(filter) if filter == namespace => names.push(named),
                     Some(_) => {}
                 }
             }
-            visit(&node["children"], only, names);
+            visit(&node["children"], filter, names);
         }
     }
     let mut names = Vec::new();
-    visit(tree, only, &mut names);
-    let mut said = BTreeSet::new();
-    // A policy stands below all that it opens.
-    names.retain(|name| said.insert(name.clone()));
+    visit(tree, filter, &mut names);
+    let mut unique = BTreeSet::new();
+    // An AccessPolicy appears under every object that it applies to.
+    names.retain(|name| unique.insert(name.clone()));
     names
 }
 
-/// What a request says of its Cluster where that is not ready: `ClusterLost` where it is gone.
+/// Returns the reason that a granted request is not ready, such as `ClusterLost`.
 fn not_ready(request: &ClusterRequest) -> Option<&str> {
     let status = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted))?;
-    let ready = status.conditions.iter().find(|said| said.type_ == ConditionType::Ready.as_str())?;
+    let ready = status.conditions.iter().find(|condition| condition.type_ == ConditionType::Ready.as_str())?;
     (ready.status != "True").then_some(ready.reason.as_str())
 }
 
-/// Whether the Cluster of a request is gone, as far as the request says.
+/// Returns whether the request's status reports that its Cluster no longer exists.
 fn is_lost(request: &ClusterRequest) -> bool {
     not_ready(request) == Some(RequestReadyReason::ClusterLost.as_str())
 }
 
-/// What is shown.
-struct There {
+/// The objects to display.
+struct Objects {
     clusters: Clusters,
-    /// Nothing where they may not be listed.
+    /// `None` if the user cannot list ClusterRequests.
     requests: Option<Vec<ClusterRequest>>,
     access: Vec<AccessRequest>,
     policies: Vec<AccessPolicy>,
 }
 
-impl There {
-    /// The requests that Clusters have tenants of, and that were not read.
-    fn missing(&self, only: Option<&str>) -> BTreeSet<String> {
+impl Objects {
+    /// Returns the tenants whose requests are not in `requests`.
+    fn missing(&self, filter: Option<&str>) -> BTreeSet<String> {
         let known: BTreeSet<String> = self.requests.iter().flatten().map(key).collect();
-        let tenants = self.clusters.seen.iter().flat_map(|cluster| &cluster.spec.tenants);
-        let tenants = tenants.filter(|tenant| !tenant.released && only.is_none_or(|only| only == tenant.namespace));
-        tenants.map(of_tenant).filter(|name| !known.contains(name)).collect()
+        let tenants = self.clusters.visible.iter().flat_map(|cluster| &cluster.spec.tenants);
+        let tenants =
+            tenants.filter(|tenant| !tenant.released && filter.is_none_or(|filter| filter == tenant.namespace));
+        tenants.map(request_key).filter(|name| !known.contains(name)).collect()
     }
 }
 
-/// The Clusters that may be seen.
+/// The Clusters that are visible to the user.
 struct Clusters {
-    seen: Vec<Cluster>,
-    /// Whether these are all that there are.
-    everywhere: bool,
+    visible: Vec<Cluster>,
+    /// Whether the list covers all namespaces.
+    complete: bool,
 }
 
-/// Puts what belongs together together: Clusters with requests below them and access below these; what is bound to
-/// none comes last.
+/// A builder that nests requests under Clusters, and AccessRequests under their targets. Unbound objects come last.
 struct Builder<'a> {
-    there: &'a There,
-    only: Option<&'a str>,
+    objects: &'a Objects,
+    filter: Option<&'a str>,
     requests: BTreeMap<String, &'a ClusterRequest>,
-    /// By whether it is a Cluster, and its name: who has access to it.
+    /// AccessRequest nodes, keyed by whether the target is a Cluster and by the target's name.
     access: BTreeMap<(bool, String), Vec<Value>>,
     bound: BTreeSet<String>,
-    /// By Cluster: the requests that say that they are on it and are no tenants of any, or not yet.
+    /// Requests that refer to a Cluster but are not a tenant of any, by Cluster.
     joining: BTreeMap<String, Vec<String>>,
-    /// By namespace: every node asks for those of its own.
+    /// AccessPolicies by namespace.
     policies: BTreeMap<&'a str, Vec<&'a AccessPolicy>>,
 }
 
 impl<'a> Builder<'a> {
-    fn new(there: &'a There, only: Option<&'a str>) -> Self {
+    fn new(objects: &'a Objects, filter: Option<&'a str>) -> Self {
         let requests: BTreeMap<String, &ClusterRequest> =
-            there.requests.iter().flatten().map(|request| (key(request), request)).collect();
-        let tenants = there.clusters.seen.iter().flat_map(|cluster| &cluster.spec.tenants);
-        let tenants: BTreeSet<String> = tenants.filter(|tenant| !tenant.released).map(of_tenant).collect();
+            objects.requests.iter().flatten().map(|request| (key(request), request)).collect();
+        let tenants = objects.clusters.visible.iter().flat_map(|cluster| &cluster.spec.tenants);
+        let tenants: BTreeSet<String> = tenants.filter(|tenant| !tenant.released).map(request_key).collect();
         let mut joining: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (name, request) in requests.iter().filter(|(name, _)| !tenants.contains(*name)) {
-            if let Some(place) = place_of(request) {
-                joining.entry(place).or_default().push(name.clone());
+            if let Some(cluster) = cluster_key(request) {
+                joining.entry(cluster).or_default().push(name.clone());
             }
         }
         let mut policies: BTreeMap<&str, Vec<&AccessPolicy>> = BTreeMap::new();
-        for policy in &there.policies {
+        for policy in &objects.policies {
             policies.entry(policy.metadata.namespace.as_deref().unwrap_or_default()).or_default().push(policy);
         }
-        Builder { there, only, requests, access: BTreeMap::new(), bound: BTreeSet::new(), joining, policies }
+        Builder { objects, filter, requests, access: BTreeMap::new(), bound: BTreeSet::new(), joining, policies }
     }
 
-    fn is_within(&self, namespace: &str) -> bool {
-        self.only.is_none_or(|only| only == namespace)
+    fn matches_filter(&self, namespace: &str) -> bool {
+        self.filter.is_none_or(|filter| filter == namespace)
     }
 
     fn build(mut self) -> Value {
-        for request in &self.there.access {
-            let own = request.namespace().unwrap_or_default();
+        for request in &self.objects.access {
+            let namespace = request.namespace().unwrap_or_default();
             let reference = request.spec.cluster_ref.as_ref().or(request.spec.request_ref.as_ref());
-            let Some(reference) = reference.filter(|_| self.is_within(&own)) else { continue };
-            let place = reference.namespace.clone().unwrap_or_else(|| own.clone());
+            let Some(reference) = reference.filter(|_| self.matches_filter(&namespace)) else { continue };
+            let target_namespace = reference.namespace.clone().unwrap_or_else(|| namespace.clone());
             let status = request.status.clone().unwrap_or_default();
             let until = status.access.as_ref().and_then(|access| access.not_after.as_ref()).map(|time| time.0);
             let node = json!({
                 "kind": "AccessRequest", "name": key(request), "state": status.status, "reason": status.reason,
                 "notAfter": until,
             });
-            let of = (request.spec.cluster_ref.is_some(), format!("{place}/{}", reference.name));
-            self.access.entry(of).or_default().push(node);
+            let target = (request.spec.cluster_ref.is_some(), format!("{target_namespace}/{}", reference.name));
+            self.access.entry(target).or_default().push(node);
         }
         let mut roots: Vec<Value> = Vec::new();
-        for cluster in &self.there.clusters.seen {
+        for cluster in &self.objects.clusters.visible {
             roots.extend(self.cluster(cluster));
         }
-        roots.extend(self.unseen_clusters());
+        roots.extend(self.placeholder_clusters());
         let unbound: Vec<String> = self
             .requests
             .keys()
-            .filter(|name| !self.bound.contains(*name) && self.is_within(name.split('/').next().unwrap_or_default()))
+            .filter(|name| {
+                !self.bound.contains(*name) && self.matches_filter(name.split('/').next().unwrap_or_default())
+            })
             .cloned()
             .collect();
         for name in unbound {
             roots.push(self.request(&name, ""));
         }
-        // What refers to nothing that is there, or that is not shown.
+        // The remaining AccessRequests refer to missing or hidden targets.
         roots.extend(std::mem::take(&mut self.access).into_values().flatten());
         Value::Array(roots)
     }
@@ -245,7 +248,7 @@ impl<'a> Builder<'a> {
         json!({
             "kind": "ClusterRequest", "name": name, "prefix": prefix, "state": status.status, "reason": status.reason,
             "notReady": request.and_then(not_ready), "there": request.is_some(),
-            "unseen": self.there.requests.is_none(), "children": children,
+            "unseen": self.objects.requests.is_none(), "children": children,
         })
     }
 
@@ -253,21 +256,22 @@ impl<'a> Builder<'a> {
         let name = key(cluster);
         let mut children = Vec::new();
         for tenant in &cluster.spec.tenants {
-            if !self.is_within(&tenant.namespace) {
+            if !self.matches_filter(&tenant.namespace) {
                 continue;
             }
-            let request = of_tenant(tenant);
+            let request = request_key(tenant);
             children.push(match tenant.released {
                 false => self.request(&request, &tenant.prefix),
                 true => json!({"kind": "ReleasedTenant", "name": request, "prefix": tenant.prefix}),
             });
         }
-        // It joined after the Cluster was read, or left it before. One that says that its Cluster is lost means another one.
+        // These requests joined or left between the two lists. A lost request refers to an older Cluster with this
+        // name.
         let mut joining = self.joining.get(&name).cloned().unwrap_or_default();
         joining.retain(|name| !self.requests.get(name).is_some_and(|request| is_lost(request)));
         children.extend(joining.iter().map(|request| self.request(request, "")));
         children.extend(self.access.remove(&(true, name.clone())).unwrap_or_default());
-        if children.is_empty() && !self.is_within(&cluster.namespace().unwrap_or_default()) {
+        if children.is_empty() && !self.matches_filter(&cluster.namespace().unwrap_or_default()) {
             return None;
         }
         children.extend(self.policies(&name));
@@ -284,32 +288,32 @@ impl<'a> Builder<'a> {
         }))
     }
 
-    /// Clusters that may not be listed, or are gone, as far as the requests on them tell.
-    fn unseen_clusters(&mut self) -> Vec<Value> {
-        let mut on = std::mem::take(&mut self.joining);
-        on.values_mut().for_each(|requests| requests.retain(|name| !self.bound.contains(name)));
-        on.retain(|_, requests| !requests.is_empty());
-        let node = |(place, requests): (String, Vec<String>)| {
+    /// Builds placeholders for Clusters that requests refer to, but that are hidden or deleted.
+    fn placeholder_clusters(&mut self) -> Vec<Value> {
+        let mut by_cluster = std::mem::take(&mut self.joining);
+        by_cluster.values_mut().for_each(|requests| requests.retain(|name| !self.bound.contains(name)));
+        by_cluster.retain(|_, requests| !requests.is_empty());
+        let node = |(cluster, requests): (String, Vec<String>)| {
             let lost = requests.iter().any(|name| self.requests.get(name).is_some_and(|request| is_lost(request)));
             let mut children: Vec<Value> = requests.iter().map(|name| self.request(name, "")).collect();
-            children.extend(self.access.remove(&(true, place.clone())).unwrap_or_default());
-            let gone = lost || self.there.clusters.everywhere;
-            let state = match (lost, gone) {
+            children.extend(self.access.remove(&(true, cluster.clone())).unwrap_or_default());
+            let deleted = lost || self.objects.clusters.complete;
+            let state = match (lost, deleted) {
                 (true, _) => Some("Lost"),
                 (false, true) => Some("NotFound"),
                 (false, false) => None,
             };
-            json!({"kind": "Cluster", "name": place, "state": state, "there": false, "unseen": !gone,
+            json!({"kind": "Cluster", "name": cluster, "state": state, "there": false, "unseen": !deleted,
                 "children": children})
         };
         on.into_iter().map(node).collect()
     }
 
-    /// The AccessPolicies that open what is called so in their namespace.
+    /// Returns the nodes of the AccessPolicies that apply to the object `NAMESPACE/NAME`.
     fn policies(&self, name: &str) -> Vec<Value> {
         let (namespace, name) = name.split_once('/').unwrap_or_default();
-        let opens = |policy: &&AccessPolicy| {
-            policy.spec.names.as_ref().is_none_or(|names| names.iter().any(|opened| opened == name))
+        let applies = |policy: &&AccessPolicy| {
+            policy.spec.names.as_ref().is_none_or(|names| names.iter().any(|target| target == name))
         };
         let node = |policy: &AccessPolicy| {
             let from = policy.spec.from.iter().map(|peer| match (&peer.namespace, &peer.namespace_selector) {
@@ -319,18 +323,18 @@ impl<'a> Builder<'a> {
             });
             json!({"kind": "AccessPolicy", "name": key(policy), "from": from.collect::<Vec<_>>()})
         };
-        self.policies.get(namespace).into_iter().flatten().copied().filter(opens).map(node).collect()
+        self.policies.get(namespace).into_iter().flatten().copied().filter(applies).map(node).collect()
     }
 }
 
-/// The Cluster that a request says it is on.
-fn place_of(request: &ClusterRequest) -> Option<String> {
+/// Returns the Cluster in a request's status.
+fn cluster_key(request: &ClusterRequest) -> Option<String> {
     let cluster = request.status.as_ref()?.cluster_ref.as_ref()?;
     Some(format!("{}/{}", cluster.namespace.as_ref()?, cluster.name))
 }
 
-/// The request that a tenant is there for.
-fn of_tenant(tenant: &Tenant) -> String {
+/// Returns the key of a tenant's ClusterRequest.
+fn request_key(tenant: &Tenant) -> String {
     format!("{}/{}", tenant.namespace, tenant.name)
 }
 
@@ -338,15 +342,15 @@ fn key(object: &impl ResourceExt) -> String {
     format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
 }
 
-fn render(tree: &Value, namespace: Option<&str>, nothing: &str) -> String {
+fn render(tree: &Value, namespace: Option<&str>, empty_text: &str) -> String {
     let mut lines = Vec::new();
     for node in tree.as_array().into_iter().flatten() {
         lines.push(label(node));
         branches(node, "", &mut lines);
     }
     if lines.is_empty() {
-        let place = namespace.map(|name| format!(" in namespace {name}")).unwrap_or_default();
-        lines.push(format!("{nothing}{place} yet; ask for a cluster with `allot request`"));
+        let scope = namespace.map(|name| format!(" in namespace {name}")).unwrap_or_default();
+        lines.push(format!("{empty_text}{scope} yet; request a cluster with `allot request`"));
     }
     lines.join("\n")
 }
@@ -378,7 +382,7 @@ fn label(node: &Value) -> String {
         words.push(format!("[{}]", list("purposes")));
     }
     if node["from"].is_array() {
-        words.push(format!("opens it to {}", list("from")));
+        words.push(format!("allows access from {}", list("from")));
     }
     for field in ["provider", "version", "prefix", "state"] {
         words.push(text(field));
@@ -390,7 +394,7 @@ fn label(node: &Value) -> String {
         words.push(format!("NotReady ({})", text("notReady")));
     }
     let marks = [("spare", "(spare)"), ("deleting", "(being deleted)"), ("draining", "(draining)")];
-    let unseen = [("unseen", "(may not be seen)")];
+    let unseen = [("unseen", "(not visible)")];
     words.extend(
         marks.iter().chain(&unseen).filter(|(field, _)| node[*field] == true).map(|(_, mark)| (*mark).to_owned()),
     );
@@ -403,7 +407,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_belongs_together_stands_together() {
+    fn nests_related_objects() {
         let read = |value: Value| serde_json::from_value(value);
         let cluster: Cluster = read(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster",
             "metadata": {"name": "c", "namespace": "n"}, "spec": {"clusterProviderRef": {"name": "p", "profile": "q"},
@@ -438,24 +442,24 @@ mod tests {
             released: true,
             unseen: false,
         });
-        let there = There {
-            clusters: Clusters { seen: vec![cluster, spare], everywhere: true },
+        let objects = Objects {
+            clusters: Clusters { visible: vec![cluster, spare], complete: true },
             requests: Some(vec![bound, alone]),
             access: vec![access, lost],
             policies: vec![policy],
         };
         assert_eq!(
-            render(&Builder::new(&there, None).build(), None, "nothing"),
+            render(&Builder::new(&objects, None).build(), None, "nothing"),
             "Cluster n/c [mcp] p/q NotReady\n├─ ClusterRequest t/r x-\n│  ├─ AccessRequest t/a\n\
-             │  └─ AccessPolicy t/p opens it to u, selected namespaces\n\
+             │  └─ AccessPolicy t/p allows access from u, selected namespaces\n\
              └─ released by ClusterRequest u/gone: y- is in quarantine\n\
              Cluster n/s [mcp] p/q NotReady (spare)\nClusterRequest t/alone\nAccessRequest t/lost"
         );
         assert_eq!(
-            render(&Builder::new(&there, Some("u")).build(), Some("u"), "nothing"),
+            render(&Builder::new(&objects, Some("u")).build(), Some("u"), "nothing"),
             "Cluster n/c [mcp] p/q NotReady\n└─ released by ClusterRequest u/gone: y- is in quarantine"
         );
-        let names = |there: &There, only| resource_names(&Builder::new(there, only).build(), only);
+        let names = |objects: &Objects, filter| resource_names(&Builder::new(objects, filter).build(), filter);
         let expect = [
             "cluster.cluster.openmcp.cloud/c -n n",
             "clusterrequest.cluster.openmcp.cloud/r -n t",
@@ -465,13 +469,13 @@ mod tests {
             "clusterrequest.cluster.openmcp.cloud/alone -n t",
             "accessrequest.cluster.openmcp.cloud/lost -n t",
         ];
-        assert_eq!(names(&there, None), expect);
+        assert_eq!(names(&objects, None), expect);
         let within = expect.iter().filter_map(|name| name.strip_suffix(" -n t"));
-        assert_eq!(names(&there, Some("t")), within.collect::<Vec<_>>());
+        assert_eq!(names(&objects, Some("t")), within.collect::<Vec<_>>());
     }
 
     #[test]
-    fn who_came_between_two_lists_hangs_where_it_belongs() {
+    fn places_requests_granted_between_lists() {
         let cluster = |tenants: Value| -> Cluster {
             serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster",
                 "metadata": {"name": "c", "namespace": "n"}, "spec": {"clusterProviderRef": {"name": "p", "profile": "q"},
@@ -487,36 +491,38 @@ mod tests {
             .unwrap()
         };
         let tenant = |name: &str| json!({"requestUID": name, "namespace": "t", "name": name, "prefix": "x-"});
-        let there = |tenants: Value, requests: Vec<ClusterRequest>| There {
-            clusters: Clusters { seen: vec![cluster(tenants)], everywhere: true },
+        let objects = |tenants: Value, requests: Vec<ClusterRequest>| Objects {
+            clusters: Clusters { visible: vec![cluster(tenants)], complete: true },
             requests: Some(requests),
             access: Vec::new(),
             policies: Vec::new(),
         };
-        let check = |there: &There, expect: &str| {
-            assert_eq!(render(&Builder::new(there, None).build(), None, "nothing"), expect);
+        let check = |objects: &Objects, expect: &str| {
+            assert_eq!(render(&Builder::new(objects, None).build(), None, "nothing"), expect);
         };
-        let joined =
-            there(json!([tenant("first")]), vec![request("first", "ClusterCreating"), request("r", "ClusterCreating")]);
-        let said = "Granted NotReady (ClusterCreating)";
+        let joined = objects(
+            json!([tenant("first")]),
+            vec![request("first", "ClusterCreating"), request("r", "ClusterCreating")],
+        );
+        let state = "Granted NotReady (ClusterCreating)";
         check(
             &joined,
             &format!(
-                "Cluster n/c [mcp] p/q NotReady\n├─ ClusterRequest t/first x- {said}\n└─ ClusterRequest t/r {said}"
+                "Cluster n/c [mcp] p/q NotReady\n├─ ClusterRequest t/first x- {state}\n└─ ClusterRequest t/r {state}"
             ),
         );
-        // Only the one that is called so now is there; what was lost was another one.
+        // The lost Cluster is not the existing one with the same name.
         check(
-            &there(json!([]), vec![request("r", "ClusterLost")]),
+            &objects(json!([]), vec![request("r", "ClusterLost")]),
             "Cluster n/c [mcp] p/q NotReady\nCluster n/c Lost\n└─ ClusterRequest t/r Granted NotReady (ClusterLost)",
         );
-        let late = there(json!([tenant("first"), tenant("late")]), vec![request("first", "ClusterCreating")]);
+        let late = objects(json!([tenant("first"), tenant("late")]), vec![request("first", "ClusterCreating")]);
         assert_eq!(late.missing(None), BTreeSet::from(["t/late".to_owned()]));
         assert_eq!((late.missing(Some("t")).len(), late.missing(Some("u")).len()), (1, 0));
     }
 
     #[test]
-    fn what_may_not_be_seen_is_told_from_what_is_gone() {
+    fn distinguishes_hidden_from_deleted_clusters() {
         let read = |status: Value| -> ClusterRequest {
             serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
                 "metadata": {"name": "r", "namespace": "t"}, "spec": {"purposes": ["mcp"]}, "status": status}))
@@ -527,15 +533,15 @@ mod tests {
                 "conditions": [{"type": "Ready", "status": "False", "reason": reason, "message": "",
                     "lastTransitionTime": "2027-01-15T08:00:00Z"}]}))
         };
-        let check = |request: ClusterRequest, everywhere: bool, expect: &str| {
-            let clusters = Clusters { seen: Vec::new(), everywhere };
-            let there = There { clusters, requests: Some(vec![request]), access: Vec::new(), policies: Vec::new() };
-            let tree = Builder::new(&there, Some("t")).build();
+        let check = |request: ClusterRequest, complete: bool, expect: &str| {
+            let clusters = Clusters { visible: Vec::new(), complete };
+            let objects = Objects { clusters, requests: Some(vec![request]), access: Vec::new(), policies: Vec::new() };
+            let tree = Builder::new(&objects, Some("t")).build();
             assert_eq!(render(&tree, Some("t"), "nothing"), expect);
             assert_eq!(resource_names(&tree, Some("t")), ["clusterrequest.cluster.openmcp.cloud/r"]);
         };
         let creating = "└─ ClusterRequest t/r Granted NotReady (ClusterCreating)";
-        check(bound("ClusterCreating"), false, &format!("Cluster n/c (may not be seen)\n{creating}"));
+        check(bound("ClusterCreating"), false, &format!("Cluster n/c (not visible)\n{creating}"));
         check(bound("ClusterCreating"), true, &format!("Cluster n/c NotFound\n{creating}"));
         let lost = "Cluster n/c Lost\n└─ ClusterRequest t/r Granted NotReady (ClusterLost)";
         check(bound("ClusterLost"), false, lost);
@@ -546,16 +552,14 @@ mod tests {
             "clusterProviderRef": {"name": "p", "profile": "q"}, "purposes": ["mcp"],
             "tenants": [{"requestUID": "u", "namespace": "t", "name": "r", "prefix": "x-"}]}}))
         .unwrap();
-        let clusters = Clusters { seen: vec![cluster], everywhere: true };
-        let there = There { clusters, requests: None, access: Vec::new(), policies: Vec::new() };
-        let tree = Builder::new(&there, None).build();
-        let expect = "Cluster n/c [mcp] p/q NotReady\n└─ ClusterRequest t/r x- (may not be seen)";
+        let clusters = Clusters { visible: vec![cluster], complete: true };
+        let objects = Objects { clusters, requests: None, access: Vec::new(), policies: Vec::new() };
+        let tree = Builder::new(&objects, None).build();
+        let expect = "Cluster n/c [mcp] p/q NotReady\n└─ ClusterRequest t/r x- (not visible)";
         assert_eq!(render(&tree, None, "nothing"), expect);
         assert_eq!(resource_names(&tree, None), ["cluster.cluster.openmcp.cloud/c -n n"]);
-        let there = There { clusters: Clusters { seen: Vec::new(), everywhere: false }, ..there };
-        let tree = Builder::new(&there, Some("t")).build();
-        assert!(
-            render(&tree, Some("t"), "nothing that may be seen").starts_with("nothing that may be seen in namespace t")
-        );
+        let objects = Objects { clusters: Clusters { visible: Vec::new(), complete: false }, ..objects };
+        let tree = Builder::new(&objects, Some("t")).build();
+        assert!(render(&tree, Some("t"), "nothing visible").starts_with("nothing visible in namespace t"));
     }
 }

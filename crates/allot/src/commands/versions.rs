@@ -1,4 +1,4 @@
-//! Versions of profiles as a table: what expires when, in which profiles, and who uses it.
+//! Formats profile versions as a table with their expiry dates, profiles and Shoots.
 
 use allotment_api::catalog::Date;
 use allotment_core::catalog::{Expiring, ProfileName, listed};
@@ -6,37 +6,37 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::output;
 
-/// Most names that a line lists.
-const MOST_NAMED: usize = 5;
+/// Maximum number of names in a table cell.
+const MAX_NAMES: usize = 5;
 
-/// A line for each version.
+/// Formats one row per version.
 pub(super) fn table(rows: &[Expiring], now: Timestamp) -> String {
     let row = |row: &Expiring| {
-        let away = row.expires.as_ref().and_then(Date::at).map(|at| distance(now.duration_until(at)));
+        let remaining = row.expires.as_ref().and_then(Date::at).map(|at| relative_time(now.duration_until(at)));
         let profile = |name: &ProfileName| match name.namespace.as_str() {
             "" => name.name.clone(),
             namespace => format!("{namespace}/{}", name.name),
         };
         let profiles: Vec<String> = row.profiles.iter().map(profile).collect();
-        let what = format!("{} {}", row.image.as_deref().unwrap_or("kubernetes"), row.version);
+        let version = format!("{} {}", row.image.as_deref().unwrap_or("kubernetes"), row.version);
         vec![
-            what,
+            version,
             row.expires.as_ref().map_or("never", Date::text).to_owned(),
-            away.unwrap_or_default(),
-            named(&profiles),
-            named(&row.shoots),
+            remaining.unwrap_or_default(),
+            abbreviate(&profiles),
+            abbreviate(&row.shoots),
         ]
     };
     output::table(&["VERSION", "EXPIRES", "IN", "PROFILES", "SHOOTS"], &rows.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Names on one line: of many the first.
-pub(super) fn named(names: &[String]) -> String {
-    if names.is_empty() { "-".to_owned() } else { listed(names, MOST_NAMED) }
+/// Joins the first few names and counts the rest.
+pub(super) fn abbreviate(names: &[String]) -> String {
+    if names.is_empty() { "-".to_owned() } else { listed(names, MAX_NAMES) }
 }
 
-/// How far a date is away, in its largest unit: `12d`, `3h ago`.
-pub(super) fn distance(span: SignedDuration) -> String {
+/// Formats a time offset in its largest unit, such as `12d` or `3h ago`.
+pub(super) fn relative_time(span: SignedDuration) -> String {
     let minutes = span.unsigned_abs().as_secs() / 60;
     let text = match minutes {
         0..60 => format!("{minutes}m"),
@@ -51,9 +51,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distances_are_told_in_their_largest_unit() {
+    fn formats_offsets_in_the_largest_unit() {
         let check = |minutes: i64, expect: &str| {
-            assert_eq!(distance(SignedDuration::from_mins(minutes)), expect, "{minutes}");
+            assert_eq!(relative_time(SignedDuration::from_mins(minutes)), expect, "{minutes}");
         };
         check(59, "59m");
         check(-60, "1h ago");
@@ -64,10 +64,10 @@ mod tests {
     }
 
     #[test]
-    fn long_lists_are_cut_off() {
+    fn truncates_long_lists() {
         let names = |count: usize| (0..count).map(|number| format!("n{number}")).collect::<Vec<_>>();
-        assert_eq!(named(&names(0)), "-");
-        assert_eq!(named(&names(2)), "n0, n1");
-        assert_eq!(named(&names(7)), "n0, n1, n2, n3, n4 and 2 more");
+        assert_eq!(abbreviate(&names(0)), "-");
+        assert_eq!(abbreviate(&names(2)), "n0, n1");
+        assert_eq!(abbreviate(&names(7)), "n0, n1, n2, n3, n4 and 2 more");
     }
 }

@@ -1,4 +1,4 @@
-//! Waits for an object to become what is wanted, woken by a watch.
+//! Watches an object until it meets a condition, showing progress on stderr.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -13,66 +13,65 @@ use crate::client;
 use crate::exit::Failure;
 use crate::progress::Progress;
 
-/// What a look at an object says.
-pub(crate) enum Look {
-    /// It is so far; nothing more to wait for.
+/// The result of checking an object.
+pub(crate) enum WaitStatus {
     Done,
-    /// Not yet, and this is what to show.
-    NotYet(String),
+    /// Keep waiting, and show this message.
+    Pending(String),
 }
 
-/// Waits until `look` says done, and gives the object as it was then.
+/// Waits until `check` returns [`WaitStatus::Done`], and returns that version of the object.
 pub(crate) async fn until<K>(
     api: Api<K>,
     name: &str,
-    limit: Duration,
-    mut look: impl FnMut(&K) -> Look,
+    timeout: Duration,
+    mut check: impl FnMut(&K) -> WaitStatus,
 ) -> Result<K, Failure>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let mut progress = Progress::start();
-    let mut last = "it was not looked at yet".to_owned();
+    let mut last = "no status received".to_owned();
     let watching = async {
-        let absent = api.get_metadata_opt(name).await;
-        if absent.map_err(|error| anyhow!("{}", client::explain(&error)))?.is_none() {
+        let existing = api.get_metadata_opt(name).await;
+        if existing.map_err(|error| anyhow!("{}", client::explain(&error)))?.is_none() {
             last = format!("{} {name} does not exist", K::kind(&()));
-            progress.say(&format!("{last} yet; waiting until it does"));
+            progress.set_status(&format!("{last} yet; waiting for it to be created"));
         }
         let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
-        let mut seen = std::pin::pin!(watcher(api, config).default_backoff().applied_objects());
-        while let Some(seen) = seen.next().await {
-            let object = match seen {
+        let mut events = std::pin::pin!(watcher(api, config).default_backoff().applied_objects());
+        while let Some(event) = events.next().await {
+            let object = match event {
                 Ok(object) => object,
-                Err(error) if is_final(&error) => return Err(explained(error)),
-                // The server may be starting again; the watcher asks anew, ever more slowly.
+                Err(error) if is_permanent(&error) => return Err(user_error(error)),
+                // The server may be restarting. The watcher retries with backoff.
                 Err(_) => {
-                    progress.say("the server does not answer; trying again");
+                    progress.set_status("cannot reach the server; retrying");
                     continue;
                 }
             };
-            match look(&object) {
-                Look::Done => return Ok(Some(object)),
-                Look::NotYet(text) => {
-                    progress.say(&text);
+            match check(&object) {
+                WaitStatus::Done => return Ok(Some(object)),
+                WaitStatus::Pending(text) => {
+                    progress.set_status(&text);
                     last = text;
                 }
             }
         }
         Ok(None)
     };
-    let found = tokio::time::timeout(limit, watching).await;
+    let found = tokio::time::timeout(timeout, watching).await;
     progress.end();
     match found {
         Ok(Ok(Some(object))) => Ok(object),
-        Ok(Ok(None)) => Err(anyhow!("the watch ended; last: {last}").into()),
+        Ok(Ok(None)) => Err(anyhow!("the watch ended; last status: {last}").into()),
         Ok(Err(error)) => Err(error.into()),
-        Err(_) => Err(anyhow!("gave up after {}: {last}", crate::duration::human(limit)).into()),
+        Err(_) => Err(anyhow!("timed out after {}: {last}", crate::duration::human(timeout)).into()),
     }
 }
 
-/// Whether asking again cannot help: the server answered, and will not let us watch.
-fn is_final(error: &watcher::Error) -> bool {
+/// Returns whether the server rejected the watch, so that retrying cannot help.
+fn is_permanent(error: &watcher::Error) -> bool {
     match error {
         watcher::Error::InitialListFailed(kube::Error::Api(status))
         | watcher::Error::WatchStartFailed(kube::Error::Api(status))
@@ -85,8 +84,8 @@ fn is_final(error: &watcher::Error) -> bool {
     }
 }
 
-/// The error in words, once: the watcher's own repeats its cause with all its fields.
-fn explained(error: watcher::Error) -> anyhow::Error {
+/// Shortens a watcher error, whose own message repeats the cause with all its fields.
+fn user_error(error: watcher::Error) -> anyhow::Error {
     let cause = match error {
         watcher::Error::InitialListFailed(cause)
         | watcher::Error::WatchStartFailed(cause)
@@ -94,12 +93,12 @@ fn explained(error: watcher::Error) -> anyhow::Error {
         watcher::Error::WatchError(status) => kube::Error::Api(status),
         watcher::Error::NoResourceVersion => return error.into(),
     };
-    let why = client::explain(&cause);
+    let message = client::explain(&cause);
     match cause {
         kube::Error::Api(status) if status.code == 403 => {
-            anyhow!("{why}; --wait needs the rights to list and to watch")
+            anyhow!("{message}; --wait needs the list and watch permissions")
         }
-        _ => anyhow!(why),
+        _ => anyhow!(message),
     }
 }
 
@@ -108,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_may_not_watch_is_told_so_once_and_in_words() {
+    fn forbidden_watch_has_a_short_message() {
         let status = || {
             let text = "clusterrequests.cluster.openmcp.cloud is forbidden: User \"u\" cannot watch resource";
             kube::core::Status::failure(text, "Forbidden").with_code(403).boxed()
@@ -118,10 +117,10 @@ mod tests {
             watcher::Error::InitialListFailed(kube::Error::Api(status())),
             watcher::Error::WatchError(status()),
         ] {
-            assert!(is_final(&error));
-            let told = format!("{:#}", explained(error));
-            assert_eq!(told.matches("cannot watch").count(), 1, "{told}");
-            assert!(!told.contains("Status {") && told.contains("--wait needs"), "{told}");
+            assert!(is_permanent(&error));
+            let message = format!("{:#}", user_error(error));
+            assert_eq!(message.matches("cannot watch").count(), 1, "{message}");
+            assert!(!message.contains("Status {") && message.contains("--wait needs"), "{message}");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! The certificates that a process issues for itself: its listener's and the admin's. They hold for
-//! `--leaf-lifetime`, and others take their place long before they end, while everything runs: connections that are
-//! there stay, those that come see the new one.
+//! Issues and renews the serving and admin certificates, which are valid for `--leaf-lifetime`.
+//!
+//! Renewal needs no restart. Existing connections stay open, and new connections get the new certificate.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use allotment_pki::{CertificateAuthority, CertificatePair, KeySource as _, Leaf,
 use jiff::Timestamp;
 use tracing::{info, warn};
 
-/// Names by which clients on this machine, and pods by habit, call an API server.
-const USUAL_NAMES: [&str; 7] = [
+/// The names that local clients and Pods conventionally use for an API server.
+const DEFAULT_NAMES: [&str; 7] = [
     "localhost",
     "127.0.0.1",
     "::1",
@@ -23,37 +23,37 @@ const USUAL_NAMES: [&str; 7] = [
     "kubernetes.default.svc",
     "kubernetes.default.svc.cluster.local",
 ];
-/// In what part of its lifetime a certificate is replaced: the last third leaves time for what goes wrong.
-const LAST_PART: u32 = 3;
-/// In what part of its lifetime a renewal that failed is tried again.
-const RETRY_PART: u32 = 30;
+/// Renewal starts when a third of the lifetime remains, which leaves time for retries.
+const RENEWAL_DIVISOR: u32 = 3;
+/// A failed renewal is retried after the lifetime divided by this value.
+const RETRY_DIVISOR: u32 = 30;
 
-/// Issues certificates of one platform.
+/// An issuer of certificates signed by the platform's CA.
 #[derive(Clone)]
 pub(super) struct Issuer {
-    authority: CertificateAuthority,
+    ca: CertificateAuthority,
     names: Vec<SubjectName>,
     lifetime: Duration,
 }
 
 impl Issuer {
-    /// Certificates of this authority for a listener with these names beside the usual ones.
-    pub(super) fn new(authority: &CertificateAuthority, further: &[SubjectName], lifetime: Duration) -> Self {
-        let mut names: Vec<SubjectName> = USUAL_NAMES.into_iter().map(SubjectName::from).collect();
-        for name in further {
+    /// Creates an issuer whose serving certificates cover the default names and `extra_names`.
+    pub(super) fn new(ca: &CertificateAuthority, extra_names: &[SubjectName], lifetime: Duration) -> Self {
+        let mut names: Vec<SubjectName> = DEFAULT_NAMES.into_iter().map(SubjectName::from).collect();
+        for name in extra_names {
             if !names.contains(name) {
                 names.push(name.clone());
             }
         }
-        Issuer { authority: authority.clone(), names, lifetime }
+        Issuer { ca: ca.clone(), names, lifetime }
     }
 
-    /// The listener's certificate.
+    /// Issues a serving certificate.
     pub(super) fn serving(&self, now: Timestamp) -> anyhow::Result<CertificatePair> {
         self.issue("allotment", None, LeafUsage::Server, self.names.clone(), now)
     }
 
-    /// The admin's certificate.
+    /// Issues a client certificate for the admin.
     pub(super) fn admin(&self, now: Timestamp) -> anyhow::Result<CertificatePair> {
         self.issue("allotment-admin", Some(GROUP_MASTERS.to_owned()), LeafUsage::Client, Vec::new(), now)
     }
@@ -68,41 +68,42 @@ impl Issuer {
     ) -> anyhow::Result<CertificatePair> {
         let lifetime_secs = i64::try_from(self.lifetime.as_secs())?;
         let leaf = Leaf { common_name: name.to_owned(), organization, usage, names, lifetime_secs };
-        Ok(self.authority.issue(&leaf, RandomKeys.generate()?, now.as_second())?)
+        Ok(self.ca.issue(&leaf, RandomKeys.generate()?, now.as_second())?)
     }
 }
 
-/// Issues the listener's certificate anew as long as it is served, and with it whatever `with` writes; `begun` is when
-/// those of now were issued. What fails is tried again, long before anything ends.
+/// Renews the serving certificate forever, calling `on_renewal` each time and retrying failures.
+///
+/// `issued_at` is the time at which the current certificate was issued.
 pub(super) async fn renew<F>(
     issuer: Issuer,
     certificates: Arc<ServingCertificates>,
-    seams: Seams,
-    begun: Timestamp,
-    with: impl Fn(Timestamp) -> F,
+    env: Seams,
+    issued_at: Timestamp,
+    on_renewal: impl Fn(Timestamp) -> F,
 ) where
     F: Future<Output = anyhow::Result<()>>,
 {
-    let first = issuer.lifetime - issuer.lifetime / LAST_PART;
-    let mut due = after(begun, first);
+    let interval = issuer.lifetime - issuer.lifetime / RENEWAL_DIVISOR;
+    let mut renew_at = after(issued_at, interval);
     loop {
-        // A long sleep comes in parts, since the clock may be set meanwhile.
-        while seams.now() < due {
-            tokio::time::sleep(seams.until(due)).await;
+        // Sleep in steps, because the wall clock can jump.
+        while env.now() < renew_at {
+            tokio::time::sleep(env.until(renew_at)).await;
         }
-        let now = seams.now();
+        let now = env.now();
         let renewed = async {
             certificates.set_platform(&issuer.serving(now)?)?;
-            with(now).await
+            on_renewal(now).await
         };
-        due = match renewed.await {
+        renew_at = match renewed.await {
             Ok(()) => {
-                info!("the certificates of the listener and of the admin were issued anew");
-                after(now, first)
+                info!("renewed the serving and admin certificates");
+                after(now, interval)
             }
             Err(error) => {
-                warn!(error = %format!("{error:#}"), "certificates cannot be issued anew, trying again");
-                after(now, issuer.lifetime / RETRY_PART)
+                warn!(error = %format!("{error:#}"), "failed to renew certificates, retrying");
+                after(now, issuer.lifetime / RETRY_DIVISOR)
             }
         };
     }
@@ -120,48 +121,48 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::platform::seams;
+    use crate::platform::system_env;
 
-    /// Tells the time of a paused runtime.
+    /// A clock that follows tokio's paused time.
     #[derive(Debug)]
-    struct Paused(Instant, Timestamp);
+    struct PausedClock(Instant, Timestamp);
 
-    impl Clock for Paused {
+    impl Clock for PausedClock {
         fn now(&self) -> Timestamp {
             after(self.1, self.0.elapsed())
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn certificates_are_replaced_in_the_last_third_and_failures_tried_again() {
-        let begun = Timestamp::from_second(1_800_000_000).expect("a time");
-        let seams = Seams { clock: Arc::new(Paused(Instant::now(), begun)), ..seams() };
+    async fn renews_in_last_third_and_retries_failures() {
+        let issued_at = Timestamp::from_second(1_800_000_000).expect("a time");
+        let env = Seams { clock: Arc::new(PausedClock(Instant::now(), issued_at)), ..system_env() };
         let key = RandomKeys.generate().expect("a key");
-        let authority = CertificateAuthority::new("test", key, begun.as_second(), 86_400).expect("a CA");
-        let issuer = Issuer::new(&authority, &["example.com".into()], Duration::from_secs(60));
-        let pair = issuer.serving(begun).expect("a certificate");
-        assert_eq!(pair.certificate().not_after(), begun.as_second() + 60);
-        let certificates = Arc::new(ServingCertificates::new(&pair).expect("it can be served"));
+        let ca = CertificateAuthority::new("test", key, issued_at.as_second(), 86_400).expect("a CA");
+        let issuer = Issuer::new(&ca, &["example.com".into()], Duration::from_secs(60));
+        let pair = issuer.serving(issued_at).expect("a certificate");
+        assert_eq!(pair.certificate().not_after(), issued_at.as_second() + 60);
+        let certificates = Arc::new(ServingCertificates::new(&pair).expect("a valid certificate"));
         let times = Arc::new(Mutex::new(Vec::new()));
         let written = times.clone();
-        let with = move |now: Timestamp| {
-            let mut times = written.lock().expect("nobody panicked");
+        let on_renewal = move |now: Timestamp| {
+            let mut times = written.lock().expect("the mutex is not poisoned");
             times.push(now.as_second() - 1_800_000_000);
-            // No room for a file, once.
+            // Fail the second renewal.
             let failed = times.len() == 2;
-            async move { if failed { anyhow::bail!("no room") } else { Ok(()) } }
+            async move { if failed { anyhow::bail!("disk full") } else { Ok(()) } }
         };
-        let renewing = renew(issuer, certificates, seams, begun, with);
+        let renewing = renew(issuer, certificates, env, issued_at, on_renewal);
         assert!(tokio::time::timeout(Duration::from_secs(170), renewing).await.is_err());
-        assert_eq!(*times.lock().expect("nobody panicked"), [40, 80, 82, 122, 162]);
+        assert_eq!(*times.lock().expect("the mutex is not poisoned"), [40, 80, 82, 122, 162]);
     }
 
     #[test]
-    fn a_certificate_is_for_the_usual_names_and_those_asked_for_and_no_name_twice() {
+    fn deduplicates_subject_names() {
         let key = RandomKeys.generate().expect("a key");
-        let authority = CertificateAuthority::new("test", key, 1_800_000_000, 86_400).expect("a CA");
-        let further = ["localhost".into(), "example.com".into(), SubjectName::Ip([192, 0, 2, 1].into())];
-        let issuer = Issuer::new(&authority, &further, Duration::from_secs(60));
-        assert_eq!(issuer.names.len(), USUAL_NAMES.len() + 2);
+        let ca = CertificateAuthority::new("test", key, 1_800_000_000, 86_400).expect("a CA");
+        let extra_names = ["localhost".into(), "example.com".into(), SubjectName::Ip([192, 0, 2, 1].into())];
+        let issuer = Issuer::new(&ca, &extra_names, Duration::from_secs(60));
+        assert_eq!(issuer.names.len(), DEFAULT_NAMES.len() + 2);
     }
 }

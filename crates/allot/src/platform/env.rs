@@ -1,4 +1,4 @@
-//! The real clock and the real randomness. The only place of the program that asks the system for either.
+//! The system clock and random source, which the rest of the program receives as injected dependencies.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use allotment_controllers::frame::Seams;
 use allotment_machinery::seams::{Clock, Entropy};
 use jiff::Timestamp;
 
-/// The system's clock.
+/// The system clock.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct WallClock;
 
@@ -17,49 +17,50 @@ impl Clock for WallClock {
     }
 }
 
-/// The system's randomness.
+/// The system's random source.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RandomBytes;
 
-/// How many random bytes are drawn at once: enough for the UIDs of 32 requests.
-const DRAWN: usize = 1024;
+/// The number of random bytes to fetch at once, enough for the UIDs of 32 requests.
+const BUFFER_BYTES: usize = 1024;
 
-/// Random bytes that were drawn ahead, each given out once.
-struct Drawn {
-    bytes: [u8; DRAWN],
-    left: usize,
+/// A buffer of random bytes. Each byte is used once.
+struct Buffer {
+    bytes: [u8; BUFFER_BYTES],
+    remaining: usize,
 }
 
 thread_local! {
-    static DRAWN_AHEAD: RefCell<Drawn> = const { RefCell::new(Drawn { bytes: [0; DRAWN], left: 0 }) };
+    static BUFFER: RefCell<Buffer> = const { RefCell::new(Buffer { bytes: [0; BUFFER_BYTES], remaining: 0 }) };
 }
 
 impl Entropy for RandomBytes {
-    /// A draw costs as much for a kilobyte as for a UID, of which every answer has one.
+    /// Fills `out` from the buffer. Every response needs a UID, and fetching a kilobyte costs no more than fetching one
+    /// UID.
     fn fill(&self, out: &mut [u8]) {
-        if out.len() > DRAWN {
-            return draw(out);
+        if out.len() > BUFFER_BYTES {
+            return fill_from_system(out);
         }
-        DRAWN_AHEAD.with_borrow_mut(|drawn| {
-            if drawn.left < out.len() {
-                draw(&mut drawn.bytes);
-                drawn.left = DRAWN;
+        BUFFER.with_borrow_mut(|buffer| {
+            if buffer.remaining < out.len() {
+                fill_from_system(&mut buffer.bytes);
+                buffer.remaining = BUFFER_BYTES;
             }
-            let (rest, given) = drawn.bytes[..drawn.left].split_at_mut(drawn.left - out.len());
-            out.copy_from_slice(given);
-            given.fill(0);
-            drawn.left = rest.len();
+            let (rest, used) = buffer.bytes[..buffer.remaining].split_at_mut(buffer.remaining - out.len());
+            out.copy_from_slice(used);
+            used.fill(0);
+            buffer.remaining = rest.len();
         });
     }
 }
 
-/// A process whose system gives no randomness can make no names and no keys: it has to stop.
-fn draw(out: &mut [u8]) {
-    aws_lc_rs::rand::fill(out).expect("the system gives random bytes");
+/// Fills `out` from the system. Panics on failure, because names and keys cannot be generated without randomness.
+fn fill_from_system(out: &mut [u8]) {
+    aws_lc_rs::rand::fill(out).expect("the system's random source is available");
 }
 
-/// Both, as the controllers are handed them.
-pub(crate) fn seams() -> Seams {
+/// Returns the system clock and random source.
+pub(crate) fn system_env() -> Seams {
     Seams { clock: Arc::new(WallClock), entropy: Arc::new(RandomBytes) }
 }
 
@@ -70,14 +71,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_byte_is_given_out_twice_and_none_is_left_unset() {
-        let wants = (0..4000).map(|index| [16, 1, 5, DRAWN, DRAWN + 1][index % 5]);
+    fn never_repeats_or_skips_bytes() {
+        let lengths = (0..4000).map(|index| [16, 1, 5, BUFFER_BYTES, BUFFER_BYTES + 1][index % 5]);
         let mut seen = BTreeSet::new();
-        for want in wants.filter(|want| *want >= 16) {
-            let mut bytes = vec![0; want];
+        for length in lengths.filter(|length| *length >= 16) {
+            let mut bytes = vec![0; length];
             RandomBytes.fill(&mut bytes);
             for part in bytes.chunks_exact(16) {
-                assert!(seen.insert(part.to_vec()), "{part:?} came twice");
+                assert!(seen.insert(part.to_vec()), "{part:?} was returned twice");
             }
         }
         assert!(!seen.contains(&vec![0; 16]));

@@ -1,4 +1,4 @@
-//! What has to end the process: a part that panicked, and that nothing in it can begin anew (docs/adr/0021-panics.md).
+//! Shuts the process down when a task that cannot be restarted panics (ADR 21).
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
@@ -10,46 +10,47 @@ use futures::FutureExt as _;
 
 use crate::exit::{Code, Failure, Outcome};
 
-/// How long everything else may take to end.
-pub(super) const END_LIMIT: Duration = Duration::from_secs(10);
+/// Time for the remaining tasks to stop after a fatal error.
+pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Rings the alarm of `tasks` once the server cannot go on, or the store writes no longer.
-pub(super) fn listen(tasks: &Tasks, server: &ApiServer, store: &Embedded) {
-    let (alarm, server, store) = (tasks.alarm().clone(), server.clone(), store.clone());
+/// Triggers the failure signal of `tasks` when the API server fails or the store's writer stops.
+pub(super) fn monitor(tasks: &Tasks, server: &ApiServer, store: &Embedded) {
+    let (failure_signal, server, store) = (tasks.alarm().clone(), server.clone(), store.clone());
     tasks.spawn(async move {
-        let why = tokio::select! {
+        let cause = tokio::select! {
             biased;
-            why = server.broken() => why,
-            () = store.ended() => "what writes to the store has ended".to_owned(),
+            cause = server.broken() => cause,
+            () = store.ended() => "the store's writer stopped".to_owned(),
         };
-        alarm.ring(why);
+        failure_signal.ring(cause);
     });
 }
 
-/// What whoever started the program is told.
-pub(super) fn failure(why: &str) -> Failure {
+/// Builds the error for a fatal failure.
+pub(super) fn failure(cause: &str) -> Failure {
     let message = format!(
-        "{why}: a fault of the program, told above and worth a report; it ends, since the rest cannot go on without. \
-         Nothing that was acknowledged is lost; start it again"
+        "internal error: {cause}. No acknowledged write was lost, and it is safe to restart. Please report this \
+         bug with the log above"
     );
-    Failure::new(Code::Broken, message)
+    Failure::new(Code::Internal, message)
 }
 
-/// Does what the process is there for. Once `alarm` rings, or where this itself panics, it ends in time and with that, whatever
-/// else it met on its way out: what is stuck ends with the process.
-pub(crate) async fn within(alarm: &Alarm, run: impl Future<Output = Outcome>) -> Outcome {
+/// Runs the main task, and returns an internal error if it panics or the failure signal is triggered.
+///
+/// After the signal, `run` has [`SHUTDOWN_TIMEOUT`] to finish and its own result is ignored. Stuck tasks end with the process.
+pub(crate) async fn run_supervised(failure_signal: &Alarm, run: impl Future<Output = Outcome>) -> Outcome {
     let mut run = std::pin::pin!(AssertUnwindSafe(run).catch_unwind());
     let ended = tokio::select! {
         biased;
         ended = &mut run => Some(ended),
-        _ = alarm.rung() => tokio::time::timeout(END_LIMIT, &mut run).await.ok(),
+        _ = failure_signal.rung() => tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut run).await.ok(),
     };
     if ended.is_none() {
-        tracing::error!("not everything ended within {} s", END_LIMIT.as_secs());
+        tracing::error!("shutdown timed out after {} s", SHUTDOWN_TIMEOUT.as_secs());
     }
-    match (alarm.why(), ended) {
+    match (failure_signal.why(), ended) {
         (None, Some(Ok(outcome))) => outcome,
-        (why, _) => Err(failure(why.unwrap_or("what the process itself does panicked"))),
+        (cause, _) => Err(failure(cause.unwrap_or("the main task panicked"))),
     }
 }
 
@@ -60,37 +61,37 @@ mod tests {
     use super::super::{Options, Platform};
     use super::*;
 
-    /// The exit code, and whether the message tells of a fault of the program.
-    async fn ends_with(alarm: &Alarm, run: impl Future<Output = Outcome>) -> (u8, bool) {
-        let failure = within(alarm, run).await.expect_err("it does not end well");
-        (failure.code as u8, failure.error.to_string().contains("a fault of the program"))
+    /// Returns the exit code and whether the message reports an internal error.
+    async fn exit_of(failure_signal: &Alarm, run: impl Future<Output = Outcome>) -> (u8, bool) {
+        let failure = run_supervised(failure_signal, run).await.expect_err("a failure");
+        (failure.code as u8, failure.error.to_string().contains("internal error"))
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_broke_is_what_the_process_ends_with_and_in_time() {
-        let alarm = Alarm::default();
-        assert!(within(&alarm, async { Ok(()) }).await.is_ok());
-        let refused = async { Err(Failure::new(Code::FolderInUse, "planted")) };
-        assert_eq!(ends_with(&alarm, refused).await, (10, false));
-        assert_eq!(ends_with(&alarm, async { panic!("planted") }).await, (15, true));
-        // Whatever else goes wrong follows from that, also an end that does not come.
-        let follows = async {
-            alarm.ring("planted");
+    async fn fatal_error_sets_exit_code_within_timeout() {
+        let failure_signal = Alarm::default();
+        assert!(run_supervised(&failure_signal, async { Ok(()) }).await.is_ok());
+        let in_use = async { Err(Failure::new(Code::DataDirInUse, "injected failure")) };
+        assert_eq!(exit_of(&failure_signal, in_use).await, (10, false));
+        assert_eq!(exit_of(&failure_signal, async { panic!("injected failure") }).await, (15, true));
+        // The fatal error takes precedence over later errors and over a shutdown that hangs.
+        let secondary = async {
+            failure_signal.ring("injected failure");
             Err(Failure::new(Code::Failed, "the API does not answer"))
         };
-        assert_eq!(ends_with(&alarm, follows).await, (15, true));
-        let begun = tokio::time::Instant::now();
-        assert_eq!(ends_with(&alarm, std::future::pending()).await, (15, true));
-        assert_eq!(begun.elapsed(), END_LIMIT);
+        assert_eq!(exit_of(&failure_signal, secondary).await, (15, true));
+        let started = tokio::time::Instant::now();
+        assert_eq!(exit_of(&failure_signal, std::future::pending()).await, (15, true));
+        assert_eq!(started.elapsed(), SHUTDOWN_TIMEOUT);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_platform_of_which_a_task_panics_ends_in_order_and_says_so() {
-        // Installed once for the whole process; another test may have been faster.
+    async fn task_panic_shuts_down_the_platform() {
+        // Another test may have installed the provider already.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let folder = std::env::temp_dir().join(format!("allot-broken-{}", std::process::id()));
+        let dir = std::env::temp_dir().join(format!("allot-broken-{}", std::process::id()));
         let options = || Options {
-            data_dir: folder.join("data"),
+            data_dir: dir.join("data"),
             listen: Some(([127, 0, 0, 1], 0).into()),
             access_token_lifetime: Duration::from_secs(3600),
             provisioning_deadline: Duration::from_secs(60),
@@ -99,23 +100,28 @@ mod tests {
             provider_dir: None,
             environment: "test".to_owned(),
         };
-        let alarm = Alarm::default();
-        let platform =
-            Platform::start(options(), alarm.clone()).await.map_err(|failure| failure.error).expect("starts");
-        assert_eq!(alarm.why(), None);
-        platform.tasks.spawn(async { panic!("planted") });
-        let serves = async {
-            alarm.rung().await;
+        let failure_signal = Alarm::default();
+        let platform = Platform::start(options(), failure_signal.clone())
+            .await
+            .map_err(|failure| failure.error)
+            .expect("startup succeeds");
+        assert_eq!(failure_signal.why(), None);
+        platform.tasks.spawn(async { panic!("injected failure") });
+        let serve = async {
+            failure_signal.rung().await;
             platform.stop().await;
             Ok(())
         };
-        assert_eq!(ends_with(&alarm, serves).await, (15, true));
-        // The folder is free again, and the API of a store whose writer is gone does not go on.
-        let alarm = Alarm::default();
-        let again = Platform::start(options(), alarm.clone()).await.map_err(|failure| failure.error).expect("starts");
-        again.store.close().await;
-        assert!(alarm.rung().await.contains("store"));
-        again.stop().await;
-        std::fs::remove_dir_all(&folder).expect("it is there");
+        assert_eq!(exit_of(&failure_signal, serve).await, (15, true));
+        // The data directory is unlocked again. A stopped store writer is also fatal.
+        let failure_signal = Alarm::default();
+        let restarted = Platform::start(options(), failure_signal.clone())
+            .await
+            .map_err(|failure| failure.error)
+            .expect("startup succeeds");
+        restarted.store.close().await;
+        assert!(failure_signal.rung().await.contains("store"));
+        restarted.stop().await;
+        std::fs::remove_dir_all(&dir).expect("the object exists");
     }
 }

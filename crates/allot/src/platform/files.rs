@@ -1,8 +1,11 @@
-//! The data folder: who may read it, what lies in it beside the store, and what is wrong with it.
+//! The layout, permissions and validation of the data directory.
 //!
-//! `store/` is the store's. `pki/` holds the platform's certificate authority and service-account key,
-//! `address` what it listens on, `kubeconfig` the admin's access. A folder of `allot controllers` keeps
-//! logical clusters only, and in `platform` of which API server.
+//! - `store/`: the object store.
+//! - `pki/`: the platform's CA and service account key.
+//! - `providers/`: the working directories of provider processes.
+//! - `address`: the last listen address.
+//! - `kubeconfig`: the admin kubeconfig, in embedded mode only.
+//! - `platform`: the identity of the external API server. In external mode, the store holds only logical clusters.
 
 use std::fs;
 use std::io::{self, Write};
@@ -15,60 +18,58 @@ use allotment_pki::{BACKDATE_SECS, CertificateAuthority, KeySource, PkiError, Pr
 use crate::exit::{Code, Failure};
 
 const STORE: &str = "store";
-/// The store's file that says which format it has; written first.
+/// The store's format marker, which is the first file that it writes.
 const STORE_FORMAT: &str = "FORMAT";
 const PKI: &str = "pki";
 const ADDRESS: &str = "address";
 const PLATFORM: &str = "platform";
 const PROVIDERS: &str = "providers";
-/// Lifetime of the platform's certificate authority: ten years, as kubeadm has it.
+/// The CA's lifetime: ten years, as in kubeadm.
 const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 
-/// A data folder.
+/// A data directory.
 #[derive(Clone, Debug)]
-pub(crate) struct DataFolder {
+pub(crate) struct DataDir {
     root: PathBuf,
 }
 
-/// What the platform proves itself with.
+/// The platform's long-lived keys.
 pub(crate) struct Identity {
-    /// Its certificate authority.
     pub(crate) authority: CertificateAuthority,
-    /// What its service-account tokens are signed with.
+    /// The key that signs service account tokens.
     pub(crate) service_account_key: PrivateKey,
 }
 
 impl Identity {
-    /// When it was made: the one moment of a folder's beginning that stays known.
+    /// Returns the CA's creation time, which is the only lasting record of when the data directory was created.
     pub(crate) fn created(&self) -> anyhow::Result<jiff::Timestamp> {
         Ok(jiff::Timestamp::from_second(self.authority.certificate().not_before() + BACKDATE_SECS)?)
     }
 }
 
-impl DataFolder {
-    /// Looks at the folder without touching it. One that is absent or empty is fine; one that holds
-    /// something else is refused.
+impl DataDir {
+    /// Checks that the directory is missing, empty or an Allotment data directory. Does not modify it.
     pub(crate) fn inspect(root: &Path) -> Result<Self, Failure> {
-        let folder = DataFolder { root: root.to_owned() };
+        let dir = DataDir { root: root.to_owned() };
         let entries = match fs::read_dir(root) {
             Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(folder),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(dir),
             Err(error) => return Err(unusable("read", root, &error)),
         };
         let mut first = None;
         for entry in entries {
             let name = entry.map_err(|error| unusable("read", root, &error))?.file_name();
-            if name == STORE && folder.holds_a_store()? {
-                return Ok(folder);
+            if name == STORE && dir.has_store()? {
+                return Ok(dir);
             }
             first.get_or_insert(name);
         }
         match first {
-            None => Ok(folder),
+            None => Ok(dir),
             Some(found) => Err(Failure::new(
-                Code::FolderForeign,
+                Code::DataDirForeign,
                 format!(
-                    "data folder {}: it holds {} and is not Allotment's; name another one with --data-dir",
+                    "{} is not an Allotment data directory: it contains {}; select another one with --data-dir",
                     root.display(),
                     found.to_string_lossy()
                 ),
@@ -76,8 +77,8 @@ impl DataFolder {
         }
     }
 
-    /// Whether what is called `store` is a store, or the empty beginning of one.
-    fn holds_a_store(&self) -> Result<bool, Failure> {
+    /// Returns whether `store/` is empty or has a format marker.
+    fn has_store(&self) -> Result<bool, Failure> {
         let store = self.store();
         if !store.is_dir() {
             return Ok(false);
@@ -86,39 +87,37 @@ impl DataFolder {
         Ok(entries.next().is_none() || store.join(STORE_FORMAT).exists())
     }
 
-    /// Whether it holds a platform already.
+    /// Returns whether the directory has no store yet.
     pub(crate) fn is_new(&self) -> bool {
         !self.store().exists()
     }
 
-    /// Makes it, for this user only.
+    /// Creates the directory, accessible only to the current user.
     pub(crate) fn create(&self) -> Result<(), Failure> {
-        make_dir(&self.root).map_err(|error| unusable("make", &self.root, &error))?;
-        make_dir(&self.store()).map_err(|error| unusable("make", &self.store(), &error))
+        create_private_dir(&self.root).map_err(|error| unusable("create", &self.root, &error))?;
+        create_private_dir(&self.store()).map_err(|error| unusable("create", &self.store(), &error))
     }
 
-    /// Where each provider of another process has a folder of its own; absolute, since they begin elsewhere.
+    /// Returns the parent of the providers' working directories. The path is absolute, because providers run elsewhere.
     pub(crate) fn providers(&self) -> io::Result<PathBuf> {
         std::path::absolute(self.root.join(PROVIDERS))
     }
 
-    /// Where the store lies.
     pub(crate) fn store(&self) -> PathBuf {
         self.root.join(STORE)
     }
 
-    /// The folder itself.
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The admin's kubeconfig.
+    /// Returns the path of the admin kubeconfig.
     pub(crate) fn kubeconfig(&self) -> PathBuf {
         crate::paths::kubeconfig(&self.root)
     }
 
-    /// The address that was served on last. Kubeconfigs name it, so one that cannot be read is an error,
-    /// not a reason to take another.
+    /// Returns the last listen address. Issued kubeconfigs contain it, so an unreadable file is an error rather than a
+    /// reason to pick a new address.
     pub(crate) fn address(&self) -> Result<Option<SocketAddr>, Failure> {
         let path = self.root.join(ADDRESS);
         let text = match fs::read_to_string(&path) {
@@ -127,13 +126,13 @@ impl DataFolder {
             Err(error) => return Err(unusable("read", &path, &error)),
         };
         text.trim().parse().map(Some).map_err(|_| {
-            let message = format!("{}: it holds no address; write the former HOST:PORT, or remove it", path.display());
-            Failure::new(Code::FolderUnusable, message)
+            let message =
+                format!("{}: invalid address; restore the previous HOST:PORT, or delete the file", path.display());
+            Failure::new(Code::DataDirUnusable, message)
         })
     }
 
-    /// The API server whose logical clusters it keeps: the UID of its namespace `kube-system`. None if the
-    /// platform's own API lies here, or nothing yet.
+    /// Returns the `kube-system` UID of the external API server, or `None` for a new or embedded-mode directory.
     fn platform(&self) -> Result<Option<String>, Failure> {
         let path = self.root.join(PLATFORM);
         match fs::read_to_string(&path) {
@@ -143,31 +142,32 @@ impl DataFolder {
         }
     }
 
-    /// Refuses a folder that keeps the clusters of another API server than that one, or a whole platform.
+    /// Rejects a directory that belongs to `allot up`, or to an API server other than `uid`.
     pub(crate) fn check_platform(&self, uid: Option<&str>) -> Result<(), Failure> {
         let root = self.root.display();
         let message = match (self.platform()?, uid) {
-            (Some(there), Some(uid)) if there != uid => format!(
-                "data folder {root}: it keeps clusters of another API server (its namespace kube-system has UID {there}, not \
-                 {uid}); name another one with --data-dir"
+            (Some(recorded), Some(uid)) if recorded != uid => format!(
+                "data directory {root} belongs to another API server (its kube-system namespace has UID {recorded}, \
+                 not {uid}); select another one with --data-dir"
             ),
             (None, _) if self.kubeconfig().exists() => {
-                format!("data folder {root}: it is one of `allot up`; name another one with --data-dir")
+                format!("data directory {root} belongs to `allot up`; select another one with --data-dir")
             }
             _ => return Ok(()),
         };
-        Err(Failure::new(Code::FolderForeign, message))
+        Err(Failure::new(Code::DataDirForeign, message))
     }
 
-    /// Refuses a folder that keeps the clusters of another API server.
-    pub(crate) fn check_own(&self) -> Result<(), Failure> {
+    /// Rejects a directory that belongs to `allot controllers`.
+    pub(crate) fn check_embedded(&self) -> Result<(), Failure> {
         let Some(_) = self.platform()? else { return Ok(()) };
         let root = self.root.display();
-        let message = format!("data folder {root}: it is one of `allot controllers`; name another one with --data-dir");
-        Err(Failure::new(Code::FolderForeign, message))
+        let message =
+            format!("data directory {root} belongs to `allot controllers`; select another one with --data-dir");
+        Err(Failure::new(Code::DataDirForeign, message))
     }
 
-    /// Remembers whose clusters it keeps.
+    /// Records the external API server's identity on first use.
     pub(crate) fn set_platform(&self, uid: &str) -> Result<(), Failure> {
         if self.platform()?.is_some() {
             return Ok(());
@@ -176,7 +176,7 @@ impl DataFolder {
         write_private(&path, format!("{uid}\n").as_bytes()).map_err(|error| unusable("write", &path, &error))
     }
 
-    /// Remembers the address.
+    /// Records the listen address.
     pub(crate) fn set_address(&self, address: SocketAddr) -> Result<(), Failure> {
         if self.address().is_ok_and(|before| before == Some(address)) {
             return Ok(());
@@ -185,23 +185,24 @@ impl DataFolder {
         write_private(&path, format!("{address}\n").as_bytes()).map_err(|error| unusable("write", &path, &error))
     }
 
-    /// Reads the platform's identity, if it has one. Changes nothing, so that it comes before all that does.
+    /// Loads the platform's keys, if they exist. This is read-only, so it can run before anything modifies the
+    /// directory.
     pub(crate) fn identity(&self) -> Result<Option<Identity>, Failure> {
         let dir = self.root.join(PKI);
         let (ca_crt, ca_key, sa_key) = (dir.join("ca.crt"), dir.join("ca.key"), dir.join("sa.key"));
-        let broken = |path: &Path| {
+        let invalid = |path: &Path| {
             let path = path.display().to_string();
             move |error: PkiError| {
-                Failure::new(Code::FolderUnusable, format!("{path}: {error}; restore it from a backup"))
+                Failure::new(Code::DataDirUnusable, format!("{path}: {error}; restore it from a backup"))
             }
         };
-        // The kubeconfig is written once all is ready, so something was signed by what is gone.
+        // The kubeconfig is written last, so its presence means that the missing CA has signed certificates.
         if !ca_crt.exists() && self.kubeconfig().exists() {
             let message = format!(
-                "{} is missing, and every kubeconfig and token of before depends on it; restore it from a backup",
+                "{} is missing, and all issued kubeconfigs and tokens depend on it; restore it from a backup",
                 ca_crt.display()
             );
-            return Err(Failure::new(Code::FolderUnusable, message));
+            return Err(Failure::new(Code::DataDirUnusable, message));
         }
         if !ca_crt.exists() {
             return Ok(None);
@@ -210,17 +211,17 @@ impl DataFolder {
             check_private(path)?;
         }
         let read = |path: &Path| fs::read_to_string(path).map_err(|error| unusable("read", path, &error));
-        // Read by itself first, so that an error names the file that is broken.
-        PrivateKey::from_pem(&read(&ca_key)?).map_err(broken(&ca_key))?;
-        let authority = CertificateAuthority::from_pem(&read(&ca_crt)?, &read(&ca_key)?).map_err(broken(&ca_crt))?;
-        let service_account_key = PrivateKey::from_pem(&read(&sa_key)?).map_err(broken(&sa_key))?;
+        // Parse the key separately, so that an error names the right file.
+        PrivateKey::from_pem(&read(&ca_key)?).map_err(invalid(&ca_key))?;
+        let authority = CertificateAuthority::from_pem(&read(&ca_crt)?, &read(&ca_key)?).map_err(invalid(&ca_crt))?;
+        let service_account_key = PrivateKey::from_pem(&read(&sa_key)?).map_err(invalid(&sa_key))?;
         Ok(Some(Identity { authority, service_account_key }))
     }
 
-    /// Makes the platform's identity, keys side by side.
+    /// Generates the platform's keys in parallel and saves them.
     pub(crate) fn new_identity(&self, keys: &dyn KeySource, now: i64) -> Result<Identity, Failure> {
         let dir = self.root.join(PKI);
-        make_dir(&dir).map_err(|error| unusable("make", &dir, &error))?;
+        create_private_dir(&dir).map_err(|error| unusable("create", &dir, &error))?;
         let (ca, service_account) = std::thread::scope(|scope| {
             let other = scope.spawn(|| keys.generate());
             let ca = keys.generate();
@@ -228,7 +229,7 @@ impl DataFolder {
         });
         let authority = CertificateAuthority::new("allotment", ca?, now, CA_LIFETIME_SECS)?;
         let service_account_key = service_account?;
-        // The certificate is written last: where it is, the keys are.
+        // Write the certificate last, so that its presence implies that the keys exist.
         for (name, text) in [
             ("sa.key", service_account_key.to_pem()),
             ("ca.key", authority.pair().key_pem()),
@@ -242,35 +243,35 @@ impl DataFolder {
 }
 
 fn unusable(verb: &str, path: &Path, error: &io::Error) -> Failure {
-    Failure::new(Code::FolderUnusable, format!("cannot {verb} {}: {error}", path.display()))
+    Failure::new(Code::DataDirUnusable, format!("cannot {verb} {}: {error}", path.display()))
 }
 
-/// Keys that others can read are no secret any more: who starts has to know.
+/// Rejects key files and directories that other users can access.
 fn check_private(path: &Path) -> Result<(), Failure> {
     let mode = fs::metadata(path).map_err(|error| unusable("read", path, &error))?.permissions().mode();
     if mode & 0o077 == 0 {
         return Ok(());
     }
-    let (path, wanted) = (path.display(), if mode & 0o111 == 0 { "0600" } else { "0700" });
+    let (path, required) = (path.display(), if mode & 0o111 == 0 { "0600" } else { "0700" });
     let message = format!(
-        "{path} is open to others (mode {:04o}), but keys lie there; mend it with: chmod {wanted} {path}",
+        "{path} contains private keys but is accessible to other users (mode {:04o}); run: chmod {required} {path}",
         mode & 0o7777
     );
-    Err(Failure::new(Code::FolderUnusable, message))
+    Err(Failure::new(Code::DataDirUnusable, message))
 }
 
-/// Makes a folder for this user only.
-pub(crate) fn make_dir(path: &Path) -> io::Result<()> {
+/// Creates a directory that only the current user can access.
+pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     let mode = fs::metadata(path)?.permissions().mode();
     if mode & 0o077 != 0 && fs::read_dir(path)?.next().is_none() {
-        // An empty folder that somebody made for us; one with content is left to its owner.
+        // Restrict an existing directory only if it is empty.
         fs::set_permissions(path, fs::Permissions::from_mode(0o700))?;
     }
     Ok(())
 }
 
-/// Writes a file that only this user reads, whole or not at all.
+/// Atomically writes a file with mode 0600.
 pub(crate) fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}", std::process::id()));
@@ -289,9 +290,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_that_others_can_read_are_refused() {
+    fn rejects_keys_readable_by_others() {
         let root = std::env::temp_dir().join(format!("allot-private-{}", std::process::id()));
-        make_dir(&root).unwrap();
+        create_private_dir(&root).unwrap();
         let key = root.join("ca.key");
         write_private(&key, b"x").unwrap();
         assert!(check_private(&root).is_ok() && check_private(&key).is_ok());
@@ -302,9 +303,9 @@ mod tests {
     }
 
     #[test]
-    fn a_private_file_is_private_and_replaces_what_was_there() {
+    fn write_private_replaces_file_with_mode_0600() {
         let dir = std::env::temp_dir().join(format!("allot-files-{}", std::process::id()));
-        make_dir(&dir).unwrap();
+        create_private_dir(&dir).unwrap();
         let path = dir.join("f");
         write_private(&path, b"one").unwrap();
         write_private(&path, b"two").unwrap();

@@ -1,5 +1,4 @@
-//! Takes the data folder and the address, in the order in which neither is touched if the other cannot
-//! be had.
+//! Acquires the data directory and the listen address, leaving neither modified if the other is unavailable.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -7,42 +6,42 @@ use std::net::{Ipv4Addr, SocketAddr};
 use allotment_store::{Embedded, Options};
 use tokio::net::TcpListener;
 
-use super::files::DataFolder;
+use super::files::DataDir;
 use super::store_failure;
 use crate::exit::{Code, Failure};
 
-/// Where a new platform serves if it is not told.
-const DEFAULT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 7443);
+/// The default address of a new platform.
+const DEFAULT_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 7443);
 
 /// Opens the store and binds the address.
 ///
-/// A folder that holds a platform is locked first, since a second process on it should hear that, not
-/// that its address is taken. A new folder is made last, so that a taken address leaves nothing behind.
-pub(super) async fn claim(folder: &DataFolder, asked: Option<SocketAddr>) -> Result<(TcpListener, Embedded), Failure> {
-    if folder.is_new() {
-        let listener = bind(wanted(asked, None)).await?;
-        folder.create()?;
-        let store = open(folder).await?;
+/// An existing directory is locked first, so that a second server reports the lock rather than the address. A new
+/// directory is created last, so that a bind error leaves nothing behind.
+pub(super) async fn claim(dir: &DataDir, requested: Option<SocketAddr>) -> Result<(TcpListener, Embedded), Failure> {
+    if dir.is_new() {
+        let listener = bind(choose_address(requested, None)).await?;
+        dir.create()?;
+        let store = open(dir).await?;
         return Ok((listener, store));
     }
-    let before = folder.address()?;
-    let store = open(folder).await?;
-    let listener = bind(wanted(asked, before)).await?;
+    let previous = dir.address()?;
+    let store = open(dir).await?;
+    let listener = bind(choose_address(requested, previous)).await?;
     Ok((listener, store))
 }
 
-/// The address asked for; port 0, or nothing asked for, means the one before.
-fn wanted(asked: Option<SocketAddr>, before: Option<SocketAddr>) -> SocketAddr {
-    match (asked, before) {
-        (Some(asked), Some(before)) if asked.port() == 0 && asked.ip() == before.ip() => before,
-        (Some(asked), _) => asked,
-        (None, Some(before)) => before,
-        (None, None) => DEFAULT,
+/// Chooses the listen address. Reuses the previous one if none is requested, or if port 0 is requested on the same IP.
+fn choose_address(requested: Option<SocketAddr>, previous: Option<SocketAddr>) -> SocketAddr {
+    match (requested, previous) {
+        (Some(requested), Some(previous)) if requested.port() == 0 && requested.ip() == previous.ip() => previous,
+        (Some(requested), _) => requested,
+        (None, Some(previous)) => previous,
+        (None, None) => DEFAULT_ADDRESS,
     }
 }
 
-async fn open(folder: &DataFolder) -> Result<Embedded, Failure> {
-    Embedded::open(&folder.store(), Options::default()).await.map_err(store_failure)
+async fn open(dir: &DataDir) -> Result<Embedded, Failure> {
+    Embedded::open(&dir.store(), Options::default()).await.map_err(store_failure)
 }
 
 async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
@@ -50,7 +49,8 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
         io::ErrorKind::AddrInUse => Failure::new(
             Code::AddressInUse,
             format!(
-                "--listen: {address} is in use; stop what listens there, or choose another (port 0 takes a free one)"
+                "--listen: {address} is already in use; stop the other process, or choose another port (0 picks \
+                 a free one)"
             ),
         ),
         _ => Failure::new(Code::Failed, format!("--listen: cannot listen on {address}: {error}")),
@@ -62,10 +62,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_platform_stays_where_it_was_unless_told_otherwise() {
-        let at = |text: &str| text.parse::<SocketAddr>().unwrap();
-        let check = |asked: Option<&str>, before: Option<&str>, expect: &str| {
-            assert_eq!(wanted(asked.map(at), before.map(at)), at(expect), "{asked:?} after {before:?}");
+    fn reuses_previous_address_by_default() {
+        let parse = |text: &str| text.parse::<SocketAddr>().unwrap();
+        let check = |requested: Option<&str>, previous: Option<&str>, expect: &str| {
+            assert_eq!(
+                choose_address(requested.map(parse), previous.map(parse)),
+                parse(expect),
+                "{requested:?} after {previous:?}"
+            );
         };
         check(None, None, "127.0.0.1:7443");
         check(None, Some("127.0.0.1:40001"), "127.0.0.1:40001");

@@ -1,15 +1,14 @@
-//! Who has a data folder: which process, what it is, and how to end it. Told to whoever finds the folder in use, since a process
-//! that hangs keeps it for as long as it lives.
+//! Identifies the process that has locked a data directory, for error messages. A hung process keeps the lock until it
+//! exits.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// The store's file that its process has locked.
+/// The store's lock file.
 const LOCK: &str = "lock";
-/// As much of a command line as helps.
-const MOST_COMMAND_CHARS: usize = 200;
+const MAX_COMMAND_CHARS: usize = 200;
 
 /// What is known of the process that has locked the store in that folder; empty where nothing is: on another system, or in
 /// another namespace of processes.
@@ -20,7 +19,7 @@ pub(super) fn describe(store: &Path) -> String {
     let mut text = format!(": process {pid}");
     if let Ok(command) = fs::read(format!("/proc/{pid}/cmdline")) {
         let words = String::from_utf8_lossy(&command).replace('\0', " ");
-        let command: String = words.trim().chars().take(MOST_COMMAND_CHARS).collect();
+        let command: String = words.trim().chars().take(MAX_COMMAND_CHARS).collect();
         // Writing to a String cannot fail.
         let _ = write!(text, " (`{command}`)");
     }
@@ -35,18 +34,18 @@ pub(super) fn describe(store: &Path) -> String {
     text
 }
 
-/// The process that has locked that file, by what `/proc/locks` says (proc(5)).
+/// Finds the process that has locked a file in the content of `/proc/locks` (see proc(5)).
 fn holder(locks: &str, device: u64, inode: u64) -> Option<u32> {
     let file = format!("{:02x}:{:02x}:{inode}", major(device), minor(device));
     locks.lines().find_map(|line| {
         let mut words = line.split_whitespace().skip(1);
-        let (kind, pid, place) = (words.next()?, words.nth(2)?, words.next()?);
-        // A line of somebody who waits has an arrow there.
-        (kind == "FLOCK" && place == file).then(|| pid.parse().ok().filter(|pid| *pid > 0))?
+        let (kind, pid, locked_file) = (words.next()?, words.nth(2)?, words.next()?);
+        // Lines for waiting processes have `->` in place of the lock kind.
+        (kind == "FLOCK" && locked_file == file).then(|| pid.parse().ok().filter(|pid| *pid > 0))?
     })
 }
 
-/// The parts of a device's number, as glibc packs them (makedev(3)).
+/// Extracts the major number from glibc's device encoding (see makedev(3)).
 fn major(device: u64) -> u64 {
     ((device >> 8) & 0xfff) | ((device >> 32) & !0xfff)
 }
@@ -55,7 +54,7 @@ fn minor(device: u64) -> u64 {
     (device & 0xff) | ((device >> 12) & !0xff)
 }
 
-/// The state of a process: behind its name, which may hold anything (proc(5)).
+/// Extracts the state from `/proc/PID/stat`. It follows the command name, which can contain any character.
 fn state(stat: &str) -> Option<char> {
     stat.rsplit_once(')')?.1.trim_start().chars().next()
 }
@@ -65,25 +64,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_one_that_has_the_lock_is_found_by_device_and_inode() {
+    fn finds_holder_by_device_and_inode() {
         let locks = "1: POSIX  ADVISORY  WRITE 11 fd:02:12 0 EOF\n2: FLOCK  ADVISORY  WRITE 4711 fd:02:12 0 EOF\n\
             2: -> FLOCK  ADVISORY  WRITE 12 fd:02:12 0 EOF\n3: FLOCK  ADVISORY  WRITE 0 fd:02:13 0 EOF\n";
         let device = 0xfd02;
         assert_eq!(holder(locks, device, 12), Some(4711));
-        assert_eq!(holder(locks, device, 13), None, "a process that cannot be seen from here");
+        assert_eq!(holder(locks, device, 13), None, "the holder is in another PID namespace");
         assert_eq!(holder(locks, device, 14), None);
         assert_eq!(holder(locks, 0xfd03, 12), None);
     }
 
     #[test]
-    fn device_numbers_are_taken_apart() {
+    fn decodes_device_numbers() {
         for (device, expect) in [(0xfd02, (0xfd, 2)), (0x0010_0305, (3, 0x105)), (0, (0, 0))] {
             assert_eq!((major(device), minor(device)), expect, "{device:#x}");
         }
     }
 
     #[test]
-    fn a_name_with_anything_in_it_hides_no_state() {
+    fn parses_state_after_any_command_name() {
         assert_eq!(state("7 (a) T (b) R 1 2"), Some('R'));
         assert_eq!(state("7 (allot) T 1 2"), Some('T'));
         assert_eq!(state(""), None);

@@ -1,75 +1,76 @@
-//! What a replica of `allot controllers` does at the moment, for probes and metrics. Whoever reaches the webhooks' listener may
-//! ask: it tells numbers, and no names.
+//! The state and counters of an `allot controllers` replica, for probes and `/metrics`.
+//!
+//! These endpoints are unauthenticated, so they expose only numbers and no object names.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// What a replica does at the moment, and how often it did something.
+/// A shared handle to a replica's metrics.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Duty(Arc<Counts>);
+pub(super) struct Metrics(Arc<Counts>);
 
 #[derive(Debug, Default)]
 struct Counts {
-    leads: AtomicBool,
-    serves: AtomicBool,
+    leader: AtomicBool,
+    serving: AtomicBool,
     terms: AtomicU64,
-    answered: AtomicU64,
-    refused_to_read: AtomicU64,
+    decoded: AtomicU64,
+    undecodable: AtomicU64,
     panics: AtomicU64,
 }
 
-impl Duty {
-    /// It holds the Lease and acts, or does not any more.
-    pub(super) fn set_leads(&self, leads: bool) {
-        if leads && !self.0.leads.load(Ordering::Relaxed) {
+impl Metrics {
+    /// Records whether this replica is the leader.
+    pub(super) fn set_leader(&self, leader: bool) {
+        if leader && !self.0.leader.load(Ordering::Relaxed) {
             self.0.terms.fetch_add(1, Ordering::Relaxed);
         }
-        self.0.leads.store(leads, Ordering::Relaxed);
+        self.0.leader.store(leader, Ordering::Relaxed);
     }
 
-    /// It serves logical clusters, or does not any more.
-    pub(super) fn set_serves(&self, serves: bool) {
-        self.0.serves.store(serves, Ordering::Relaxed);
+    /// Records whether this replica serves logical clusters.
+    pub(super) fn set_serving(&self, serving: bool) {
+        self.0.serving.store(serving, Ordering::Relaxed);
     }
 
-    /// Whether it serves logical clusters.
-    pub(super) fn serves(&self) -> bool {
-        self.0.serves.load(Ordering::Relaxed)
+    /// Returns whether this replica serves logical clusters.
+    pub(super) fn serving(&self) -> bool {
+        self.0.serving.load(Ordering::Relaxed)
     }
 
-    /// A review was answered, or could not be read.
-    pub(super) fn reviewed(&self, answered: bool) {
-        let count = if answered { &self.0.answered } else { &self.0.refused_to_read };
+    /// Counts an admission review, by whether it could be decoded.
+    pub(super) fn reviewed(&self, decoded: bool) {
+        let count = if decoded { &self.0.decoded } else { &self.0.undecodable };
         count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A review could not be answered by a fault of the program.
+    /// Counts an admission review whose handler panicked.
     pub(super) fn panicked(&self) {
         self.0.panics.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// As Prometheus reads it.
-    pub(super) fn metrics(&self) -> String {
-        let Counts { leads, serves, terms, answered, refused_to_read, panics } = &*self.0;
+    /// Renders the metrics in the Prometheus text format.
+    pub(super) fn render(&self) -> String {
+        let Counts { leader, serving, terms, decoded, undecodable, panics } = &*self.0;
         let gauge = |value: &AtomicBool| u8::from(value.load(Ordering::Relaxed));
         let count = |value: &AtomicU64| value.load(Ordering::Relaxed);
         format!(
-            "# HELP allot_controllers_leads Whether this replica holds the Lease and acts.\n\
+            "# HELP allot_controllers_leads Whether this replica is the leader.\n\
              # TYPE allot_controllers_leads gauge\nallot_controllers_leads {}\n\
              # HELP allot_controllers_serves_clusters Whether this replica serves logical clusters.\n\
              # TYPE allot_controllers_serves_clusters gauge\nallot_controllers_serves_clusters {}\n\
-             # HELP allot_controllers_terms_total Terms that this replica began.\n\
+             # HELP allot_controllers_terms_total Number of times that this replica became the leader.\n\
              # TYPE allot_controllers_terms_total counter\nallot_controllers_terms_total {}\n\
-             # HELP allot_reviews_total Admission reviews, by whether they could be read.\n\
+             # HELP allot_reviews_total Admission reviews, by whether they could be decoded.\n\
              # TYPE allot_reviews_total counter\nallot_reviews_total{{read=\"true\"}} {}\n\
              allot_reviews_total{{read=\"false\"}} {}\n\
-             # HELP allot_review_panics_total Reviews that were not answered by a fault of the program.\n\
+             # HELP allot_review_panics_total Admission reviews whose handler panicked.\n\
              # TYPE allot_review_panics_total counter\nallot_review_panics_total {}\n",
-            gauge(leads),
-            gauge(serves),
+            gauge(leader),
+            gauge(serving),
             count(terms),
-            count(answered),
-            count(refused_to_read),
+            count(decoded),
+            count(undecodable),
             count(panics),
         )
     }
@@ -80,14 +81,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn metrics_tell_what_it_does_and_did() {
-        let duty = Duty::default();
-        duty.set_leads(true);
-        duty.set_leads(true);
-        duty.set_leads(false);
-        duty.set_serves(true);
-        duty.reviewed(true);
-        let text = duty.metrics();
+    fn renders_state_and_counters() {
+        let metrics = Metrics::default();
+        metrics.set_leader(true);
+        metrics.set_leader(true);
+        metrics.set_leader(false);
+        metrics.set_serving(true);
+        metrics.reviewed(true);
+        let text = metrics.render();
         for line in [
             "allot_controllers_leads 0",
             "allot_controllers_serves_clusters 1",

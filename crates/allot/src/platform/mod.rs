@@ -1,5 +1,6 @@
-//! A landscape on a data folder, served over TLS. Wiring only; what runs in it is put together by
-//! `allotment-landscape`.
+//! Connects `allotment-landscape` to the operating system: the data directory, TLS listeners and child processes.
+//!
+//! [`Platform`] runs embedded mode, and [`Replica`] runs external mode.
 
 mod certificates;
 mod children;
@@ -34,40 +35,38 @@ use crate::exit::{Code, Failure};
 use certificates::Issuer;
 pub(crate) use children::try_lock;
 use children::{Children, ChildrenConfig};
-pub(crate) use env::seams;
-pub(crate) use fatal::within;
-pub(crate) use files::{DataFolder, write_private};
-pub(crate) use outputs::{check_place, is_written_by_up};
+pub(crate) use env::system_env;
+pub(crate) use fatal::run_supervised;
+pub(crate) use files::{DataDir, write_private};
+pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
 
-/// What the platform is called in kubeconfigs.
+/// The platform's cluster name in kubeconfigs.
 const CLUSTER_NAME: &str = "allotment";
 
-/// What a platform is started with.
+/// The options for starting a [`Platform`].
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
-    /// Where everything is kept.
     pub(crate) data_dir: PathBuf,
-    /// Where to serve; unset: where it served last, else the default.
+    /// The listen address. If unset, the previous address or the default is used.
     pub(crate) listen: Option<SocketAddr>,
-    /// Lifetime of the tokens of AccessRequests.
+    /// The lifetime of tokens issued for AccessRequests.
     pub(crate) access_token_lifetime: Duration,
-    /// How long a new Cluster may take before requests look for another one.
+    /// The time that a new Cluster has to become ready before the scheduler tries another one.
     pub(crate) provisioning_deadline: Duration,
-    /// Lifetime of the listener's and the admin's certificates; they are issued anew at each start and long before
-    /// they end.
+    /// The lifetime of the serving and admin certificates. They are reissued at startup and before they expire.
     pub(crate) leaf_lifetime: Duration,
-    /// Where to write the admin's kubeconfig besides.
+    /// An additional path to write the admin kubeconfig to.
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Where executables of providers may lie; unset: none is run.
+    /// The directory of allowed provider executables. If unset, none may run.
     pub(crate) provider_dir: Option<PathBuf>,
-    /// What providers are told that the landscape is called.
+    /// The environment name to pass to providers.
     pub(crate) environment: String,
 }
 
 /// A running platform.
 pub(crate) struct Platform {
-    folder: DataFolder,
+    dir: DataDir,
     kubeconfig: PathBuf,
     address: SocketAddr,
     url: String,
@@ -77,23 +76,24 @@ pub(crate) struct Platform {
 }
 
 impl Platform {
-    /// Starts everything, and returns when all is ready: the controllers have seen everything, the
-    /// kubeconfig is on disk. `alarm` rings once a part broke without which nothing can be served, also before.
-    pub(crate) async fn start(options: Options, alarm: Alarm) -> Result<Self, Failure> {
+    /// Starts the platform, and returns once the controller caches have synced and the kubeconfig is written.
+    ///
+    /// `failure_signal` is triggered if an essential task fails, including during startup.
+    pub(crate) async fn start(options: Options, failure_signal: Alarm) -> Result<Self, Failure> {
         if let Some(path) = &options.kubeconfig {
             outputs::check_kubeconfig(path)?;
         }
         let provider_dir = options.provider_dir.as_deref().map(children::provider_dir).transpose()?;
-        let folder = DataFolder::inspect(&options.data_dir)?;
-        folder.check_own()?;
-        let seams = seams();
-        // Before the store is opened, which may write: what cannot be used stays as it is.
-        let known = folder.identity()?;
-        let (listener, store) = listen::claim(&folder, options.listen).await?;
-        let address = listener.local_addr().context("cannot tell the address")?;
-        folder.set_address(address)?;
-        let now = seams.now();
-        let identity = known.map_or_else(|| folder.new_identity(&RandomKeys, now.as_second()), Ok)?;
+        let dir = DataDir::inspect(&options.data_dir)?;
+        dir.check_embedded()?;
+        let env = system_env();
+        // Validate the keys first. Opening the store can write, and an unusable directory must stay unchanged.
+        let existing = dir.identity()?;
+        let (listener, store) = listen::claim(&dir, options.listen).await?;
+        let address = listener.local_addr().context("cannot determine the listen address")?;
+        dir.set_address(address)?;
+        let now = env.now();
+        let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, now.as_second()), Ok)?;
         let url = format!("https://{address}");
         let issuer = Issuer::new(&identity.authority, &[SubjectName::Ip(address.ip())], options.leaf_lifetime);
         let (serving, admin) = (issuer.serving(now)?, issuer.admin(now)?);
@@ -101,7 +101,7 @@ impl Platform {
 
         let config = Config {
             store: Arc::new(store.clone()),
-            seams: seams.clone(),
+            seams: env.clone(),
             keys: Arc::new(RandomKeys),
             authority: identity.authority.clone(),
             service_account_key: identity.service_account_key.clone(),
@@ -112,11 +112,11 @@ impl Platform {
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         let server = landscape.server().clone();
 
-        let tasks = Tasks::ringing(alarm);
-        fatal::listen(&tasks, &server, &store);
+        let tasks = Tasks::ringing(failure_signal);
+        fatal::monitor(&tasks, &server, &store);
         let children = Children::new(ChildrenConfig {
             provider_dir,
-            folder: folder.providers()?,
+            dir: dir.providers()?,
             client: landscape.client().clone(),
             url: url.clone(),
             root_ca_pem: root_ca_pem.clone(),
@@ -134,64 +134,64 @@ impl Platform {
         };
         landscape.keep_controllers(&tasks, settings).await;
 
-        let own = folder.kubeconfig();
-        let paths: Vec<PathBuf> = [Some(own.clone()), options.kubeconfig.clone()].into_iter().flatten().collect();
+        let default_path = dir.kubeconfig();
+        let paths: Vec<PathBuf> =
+            [Some(default_path.clone()), options.kubeconfig.clone()].into_iter().flatten().collect();
         let text = kubeconfig(&url, &root_ca_pem, admin);
         for path in &paths {
             let Err(error) = write_private(path, text.as_bytes()) else { continue };
-            if outputs::keeps_working(path, &error, &url, &root_ca_pem, now.as_second()) {
-                // What is there leads here too; a platform that can be read is better than none.
-                warn!(path = %path.display(), %error, "the kubeconfig cannot be written anew; the one of before is kept");
+            if outputs::can_reuse_kubeconfig(path, &error, &url, &root_ca_pem, now.as_second()) {
+                // Start anyway, so that the data stays readable on a full disk.
+                warn!(path = %path.display(), %error, "failed to rewrite the kubeconfig, keeping the existing one");
                 continue;
             }
             let message = format!("cannot write the kubeconfig {}: {error}", path.display());
             return Err(Failure::new(Code::Failed, message));
         }
-        let admins = Admins { issuer: issuer.clone(), url: url.clone(), root_ca_pem, paths };
-        let write = move |now| std::future::ready(admins.write(now));
-        tasks.spawn(certificates::renew(issuer, certificates, seams, now, write));
-        let kubeconfig = options.kubeconfig.unwrap_or(own);
-        Ok(Platform { folder, kubeconfig, address, url, server, store, tasks })
+        let kubeconfigs = AdminKubeconfigs { issuer: issuer.clone(), url: url.clone(), root_ca_pem, paths };
+        let write = move |now| std::future::ready(kubeconfigs.write(now));
+        tasks.spawn(certificates::renew(issuer, certificates, env, now, write));
+        let kubeconfig = options.kubeconfig.unwrap_or(default_path);
+        Ok(Platform { dir, kubeconfig, address, url, server, store, tasks })
     }
 
-    /// The admin's kubeconfig.
+    /// Returns the path of the admin kubeconfig.
     pub(crate) fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
     }
 
-    /// Where the API is served.
+    /// Returns the API server's URL.
     pub(crate) fn url(&self) -> &str {
         &self.url
     }
 
-    /// Where everything is kept.
     pub(crate) fn data_dir(&self) -> &Path {
-        self.folder.root()
+        self.dir.root()
     }
 
-    /// Whether only this machine can reach it.
+    /// Returns whether the API server listens on a loopback address.
     pub(crate) fn is_loopback(&self) -> bool {
         self.address.ip().is_loopback()
     }
 
-    /// Stops controllers, then the server, then the store.
+    /// Stops the controllers and the API server, then closes the store.
     pub(crate) async fn stop(self) {
-        // Both at once: the listener waits for running requests, and watches end with the server.
+        // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
         tokio::join!(self.tasks.stop(), self.server.stop());
         self.store.close().await;
     }
 }
 
-/// The admin's kubeconfigs.
-struct Admins {
+/// The admin kubeconfig files, which are rewritten on certificate renewal.
+struct AdminKubeconfigs {
     issuer: Issuer,
     url: String,
     root_ca_pem: Arc<str>,
     paths: Vec<PathBuf>,
 }
 
-impl Admins {
-    /// Writes them anew. What was put in the place of one meanwhile is somebody's own.
+impl AdminKubeconfigs {
+    /// Rewrites the files with a new certificate. Fails rather than overwrite a file that the user has replaced.
     fn write(&self, now: jiff::Timestamp) -> anyhow::Result<()> {
         let text = kubeconfig(&self.url, &self.root_ca_pem, self.issuer.admin(now)?);
         for path in &self.paths {
@@ -215,17 +215,17 @@ fn kubeconfig(url: &str, root_ca_pem: &str, admin: CertificatePair) -> String {
     kubeconfig.to_yaml().to_string()
 }
 
-/// What an error of the store means for whoever typed the command.
+/// Maps a store error to a message and an exit code.
 pub(crate) fn store_failure(error: OpenError) -> Failure {
     let code = match &error {
         OpenError::Locked { path } => {
             let who = lock_holder::describe(Path::new(path));
-            return Failure::new(Code::FolderInUse, format!("{error}{who}"));
+            return Failure::new(Code::DataDirInUse, format!("{error}{who}"));
         }
-        OpenError::Foreign { .. } => Code::FolderForeign,
-        OpenError::Newer { .. } => Code::FolderNewer,
+        OpenError::Foreign { .. } => Code::DataDirForeign,
+        OpenError::Newer { .. } => Code::DataDirNewer,
         OpenError::TooWide { .. } | OpenError::Format { .. } | OpenError::Damaged { .. } | OpenError::Io { .. } => {
-            Code::FolderUnusable
+            Code::DataDirUnusable
         }
     };
     Failure { code, error: error.into() }

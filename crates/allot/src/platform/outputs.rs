@@ -1,5 +1,4 @@
-//! The files that are written outside the data folder because somebody named them: looked at before
-//! anything is started, so that a mistake costs nothing. What is written there is left to the caller.
+//! Validates user-specified output files, such as `--kubeconfig` and `--pid-file`, before the server starts.
 
 use std::fs;
 use std::io;
@@ -11,46 +10,47 @@ use kube::config::Kubeconfig;
 use super::CLUSTER_NAME;
 use crate::exit::{Code, Failure};
 
-/// Refuses a place that cannot be written to: a folder, or one in a folder that is not there.
-pub(crate) fn check_place(flag: &str, path: &Path) -> Result<(), Failure> {
-    let refuse = |why: String| Err(Failure::new(Code::Failed, format!("{flag} {}: {why}", path.display())));
+/// Checks that `path` is not a directory and that its parent directory exists.
+pub(crate) fn check_output_path(flag: &str, path: &Path) -> Result<(), Failure> {
+    let reject = |cause: String| Err(Failure::new(Code::Failed, format!("{flag} {}: {cause}", path.display())));
     if path.is_dir() {
-        return refuse("is a folder; name a file in it".to_owned());
+        return reject("is a directory; specify a file".to_owned());
     }
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     match fs::metadata(parent) {
         Ok(metadata) if metadata.is_dir() => Ok(()),
-        Ok(_) => refuse(format!("{} is no folder", parent.display())),
-        Err(error) => refuse(format!("the folder {} cannot be used: {error}", parent.display())),
+        Ok(_) => reject(format!("{} is not a directory", parent.display())),
+        Err(error) => reject(format!("cannot access directory {}: {error}", parent.display())),
     }
 }
 
-/// Refuses to replace a file that is anything but a kubeconfig of a platform: whoever names their
-/// `~/.kube/config` here would lose every other cluster in it.
+/// Checks that overwriting `path` would replace only a platform kubeconfig. Otherwise, passing `~/.kube/config` would
+/// erase the user's other clusters.
 pub(crate) fn check_kubeconfig(path: &Path) -> Result<(), Failure> {
-    check_place("--kubeconfig", path)?;
+    check_output_path("--kubeconfig", path)?;
     let text = match fs::read_to_string(path) {
         Ok(text) if text.trim().is_empty() => return Ok(()),
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => {
-            let message = format!("--kubeconfig {}: it cannot be read before it is replaced: {error}", path.display());
+            let message = format!("--kubeconfig {}: cannot read the existing file: {error}", path.display());
             return Err(Failure::new(Code::Failed, message));
         }
     };
-    let holds = match Kubeconfig::from_yaml(&text) {
-        Err(_) => Some("something that is no kubeconfig".to_owned()),
-        Ok(there) if there.clusters.is_empty() => Some("a kubeconfig without clusters".to_owned()),
-        Ok(there) => {
-            let foreign = there.clusters.into_iter().find(|cluster| cluster.name != CLUSTER_NAME);
+    let content = match Kubeconfig::from_yaml(&text) {
+        Err(_) => Some("data that is not a kubeconfig".to_owned()),
+        Ok(existing) if existing.clusters.is_empty() => Some("a kubeconfig without clusters".to_owned()),
+        Ok(existing) => {
+            let foreign = existing.clusters.into_iter().find(|cluster| cluster.name != CLUSTER_NAME);
             foreign.map(|cluster| format!("cluster {:?}", cluster.name))
         }
     };
-    match holds {
+    match content {
         None => Ok(()),
-        Some(holds) => {
+        Some(content) => {
             let message = format!(
-                "--kubeconfig {}: it holds {holds} and would be replaced; name another file, or remove this one",
+                "--kubeconfig {}: refusing to overwrite a file that contains {content}; specify another file, or \
+                 delete this one",
                 path.display()
             );
             Err(Failure::new(Code::Failed, message))
@@ -58,35 +58,35 @@ pub(crate) fn check_kubeconfig(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Whether the text is a kubeconfig of a platform and of nothing else, which is written anew at each start.
+/// Returns whether `text` is a platform kubeconfig, which `allot up` overwrites at each start.
 pub(crate) fn is_written_by_up(text: &str) -> bool {
-    Kubeconfig::from_yaml(text).is_ok_and(|there| {
-        !there.clusters.is_empty() && there.clusters.iter().all(|cluster| cluster.name == CLUSTER_NAME)
+    Kubeconfig::from_yaml(text).is_ok_and(|existing| {
+        !existing.clusters.is_empty() && existing.clusters.iter().all(|cluster| cluster.name == CLUSTER_NAME)
     })
 }
 
-/// How much longer an old kubeconfig has to hold to be kept: until somebody has made room.
-const SPARE_SECS: i64 = 24 * 3600;
+/// The validity that a reused kubeconfig must have left, so that the operator has time to free disk space.
+const MIN_VALIDITY_SECS: i64 = 24 * 3600;
 
-/// Whether the kubeconfig that is there does for one that could not be written because there is no room: it leads to
-/// this platform, and its certificate holds on.
-pub(crate) fn keeps_working(path: &Path, error: &io::Error, url: &str, root_ca_pem: &str, now: i64) -> bool {
+/// Returns whether the existing kubeconfig can be kept after a failed write. The disk must be full, and the file must
+/// point to this platform with a certificate that is still valid.
+pub(crate) fn can_reuse_kubeconfig(path: &Path, error: &io::Error, url: &str, root_ca_pem: &str, now: i64) -> bool {
     if !matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
         return false;
     }
-    let Ok(there) = Kubeconfig::read_from(path) else { return false };
-    let cluster = there.clusters.first().and_then(|cluster| cluster.cluster.as_ref());
-    let user = there.auth_infos.first().and_then(|user| user.auth_info.as_ref());
+    let Ok(existing) = Kubeconfig::read_from(path) else { return false };
+    let cluster = existing.clusters.first().and_then(|cluster| cluster.cluster.as_ref());
+    let user = existing.auth_infos.first().and_then(|user| user.auth_info.as_ref());
     let (Some(cluster), Some(user)) = (cluster, user) else { return false };
     let decoded = |data: &Option<String>| {
         let data: Option<k8s_openapi::ByteString> = serde_json::from_value(data.clone()?.into()).ok();
         String::from_utf8(data?.0).ok()
     };
-    let holds = decoded(&user.client_certificate_data)
+    let is_valid = decoded(&user.client_certificate_data)
         .and_then(|pem| Certificate::from_pem(&pem).ok())
-        .is_some_and(|certificate| certificate.not_after() > now + SPARE_SECS);
-    let leads_here = cluster.server.as_deref() == Some(url);
-    leads_here && holds && decoded(&cluster.certificate_authority_data).as_deref() == Some(root_ca_pem)
+        .is_some_and(|certificate| certificate.not_after() > now + MIN_VALIDITY_SECS);
+    let same_server = cluster.server.as_deref() == Some(url);
+    same_server && is_valid && decoded(&cluster.certificate_authority_data).as_deref() == Some(root_ca_pem)
 }
 
 #[cfg(test)]
@@ -97,13 +97,13 @@ mod tests {
     };
 
     #[test]
-    fn a_kubeconfig_of_before_is_kept_only_where_there_is_no_room_and_it_still_leads_here() {
-        let begin = 1_800_000_000;
-        let authority = || {
+    fn reuses_valid_kubeconfig_only_on_full_disk() {
+        let start = 1_800_000_000;
+        let ca = || {
             let key = RandomKeys.generate().unwrap();
-            CertificateAuthority::new("allotment", key, begin, 10 * 365 * 24 * 3600).unwrap()
+            CertificateAuthority::new("allotment", key, start, 10 * 365 * 24 * 3600).unwrap()
         };
-        let (own, other) = (authority(), authority());
+        let (own, other) = (ca(), ca());
         let leaf = Leaf {
             common_name: "admin".to_owned(),
             organization: None,
@@ -117,26 +117,26 @@ mod tests {
             ca_pem: Some(own.certificate().to_pem()),
             tls_server_name: None,
             namespace: None,
-            user: KubeconfigUser::ClientCertificate(own.issue(&leaf, RandomKeys.generate().unwrap(), begin).unwrap()),
+            user: KubeconfigUser::ClientCertificate(own.issue(&leaf, RandomKeys.generate().unwrap(), start).unwrap()),
         };
         let path = std::env::temp_dir().join(format!("allot-kept-{}", std::process::id()));
         fs::write(&path, written.to_yaml().as_bytes()).unwrap();
-        let check = |kind: io::ErrorKind, url: &str, authority: &CertificateAuthority, now: i64, expect: bool| {
-            let pem = authority.certificate().to_pem();
-            assert_eq!(keeps_working(&path, &kind.into(), url, &pem, now), expect, "{kind:?} {url} {now}");
+        let check = |kind: io::ErrorKind, url: &str, ca: &CertificateAuthority, now: i64, expect: bool| {
+            let pem = ca.certificate().to_pem();
+            assert_eq!(can_reuse_kubeconfig(&path, &kind.into(), url, &pem, now), expect, "{kind:?} {url} {now}");
         };
         let (full, url) = (io::ErrorKind::StorageFull, "https://127.0.0.1:7443");
-        check(full, url, &own, begin + 60, true);
-        check(io::ErrorKind::PermissionDenied, url, &own, begin + 60, false);
-        check(full, "https://127.0.0.1:7444", &own, begin + 60, false);
-        check(full, url, &other, begin + 60, false);
-        check(full, url, &own, begin + 365 * 24 * 3600 - 60, false);
+        check(full, url, &own, start + 60, true);
+        check(io::ErrorKind::PermissionDenied, url, &own, start + 60, false);
+        check(full, "https://127.0.0.1:7444", &own, start + 60, false);
+        check(full, url, &other, start + 60, false);
+        check(full, url, &own, start + 365 * 24 * 3600 - 60, false);
         fs::remove_file(&path).unwrap();
-        check(full, url, &own, begin + 60, false);
+        check(full, url, &own, start + 60, false);
     }
 
     #[test]
-    fn only_a_platforms_own_kubeconfig_is_replaced() {
+    fn overwrites_only_platform_kubeconfigs() {
         let dir = std::env::temp_dir().join(format!("allot-outputs-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         let path = dir.join("config");
@@ -156,11 +156,11 @@ mod tests {
         check(&clusters(&["allotment"]), None);
         check(&clusters(&["allotment", "prod"]), Some("\"prod\""));
         check(&clusters(&[]), Some("without clusters"));
-        check("my diary", Some("no kubeconfig"));
+        check("my diary", Some("not a kubeconfig"));
         fs::remove_file(&path).unwrap();
-        assert!(check_kubeconfig(&path).is_ok(), "an absent file is made");
-        assert!(check_kubeconfig(&dir).is_err(), "a folder is no file");
-        assert!(check_kubeconfig(&dir.join("absent/config")).is_err(), "a folder is not made");
+        assert!(check_kubeconfig(&path).is_ok(), "a missing file is allowed");
+        assert!(check_kubeconfig(&dir).is_err(), "a directory is rejected");
+        assert!(check_kubeconfig(&dir.join("absent/config")).is_err(), "a missing parent is rejected");
         fs::remove_dir_all(&dir).unwrap();
     }
 }

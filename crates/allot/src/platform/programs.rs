@@ -1,8 +1,8 @@
-//! Runs programs of this machine for providers.
+//! Runs local programs, such as `kind`, for built-in providers.
 //!
 //! # Guarantees
-//! A program is the head of a process group of its own, all of which ends when its time is up or nobody waits any more.
-//! It runs in a folder that is empty, its alone, and goes with it.
+//! Each program gets its own process group, which is killed on timeout or cancellation. It runs in an empty private
+//! directory that is removed afterwards.
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use super::env::RandomBytes;
 
-/// The programs of this machine.
+/// A [`Programs`] implementation that starts real processes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct MachinePrograms;
 
@@ -34,9 +34,9 @@ impl Programs for MachinePrograms {
         limit: Duration,
     ) -> Result<Ran, ProgramError> {
         let failed = |error: &io::Error| not_run(program, error);
-        let folder = Scratch::new().map_err(|error| failed(&error))?;
+        let dir = Scratch::new().map_err(|error| failed(&error))?;
         let mut command = Command::new(program);
-        command.args(arguments).current_dir(&folder.0).process_group(0).kill_on_drop(true);
+        command.args(arguments).current_dir(&dir.0).process_group(0).kill_on_drop(true);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = match command.spawn() {
             Ok(child) => child,
@@ -45,11 +45,11 @@ impl Programs for MachinePrograms {
             }
             Err(error) => return Err(failed(&error)),
         };
-        let mut group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
-        match timeout(limit, to_its_end(child, input)).await {
-            Ok(Ok(ran)) => {
+        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        match timeout(limit, run_to_completion(child, input)).await {
+            Ok(Ok(output)) => {
                 group.0 = None;
-                Ok(ran)
+                Ok(output)
             }
             Ok(Err(error)) => Err(failed(&error)),
             Err(_) => Err(ProgramError::TooSlow { program: program.to_owned(), limit_secs: limit.as_secs() }),
@@ -61,41 +61,41 @@ fn not_run(program: &str, error: &io::Error) -> ProgramError {
     ProgramError::NotRun { program: program.to_owned(), why: error.to_string() }
 }
 
-async fn to_its_end(mut child: Child, input: &str) -> io::Result<Ran> {
+async fn run_to_completion(mut child: Child, input: &str) -> io::Result<Ran> {
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-    let give = async {
+    let write_input = async {
         if let Some(mut stdin) = stdin {
-            // One that ends without reading is no failure of ours.
+            // The program may exit without reading its input.
             let _ = stdin.write_all(input.as_bytes()).await;
         }
     };
-    let ((), stdout, stderr) = tokio::join!(give, text_of(stdout), text_of(stderr));
+    let ((), stdout, stderr) = tokio::join!(write_input, read_capped(stdout), read_capped(stderr));
     let status = child.wait().await?;
     Ok(Ran { success: status.success(), stdout: stdout?, stderr: stderr? })
 }
 
-/// What a program prints, to its end, of which the beginning is kept.
-async fn text_of(stream: Option<impl AsyncRead + Unpin>) -> io::Result<String> {
+/// Reads a stream to its end, discarding everything beyond the output limit.
+async fn read_capped(stream: Option<impl AsyncRead + Unpin>) -> io::Result<String> {
     let Some(mut stream) = stream else { return Ok(String::new()) };
     let mut kept = Vec::new();
-    let mut part = [0; 8192];
+    let mut chunk = [0; 8192];
     loop {
-        let count = stream.read(&mut part).await?;
+        let count = stream.read(&mut chunk).await?;
         if count == 0 {
             return Ok(String::from_utf8_lossy(&kept).into_owned());
         }
-        let room = MOST_OUTPUT.saturating_sub(kept.len());
-        kept.extend_from_slice(&part[..count.min(room)]);
+        let remaining = MOST_OUTPUT.saturating_sub(kept.len());
+        kept.extend_from_slice(&chunk[..count.min(remaining)]);
     }
 }
 
-/// A process group that ends with this.
-struct Group(Option<Pid>);
+/// A process group that is killed on drop.
+struct ProcessGroup(Option<Pid>);
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // It may have ended already; there is nobody to tell.
+            // The group may have exited already.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
@@ -127,48 +127,51 @@ impl Drop for Scratch {
 mod tests {
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     async fn sh(script: &str, input: &str, limit: Duration) -> Result<Ran, ProgramError> {
         MachinePrograms.run("sh", &["-c".to_owned(), script.to_owned()], input, limit).await
     }
 
     #[tokio::test]
-    async fn a_program_reads_its_input_and_its_output_and_success_are_told() {
-        let ran = sh("cat; echo oh >&2; ls -A; exit 3", "text", LIMIT).await.expect("it ends");
-        assert_eq!((ran.success, ran.stdout.as_str(), ran.stderr.as_str()), (false, "text", "oh\n"));
-        assert!(sh("true", &"x".repeat(1 << 20), LIMIT).await.expect("it ends").success, "input that nobody reads");
+    async fn passes_input_and_captures_output() {
+        let output = sh("cat; echo oh >&2; ls -A; exit 3", "text", TIMEOUT).await.expect("the process exits");
+        assert_eq!((output.success, output.stdout.as_str(), output.stderr.as_str()), (false, "text", "oh\n"));
+        assert!(
+            sh("true", &"x".repeat(1 << 20), TIMEOUT).await.expect("the process exits").success,
+            "unread input is not an error"
+        );
     }
 
     #[tokio::test]
-    async fn one_that_is_not_there_is_known_as_such() {
-        let error = MachinePrograms.run("no-such-program", &[], "", LIMIT).await.expect_err("not there");
+    async fn reports_missing_program() {
+        let error = MachinePrograms.run("no-such-program", &[], "", TIMEOUT).await.expect_err("the program is missing");
         assert_eq!(error, ProgramError::NotFound { program: "no-such-program".to_owned() });
     }
 
     #[tokio::test]
-    async fn when_its_time_is_up_it_ends_with_all_that_it_started() {
-        let mark = std::env::temp_dir().join(format!("allot-test-group-{}", std::process::id()));
-        let _ = std::fs::remove_file(&mark);
-        let script = format!("(sleep 600; true) & echo $! > {}; wait", mark.display());
-        let error = sh(&script, "", Duration::from_millis(500)).await.expect_err("it never ends");
+    async fn timeout_kills_the_process_group() {
+        let pid_file = std::env::temp_dir().join(format!("allot-test-group-{}", std::process::id()));
+        let _ = std::fs::remove_file(&pid_file);
+        let script = format!("(sleep 600; true) & echo $! > {}; wait", pid_file.display());
+        let error = sh(&script, "", Duration::from_millis(500)).await.expect_err("a timeout");
         assert!(matches!(error, ProgramError::TooSlow { .. }), "{error}");
-        let id = std::fs::read_to_string(&mark).expect("it began");
-        let _ = std::fs::remove_file(&mark);
-        let begin = tokio::time::Instant::now();
-        let gone = |id: &str| {
+        let id = std::fs::read_to_string(&pid_file).expect("the PID file");
+        let _ = std::fs::remove_file(&pid_file);
+        let start = tokio::time::Instant::now();
+        let has_exited = |id: &str| {
             !std::fs::read_to_string(format!("/proc/{}/stat", id.trim())).is_ok_and(|stat| !stat.contains(") Z "))
         };
-        while !gone(&id) {
-            assert!(begin.elapsed() < LIMIT, "process {id} outlived the program that started it");
+        while !has_exited(&id) {
+            assert!(start.elapsed() < TIMEOUT, "process {id} outlived the program that started it");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
     #[tokio::test]
-    async fn more_than_can_be_kept_is_read_and_dropped() {
-        let ran = sh("head -c 3000000 /dev/zero", "", LIMIT).await.expect("it ends");
-        assert!(ran.success);
-        assert_eq!(ran.stdout.len(), MOST_OUTPUT);
+    async fn truncates_large_output() {
+        let output = sh("head -c 3000000 /dev/zero", "", TIMEOUT).await.expect("the process exits");
+        assert!(output.success);
+        assert_eq!(output.stdout.len(), MOST_OUTPUT);
     }
 }

@@ -1,15 +1,14 @@
-//! The platform beside an API server of somebody else's: one replica, from its start to its end.
+//! The lifecycle of one `allot controllers` replica, which runs against an external API server.
 //!
 //! # Flow
-//! Webhooks are served all the time. What acts lives for a term: from the moment at which the Lease is ours to the one at
-//! which it is lost or given back. The store and the listener of logical clusters begin with the first term and outlive one
-//! that is lost, until somebody else is seen to hold the Lease. A term in which a task of the controllers panics is given back, and
-//! the replica stands by: for a pause it takes no Lease, and all else is as after a term that was lost.
+//! Every replica serves the webhooks. Controllers run only during a leadership term. The store and the listener for
+//! logical clusters start with the first term, and keep running after the Lease is lost until another leader is
+//! observed. If a controller task panics, the replica releases the Lease and backs off before it competes again.
 //!
 //! # Guarantees
-//! The lock of the data folder, not the Lease, decides who serves logical clusters: a store has one process, and who
-//! writes to it through a tenant's kubeconfig asks nobody else. So clusters go on while the API server is away; nothing of the
-//! platform is decided meanwhile, and what it would have revoked is revoked when it is back.
+//! The data directory's lock, not the Lease, determines which replica serves logical clusters. A store has only one
+//! process, and tenant requests do not involve the external API server. Logical clusters therefore stay available
+//! during an API server outage. Scheduling and revocation resume when the outage ends.
 
 #[cfg(test)]
 mod tests;
@@ -37,87 +36,84 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use super::certificates::{self, Issuer};
-use super::metrics::Duty;
+use super::metrics::Metrics;
 use super::programs::MachinePrograms;
 use super::webhooks::Webhooks;
-use super::{DataFolder, fatal, listen, seams, service};
+use super::{DataDir, fatal, listen, service, system_env};
 use crate::exit::{Code, Failure};
 
-/// How long a replica waits for the Lease before it says that it stands by.
-const STANDS_BY_AFTER: Duration = Duration::from_secs(1);
-/// How often to try for a folder or an address that the process before still holds.
-const CLAIM_RETRY: Duration = Duration::from_millis(200);
-/// How long whoever holds the Lease may take until writes are reviewed; then another replica may try.
-const INSTALL_LIMIT: Duration = Duration::from_secs(120);
-/// How long clusters of before may take to be served before others are not kept waiting for them, and how often is looked.
-const FIRST_TURN_LIMIT: Duration = Duration::from_secs(10);
-const FIRST_TURN_LOOK: Duration = Duration::from_millis(5);
+/// Time to wait for the Lease before starting as a standby.
+const STANDBY_DELAY: Duration = Duration::from_secs(1);
+/// Delay between attempts to acquire a data directory or address that the previous leader still holds.
+const CLAIM_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Time for a new leader to get admission working before it gives up the Lease.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Maximum time to delay the listener while existing logical clusters are restored.
+const FIRST_RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
+const FIRST_RECONCILE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What a replica is started with.
+/// The options for starting a [`Replica`].
 pub(crate) struct ReplicaOptions {
-    /// A client of the API server.
+    /// A client for the external API server.
     pub(crate) client: Client,
-    /// Where logical clusters are kept.
+    /// The directory that stores logical clusters.
     pub(crate) data_dir: PathBuf,
-    /// Where they are served; unset: where they were last, else the default.
+    /// The listen address for logical clusters. If unset, the previous address or the default is used.
     pub(crate) listen: Option<SocketAddr>,
-    /// Where clients reach them, if not there: `https://HOST[:PORT]`.
+    /// The advertised `https://HOST[:PORT]` of logical clusters. Defaults to the listen address.
     pub(crate) url: Option<String>,
-    /// Where webhooks are served.
     pub(crate) webhook_listen: SocketAddr,
-    /// Where the API server finds them, if not there.
+    /// The advertised address of the webhooks. Defaults to `webhook_listen`.
     pub(crate) webhook_address: Option<WebhookAddress>,
-    /// How long the Lease holds.
     pub(crate) lease_duration: Duration,
-    /// What providers are told that the landscape is called.
+    /// The environment name to pass to providers.
     pub(crate) environment: String,
-    /// Lifetime of the certificate with which clusters are served.
+    /// The lifetime of the serving certificate for logical clusters.
     pub(crate) leaf_lifetime: Duration,
-    /// What controllers are told.
     pub(crate) settings: Settings,
 }
 
-/// What a replica does.
+/// A replica's role in leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// It acts.
-    Leads,
-    /// It answers reviews, and acts once nobody else does.
-    StandsBy,
+    /// The replica runs the controllers.
+    Leader,
+    /// The replica serves webhooks and waits for the Lease.
+    Standby,
 }
 
-/// One replica.
+/// A running replica.
 pub(crate) struct Replica {
-    beside: Arc<Beside>,
-    candidate: Candidate,
-    folder: PathBuf,
-    /// UID of the namespace `kube-system`: which API server's clusters a folder keeps.
+    external: Arc<Beside>,
+    elector: Candidate,
+    dir: PathBuf,
+    /// The UID of the `kube-system` namespace, which identifies the external API server.
     platform: String,
     listen: Option<SocketAddr>,
     url: Option<String>,
     lease_duration: Duration,
     leaf_lifetime: Duration,
     webhooks: Webhooks,
-    duty: Duty,
+    metrics: Metrics,
     tasks: Tasks,
     stop: CancellationToken,
 }
 
-/// Why a term is over.
-enum End {
+/// The reason that a leadership term ended.
+enum TermEnd {
     Lost(String),
-    /// A task of the controllers panicked.
-    Broke(String),
+    /// A controller task panicked.
+    Panicked(String),
     Stopped,
     Failed(Failure),
 }
 
 impl Replica {
-    /// Begins to serve webhooks. Once `stop` is cancelled the replica is not ready any more.
+    /// Runs the startup checks and starts the webhooks. Cancelling `stop` makes the readiness probe fail.
     pub(crate) async fn start(options: ReplicaOptions, stop: CancellationToken) -> Result<Self, Failure> {
-        // Before anything is asked of the server, so that a mistake costs nothing.
-        let folder = DataFolder::inspect(&options.data_dir)?;
-        folder.check_platform(None)?;
+        // Validate local options before changing anything on the API server.
+        let dir = DataDir::inspect(&options.data_dir)?;
+        dir.check_platform(None)?;
         if options.webhook_address.is_none() {
             check_reachable("--webhook-listen", options.webhook_listen, "--webhook-url or --webhook-service")?;
         }
@@ -132,91 +128,92 @@ impl Replica {
             let message = format!("--webhook-listen: cannot listen on {}: {error}", options.webhook_listen);
             Failure::new(code, message)
         })?;
-        let address = listener.local_addr().context("cannot tell the webhooks' address")?;
-        let found_at = options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
-        let seams = seams();
-        let identity = format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), seams.entropy.uid());
-        let names = [found_at.server_name().as_str().into(), SubjectName::Ip(address.ip())];
+        let address = listener.local_addr().context("cannot determine the webhook listen address")?;
+        let advertised = options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
+        let env = system_env();
+        let identity = format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), env.entropy.uid());
+        let names = [advertised.server_name().as_str().into(), SubjectName::Ip(address.ip())];
         let config = BesideConfig {
             client: options.client.clone(),
-            seams: seams.clone(),
+            seams: env.clone(),
             keys: Arc::new(RandomKeys),
-            address: found_at,
+            address: advertised,
             settings: options.settings,
             environment: options.environment,
             identity,
         };
-        let beside = Arc::new(Beside::connect(config).await.map_err(anyhow::Error::from)?);
-        let lacking = beside.missing_rights().await.map_err(anyhow::Error::from)?;
-        if !lacking.is_empty() {
-            return Err(Failure::new(Code::Failed, lacks(beside.user(), &lacking)));
+        let external = Arc::new(Beside::connect(config).await.map_err(anyhow::Error::from)?);
+        let missing = external.missing_rights().await.map_err(anyhow::Error::from)?;
+        if !missing.is_empty() {
+            return Err(Failure::new(Code::Failed, missing_permissions_message(external.user(), &missing)));
         }
-        beside.check_kinds().await.map_err(anyhow::Error::from)?;
-        beside.namespaces().await.map_err(anyhow::Error::from)?;
+        external.check_kinds().await.map_err(anyhow::Error::from)?;
+        external.namespaces().await.map_err(anyhow::Error::from)?;
         let system = Api::<Namespace>::all(options.client).get("kube-system").await;
-        let platform = system.context("cannot read namespace kube-system, by which API servers are told apart")?;
-        let kept = options.data_dir.clone();
-        let candidate = beside.candidate(Pace::new(options.lease_duration), Arc::new(move || name_of(&kept)));
-        let (tasks, duty) = (Tasks::default(), Duty::default());
-        let webhooks = Webhooks::start(&tasks, beside.clone(), listener, names.to_vec(), stop.clone(), duty.clone());
+        let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
+        let data_dir = options.data_dir.clone();
+        let elector = external.candidate(Pace::new(options.lease_duration), Arc::new(move || data_dir_id(&data_dir)));
+        let (tasks, metrics) = (Tasks::default(), Metrics::default());
+        let webhooks =
+            Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
         Ok(Replica {
-            beside,
-            candidate,
-            folder: options.data_dir,
+            external,
+            elector,
+            dir: options.data_dir,
             platform: platform.metadata.uid.unwrap_or_default(),
             listen: options.listen,
             url: options.url,
             lease_duration: options.lease_duration,
             leaf_lifetime: options.leaf_lifetime,
             webhooks,
-            duty,
+            metrics,
             tasks,
             stop,
         })
     }
 
-    /// Stands by and leads by turns until it is stopped or can do neither; tells what it does once it does it.
-    pub(crate) async fn run(self, tell: impl FnMut(Role)) -> Result<(), Failure> {
-        let alarm = self.tasks.alarm().clone();
-        fatal::within(&alarm, self.take_turns(tell)).await
+    /// Takes part in leader election until the replica is stopped or fails. Calls `on_role` after each role change.
+    pub(crate) async fn run(self, on_role: impl FnMut(Role)) -> Result<(), Failure> {
+        let failure_signal = self.tasks.alarm().clone();
+        fatal::run_supervised(&failure_signal, self.election_loop(on_role)).await
     }
 
-    async fn take_turns(self, mut tell: impl FnMut(Role)) -> Result<(), Failure> {
-        let (mut served, mut anew, mut candidate) = (None, Anew::default(), self.candidate.clone());
-        let ended = loop {
-            let mut term = match self.stand_by(&candidate, &mut served, &mut tell).await {
+    async fn election_loop(self, mut on_role: impl FnMut(Role)) -> Result<(), Failure> {
+        let (mut served, mut backoff, mut elector) = (None, Anew::default(), self.elector.clone());
+        let result = loop {
+            let mut term = match self.stand_by(&elector, &mut served, &mut on_role).await {
                 Ok(Some(term)) => term,
                 Ok(None) => break Ok(()),
                 Err(failure) => break Err(failure),
             };
-            info!("the Lease is held: leading");
+            info!("acquired the leader Lease");
             let (tasks, since) = (Tasks::default(), Instant::now());
-            let end = self.lead(&mut term, &tasks, &mut served, &mut tell).await;
-            if matches!(end, End::Stopped | End::Failed(_)) {
+            let end = self.lead(&mut term, &tasks, &mut served, &mut on_role).await;
+            if matches!(end, TermEnd::Stopped | TermEnd::Failed(_)) {
                 close(served.take()).await;
             }
-            candidate = self.candidate.clone();
+            elector = self.elector.clone();
             match end {
-                End::Lost(why) if served.is_some() => {
-                    warn!(%why, "the Lease is lost: nothing is decided any more; clusters are served until another replica acts");
+                TermEnd::Lost(cause) if served.is_some() => {
+                    warn!(%cause, "lost the leader Lease: controllers stopped, serving clusters until another replica takes over");
                 }
-                End::Lost(why) => warn!(%why, "the Lease is lost: nothing is done any more"),
-                End::Broke(why) => {
-                    // Whoever else can acts meanwhile, and looks in time; until then clusters are served.
+                TermEnd::Lost(cause) => warn!(%cause, "lost the leader Lease: controllers stopped"),
+                TermEnd::Panicked(cause) => {
+                    // Wait long enough for a standby to notice the free Lease. Keep serving clusters until it does.
                     term.release().await;
-                    let wait = anew.after(since.elapsed()).max(self.lease_duration / 5);
-                    candidate = self.candidate.not_before(Instant::now() + wait);
+                    let wait = backoff.after(since.elapsed()).max(self.lease_duration / 5);
+                    elector = self.elector.not_before(Instant::now() + wait);
                     error!(
                         ?wait,
-                        "{why}: a fault of the program, told above and worth a report; the Lease is given back, and left \
-                         to others for now"
+                        "internal error: {cause}; released the leader Lease and backing off. Please report this \
+                         bug with the log above"
                     );
                 }
-                End::Stopped => {
+                TermEnd::Stopped => {
                     term.release().await;
                     break Ok(());
                 }
-                End::Failed(failure) => {
+                TermEnd::Failed(failure) => {
                     term.release().await;
                     break Err(failure);
                 }
@@ -224,83 +221,85 @@ impl Replica {
         };
         close(served.take()).await;
         self.tasks.stop().await;
-        ended
+        result
     }
 
-    /// Waits until something broke that serves clusters or reviews.
-    async fn broken(&self) -> Failure {
+    /// Waits for a fatal failure in the tasks that serve clusters or webhooks.
+    async fn fatal_error(&self) -> Failure {
         fatal::failure(&self.tasks.alarm().rung().await)
     }
 
-    /// Waits for the Lease; nothing if it is told to stop before, and an error if it must not act, or if nobody can ask it
-    /// for reviews. What is still `served` is let go once somebody else acts.
+    /// Waits for the Lease, and closes `served` as soon as another replica becomes leader.
+    ///
+    /// Returns `None` if the replica is stopped first. Fails if it has the wrong data directory or cannot serve
+    /// webhooks.
     async fn stand_by(
         &self,
-        candidate: &Candidate,
-        served: &mut Option<Served>,
-        tell: &mut impl FnMut(Role),
+        elector: &Candidate,
+        served: &mut Option<ClusterServer>,
+        on_role: &mut impl FnMut(Role),
     ) -> Result<Option<Term>, Failure> {
-        let (tasks, give_up, others) = (Tasks::default(), self.stop.child_token(), CancellationToken::new());
+        let (tasks, give_up, other_leader) = (Tasks::default(), self.stop.child_token(), CancellationToken::new());
         let acquired = {
-            let mut acquired = std::pin::pin!(candidate.acquire(&give_up, &others));
-            let knows = CancellationToken::new();
-            let observes = keep(
+            let mut acquired = std::pin::pin!(elector.acquire(&give_up, &other_leader));
+            let synced = CancellationToken::new();
+            let sync_caches = keep(
                 &tasks,
-                |part: Tasks| {
-                    let knows = knows.clone();
+                |group: Tasks| {
+                    let synced = synced.clone();
                     async move {
-                        self.beside.stand_by(&part).await;
-                        knows.cancel();
+                        self.external.stand_by(&group).await;
+                        synced.cancel();
                         std::future::pending::<Infallible>().await
                     }
                 },
-                || self.beside.rest(),
+                || self.external.rest(),
             );
-            let tells = async {
-                knows.cancelled().await;
+            let report_standby = async {
+                synced.cancelled().await;
                 if let Err(failure) = self.webhooks.served().await {
                     return failure;
                 }
                 tokio::select! {
                     biased;
                     failure = self.webhooks.failed() => return failure,
-                    () = others.cancelled() => tell(Role::StandsBy),
+                    () = other_leader.cancelled() => on_role(Role::Standby),
                 }
                 self.webhooks.failed().await
             };
-            let mut stands_by = std::pin::pin!(async {
-                tokio::time::sleep(STANDS_BY_AFTER).await;
+            let mut standby = std::pin::pin!(async {
+                tokio::time::sleep(STANDBY_DELAY).await;
                 tokio::select! {
                     biased;
-                    failure = tells => failure,
-                    never = observes => match never {},
+                    failure = report_standby => failure,
+                    never = sync_caches => match never {},
                 }
             });
-            let mut hands_over = std::pin::pin!(async {
-                others.cancelled().await;
+            let mut release_clusters = std::pin::pin!(async {
+                other_leader.cancelled().await;
                 if served.is_some() {
-                    info!("another replica acts: its turn to serve the clusters");
+                    info!("another replica is the leader, releasing the logical clusters");
                 }
-                self.duty.set_serves(false);
+                self.metrics.set_serving(false);
                 close(served.take()).await;
             });
-            let mut handed_over = false;
-            let ended = loop {
+            let mut released = false;
+            let result = loop {
                 tokio::select! {
                     biased;
                     acquired = &mut acquired => break Ok(acquired),
-                    failure = self.broken() => break Err(failure),
-                    failure = &mut stands_by => break Err(failure),
-                    () = &mut hands_over, if !handed_over => handed_over = true,
+                    failure = self.fatal_error() => break Err(failure),
+                    failure = &mut standby => break Err(failure),
+                    () = &mut release_clusters, if !released => released = true,
                 }
             };
-            if others.is_cancelled() && !handed_over {
-                hands_over.await;
+            if other_leader.is_cancelled() && !released {
+                release_clusters.await;
             }
-            match ended {
+            match result {
                 Ok(acquired) => Ok(acquired),
                 Err(failure) => {
-                    // A try that is under way ends first, so that no Lease is left that nobody holds.
+                    // Finish any attempt in flight, so that an acquired Lease is not abandoned.
                     give_up.cancel();
                     if let Acquired::Term(term) = acquired.await {
                         term.release().await;
@@ -318,110 +317,115 @@ impl Replica {
             Acquired::Term(term) => Ok(Some(*term)),
             Acquired::Stopped => Ok(None),
             Acquired::Elsewhere { theirs, own } => {
-                Err(Failure::new(Code::FolderForeign, other_folder(&self.folder, &theirs, own.as_deref())))
+                Err(Failure::new(Code::DataDirForeign, wrong_data_dir_message(&self.dir, &theirs, own.as_deref())))
             }
         }
     }
 
-    /// Leads until the term is over, and leaves nothing running but what serves clusters.
+    /// Runs the controllers until the term ends. Only the logical cluster server keeps running afterwards.
     async fn lead(
         &self,
         term: &mut Term,
         tasks: &Tasks,
-        served: &mut Option<Served>,
-        tell: &mut impl FnMut(Role),
-    ) -> End {
-        let client = self.beside.guarded(term);
+        served: &mut Option<ClusterServer>,
+        on_role: &mut impl FnMut(Role),
+    ) -> TermEnd {
+        let client = self.external.guarded(term);
         let end = {
-            let leads = async {
-                let begun = self.begin(&client, tasks, served).await;
-                if let Err(failure) = begun {
+            let leading = async {
+                let started = self.start_term(&client, tasks, served).await;
+                if let Err(failure) = started {
                     return failure;
                 }
-                self.duty.set_leads(true);
-                tell(Role::Leads);
-                self.beside.keep(&client).await;
-                Failure::new(Code::Failed, "what is installed is looked after no longer")
+                self.metrics.set_leader(true);
+                on_role(Role::Leader);
+                self.external.keep(&client).await;
+                Failure::new(Code::Failed, "reconciliation of CRDs and webhooks stopped unexpectedly")
             };
             tokio::select! {
                 biased;
-                why = term.keep() => End::Lost(why),
-                () = self.stop.cancelled() => End::Stopped,
-                failure = self.broken() => End::Failed(failure),
-                why = tasks.alarm().rung() => End::Broke(why),
-                failure = self.webhooks.failed() => End::Failed(failure),
-                failure = leads => End::Failed(failure),
+                cause = term.keep() => TermEnd::Lost(cause),
+                () = self.stop.cancelled() => TermEnd::Stopped,
+                failure = self.fatal_error() => TermEnd::Failed(failure),
+                cause = tasks.alarm().rung() => TermEnd::Panicked(cause),
+                failure = self.webhooks.failed() => TermEnd::Failed(failure),
+                failure = leading => TermEnd::Failed(failure),
             }
         };
-        self.duty.set_leads(false);
+        self.metrics.set_leader(false);
         tasks.stop().await;
-        self.beside.rest();
+        self.external.rest();
         end
     }
 
-    /// Installs what is missing, serves logical clusters, runs the controllers; returns when all is ready.
-    async fn begin(&self, client: &Client, tasks: &Tasks, served: &mut Option<Served>) -> Result<(), Failure> {
+    /// Installs CRDs and webhooks, serves logical clusters and starts the controllers. Returns when all are ready.
+    async fn start_term(
+        &self,
+        client: &Client,
+        tasks: &Tasks,
+        served: &mut Option<ClusterServer>,
+    ) -> Result<(), Failure> {
         let install = async {
-            self.beside.install_webhooks(client).await.map_err(anyhow::Error::from)?;
+            self.external.install_webhooks(client).await.map_err(anyhow::Error::from)?;
             self.webhooks.served().await?;
-            self.beside.install(client).await.map_err(anyhow::Error::from)?;
+            self.external.install(client).await.map_err(anyhow::Error::from)?;
             Ok::<(), Failure>(())
         };
         let install = async {
-            let too_long = |_| Failure::new(Code::Failed, install_takes_too_long());
-            tokio::time::timeout(INSTALL_LIMIT, install).await.map_err(too_long)?
+            let timed_out = |_| Failure::new(Code::Failed, install_timeout_message());
+            tokio::time::timeout(INSTALL_TIMEOUT, install).await.map_err(timed_out)?
         };
         let serve = async {
-            // What an earlier term left is served still: nobody had the folder since.
+            // Reuse the server from an earlier term. It has held the directory lock ever since.
             if served.is_none() {
                 *served = Some(self.serve(self.claim().await?)?);
             }
             Ok(())
         };
         futures::future::try_join(install, serve).await?;
-        let gone = || Failure::new(Code::Failed, "what serves clusters is gone");
-        let Served { planes, pending, tasks: serving, .. } = served.as_mut().ok_or_else(gone)?;
-        let controllers = self.beside.run_controllers(tasks, client, planes);
+        let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
+        let ClusterServer { clusters, pending, tasks: serving, .. } = served.as_mut().ok_or_else(not_running)?;
+        let controllers = self.external.run_controllers(tasks, client, clusters);
         controllers.synced().await;
-        // Who connects meanwhile waits; a cluster that is not served yet would seem not to be there, and a request that
-        // comes before the first provider is ready would be Denied for a moment.
-        let begin = Instant::now();
+        // Delay new connections until the first reconciles finish. Otherwise existing clusters would return 404, and
+        // requests would be denied briefly because no provider is ready.
+        let start = Instant::now();
         while !controllers.first_turns_are_done() {
-            if begin.elapsed() >= FIRST_TURN_LIMIT {
-                warn!("clusters of before are still being brought up; until they are, their clients are told 404");
+            if start.elapsed() >= FIRST_RECONCILE_TIMEOUT {
+                warn!("existing clusters are still starting, and return 404 until they are ready");
                 break;
             }
-            tokio::time::sleep(FIRST_TURN_LOOK).await;
+            tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;
         }
-        if let Some(Pending { listener, certificates, issuer, since }) = pending.take() {
-            service::serve(serving, listener, server_config(certificates.clone())?, planes.server());
-            // Of admins there is none here: who asks by AccessRequest gets the authority, which stays.
+        if let Some(PendingListener { listener, certificates, issuer, since }) = pending.take() {
+            service::serve(serving, listener, server_config(certificates.clone())?, clusters.server());
+            // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.
             let renewed = |_| std::future::ready(Ok(()));
-            self.duty.set_serves(true);
-            serving.spawn(certificates::renew(issuer, certificates, seams(), since, renewed));
+            self.metrics.set_serving(true);
+            serving.spawn(certificates::renew(issuer, certificates, system_env(), since, renewed));
         }
         Ok(())
     }
 
-    /// What serves logical clusters from a folder, but for the listener, whose turn comes when they are there.
-    fn serve(&self, claimed: Claimed) -> Result<Served, Failure> {
-        let Claimed { folder, listener, store } = claimed;
-        let address = listener.local_addr().context("cannot tell the address")?;
+    /// Starts the logical cluster server, without accepting connections yet.
+    fn serve(&self, claimed: Claimed) -> Result<ClusterServer, Failure> {
+        let Claimed { dir, listener, store } = claimed;
+        let address = listener.local_addr().context("cannot determine the listen address")?;
         if self.url.is_none() {
-            check_reachable("the address of before", address, "--url")?;
+            check_reachable("the previous listen address", address, "--url")?;
         }
         let url = self.url.clone().unwrap_or_else(|| format!("https://{address}"));
-        let seams = seams();
-        let since = seams.now();
-        let known = folder.identity()?;
-        let identity = known.map_or_else(|| folder.new_identity(&RandomKeys, since.as_second()), Ok)?;
+        let env = system_env();
+        let since = env.now();
+        let existing = dir.identity()?;
+        let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, since.as_second()), Ok)?;
         let name = WebhookAddress::Url(url.clone()).server_name();
         let names = [name.as_str().into(), SubjectName::Ip(address.ip())];
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
         let config = PlanesConfig {
             store: Arc::new(store.clone()),
-            seams,
+            seams: env,
             keys: Arc::new(RandomKeys),
             root_ca_pem: identity.authority.certificate().to_pem().into(),
             created: identity.created()?,
@@ -429,32 +433,38 @@ impl Replica {
             home: identity.authority.certificate().fingerprint(),
             programs: Arc::new(MachinePrograms),
         };
-        let planes = Planes::serve(config, None, Vec::new());
+        let clusters = Planes::serve(config, None, Vec::new());
         let tasks = Tasks::ringing(self.tasks.alarm().clone());
-        fatal::listen(&tasks, planes.server(), &store);
-        Ok(Served { planes, store, tasks, pending: Some(Pending { listener, certificates, issuer, since }) })
+        fatal::monitor(&tasks, clusters.server(), &store);
+        Ok(ClusterServer {
+            clusters,
+            store,
+            tasks,
+            pending: Some(PendingListener { listener, certificates, issuer, since }),
+        })
     }
 
-    /// Takes folder and address, which a process before may still hold for a moment. Where a stranger holds them this is
-    /// an error in the end: whoever holds the Lease and cannot act keeps others from it.
+    /// Acquires the data directory and address, retrying while the previous leader shuts down.
+    ///
+    /// Gives up eventually, because a leader that cannot work would block the other replicas.
     async fn claim(&self) -> Result<Claimed, Failure> {
-        let (mut told, begin, limit) = (false, Instant::now(), self.lease_duration * 2 + fatal::END_LIMIT);
+        let (mut logged, start, limit) = (false, Instant::now(), self.lease_duration * 2 + fatal::SHUTDOWN_TIMEOUT);
         loop {
-            let folder = DataFolder::inspect(&self.folder)?;
-            folder.check_platform(Some(&self.platform))?;
-            match listen::claim(&folder, self.listen).await {
+            let dir = DataDir::inspect(&self.dir)?;
+            dir.check_platform(Some(&self.platform))?;
+            match listen::claim(&dir, self.listen).await {
                 Ok((listener, store)) => {
-                    folder.set_platform(&self.platform)?;
-                    folder.set_address(listener.local_addr().context("cannot tell the address")?)?;
-                    return Ok(Claimed { folder, listener, store });
+                    dir.set_platform(&self.platform)?;
+                    dir.set_address(listener.local_addr().context("cannot determine the listen address")?)?;
+                    return Ok(Claimed { dir, listener, store });
                 }
                 Err(failure)
-                    if matches!(failure.code, Code::FolderInUse | Code::AddressInUse) && begin.elapsed() < limit =>
+                    if matches!(failure.code, Code::DataDirInUse | Code::AddressInUse) && start.elapsed() < limit =>
                 {
-                    if !std::mem::replace(&mut told, true) {
-                        warn!(error = %format!("{:#}", failure.error), "waiting for another process to let go");
+                    if !std::mem::replace(&mut logged, true) {
+                        warn!(error = %format!("{:#}", failure.error), "waiting for another process to release the data directory or address");
                     }
-                    tokio::time::sleep(CLAIM_RETRY).await;
+                    tokio::time::sleep(CLAIM_RETRY_INTERVAL).await;
                 }
                 Err(failure) => return Err(failure),
             }
@@ -462,82 +472,81 @@ impl Replica {
     }
 }
 
-/// Nobody reaches an address that means all of a machine's.
+/// Rejects a wildcard address, which cannot be advertised to clients.
 fn check_reachable(flag: &str, address: SocketAddr, instead: &str) -> Result<(), Failure> {
     if !address.ip().is_unspecified() {
         return Ok(());
     }
-    let why =
-        format!("{flag}: {address} means all addresses of this machine, which nobody is told as one; name {instead}");
-    Err(Failure::new(Code::Usage, why))
+    let cause = format!("{flag}: cannot advertise the wildcard address {address} to clients; also pass {instead}");
+    Err(Failure::new(Code::Usage, cause))
 }
 
-fn install_takes_too_long() -> String {
+fn install_timeout_message() -> String {
     format!(
-        "the API server did not have our kinds reviewed within {} s: it must reach the webhooks (--webhook-listen, \
-         --webhook-url, --webhook-service); what it said is in the log",
-        INSTALL_LIMIT.as_secs()
+        "timed out after {} s waiting for the API server to call the admission webhooks; check --webhook-listen, \
+         --webhook-url or --webhook-service, and see the log for its errors",
+        INSTALL_TIMEOUT.as_secs()
     )
 }
 
-/// What a term needs to itself.
+/// The resources that the leader holds exclusively.
 struct Claimed {
-    folder: DataFolder,
+    dir: DataDir,
     listener: TcpListener,
     store: Embedded,
 }
 
-/// What serves logical clusters.
-struct Served {
-    planes: Planes,
+/// The server for logical clusters.
+struct ClusterServer {
+    clusters: Planes,
     store: Embedded,
-    /// The listener, and what it has accepted.
+    /// The tasks for the listener and its connections.
     tasks: Tasks,
-    /// The listener before its turn.
-    pending: Option<Pending>,
+    /// The listener, until it starts accepting connections.
+    pending: Option<PendingListener>,
 }
 
-/// A listener that accepts nobody yet, and what it will prove itself with.
-struct Pending {
+/// A bound listener that does not accept connections yet, and its certificates.
+struct PendingListener {
     listener: TcpListener,
     certificates: Arc<ServingCertificates>,
     issuer: Issuer,
     since: jiff::Timestamp,
 }
 
-/// Serves clusters no longer, and lets their folder go.
-async fn close(served: Option<Served>) {
-    let Some(Served { planes, store, tasks, pending }) = served else { return };
+/// Stops serving logical clusters and unlocks the data directory.
+async fn close(served: Option<ClusterServer>) {
+    let Some(ClusterServer { clusters, store, tasks, pending }) = served else { return };
     drop(pending);
-    // Both at once: the listener waits for running requests, and watches end with the server.
-    tokio::join!(tasks.stop(), planes.server().stop());
+    // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
+    tokio::join!(tasks.stop(), clusters.server().stop());
     store.close().await;
 }
 
-/// By what a data folder is known for good; nothing while it is new, or cannot be read.
-fn name_of(folder: &Path) -> Option<String> {
-    let identity = DataFolder::inspect(folder).ok()?.identity().ok()??;
+/// Returns the CA fingerprint that identifies a data directory, or `None` if the directory is new or unreadable.
+fn data_dir_id(dir: &Path) -> Option<String> {
+    let identity = DataDir::inspect(dir).ok()?.identity().ok()??;
     Some(identity.authority.certificate().fingerprint())
 }
 
-fn other_folder(folder: &Path, theirs: &str, own: Option<&str>) -> String {
-    let here = folder.display();
-    let what = match own {
-        Some(own) => format!("--data-dir {here} keeps the clusters of another life ({own})"),
-        None => format!("--data-dir {here} keeps no clusters"),
+fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<&str>) -> String {
+    let path = dir.display();
+    let problem = match actual {
+        Some(actual) => format!("--data-dir {path} contains the clusters of another installation ({actual})"),
+        None => format!("--data-dir {path} contains no clusters"),
     };
     format!(
-        "{what}, and those of this platform are kept in another folder ({theirs}, by annotation {HOLDINGS} of Lease \
-         {SYSTEM_NAMESPACE}/{LEASE}); name that folder. If it is lost for good, take the annotation off: all Clusters whose \
-         control planes it kept are then unhealthy until they are deleted"
+        "{problem}. Use this platform's data directory ({expected}, according to annotation {HOLDINGS} on Lease \
+         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation; the Clusters \
+         that it stored then stay unhealthy until you delete them"
     )
 }
 
-fn lacks(user: &str, lacking: &[String]) -> String {
+fn missing_permissions_message(user: &str, missing: &[String]) -> String {
     format!(
-        "{user} may not do on the API server, in all namespaces, what the platform has to: {}; `kubectl apply -f \
-         deploy/controllers/rbac.yaml` gives these rights to ServiceAccount {SYSTEM_NAMESPACE}/allot-controllers by a \
-         ClusterRoleBinding (a RoleBinding gives them in its namespace only)",
-        lacking.join("; ")
+        "{user} is missing required permissions: {}. Run `kubectl apply -f deploy/controllers/rbac.yaml` to \
+         grant them to ServiceAccount {SYSTEM_NAMESPACE}/allot-controllers with a ClusterRoleBinding (a \
+         RoleBinding covers only one namespace)",
+        missing.join("; ")
     )
 }

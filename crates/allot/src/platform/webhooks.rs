@@ -1,6 +1,6 @@
-//! The webhooks' listener: its certificate, and whether it is served. What comes there is answered by [`reviews`].
+//! Runs the webhook listener and renews its certificate. [`reviews`] handles the requests.
 //!
-//! Whoever reaches it may ask for reviews. They say what the scheduler would decide, and change nothing.
+//! The listener is unauthenticated. A review can reveal what the scheduler would decide, but changes nothing.
 
 mod reviews;
 
@@ -19,46 +19,47 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use self::reviews::{Reviews, limits};
-use super::metrics::Duty;
-use super::seams;
+use super::metrics::Metrics;
+use super::system_env;
 use crate::exit::{Code, Failure};
 
-/// How often is looked for the authority before there is one, and after.
-const FIRST_LOOK_EVERY: Duration = Duration::from_millis(100);
-const LOOK_EVERY: Duration = Duration::from_secs(15);
+/// The intervals for polling the webhook CA, before and after it first exists.
+const INITIAL_CA_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const CA_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The webhooks of a replica.
+/// A handle to a replica's webhook server.
 #[derive(Debug)]
 pub(super) struct Webhooks {
     served: CancellationToken,
-    /// Cancelled once they are not, or not any more; `why` is set before. A panic is told by the alarm of the tasks alone.
+    /// Cancelled on failure, after `cause` is set. Panics are reported only through the task group's failure signal.
     failed: CancellationToken,
-    why: Arc<OnceLock<String>>,
+    cause: Arc<OnceLock<String>>,
 }
 
 impl Webhooks {
-    /// Serves reviews in `tasks`, from the moment at which there is an authority to issue a certificate. Those that are
-    /// being judged when the tasks are stopped are answered. `leaving` says that the process is about to end.
+    /// Starts serving reviews in `tasks` as soon as the webhook CA exists.
+    ///
+    /// Reviews in flight complete when the tasks stop. Cancelling `shutdown` makes the readiness probe fail.
     pub(super) fn start(
         tasks: &Tasks,
-        beside: Arc<Beside>,
+        external: Arc<Beside>,
         listener: TcpListener,
         names: Vec<SubjectName>,
-        leaving: CancellationToken,
-        duty: Duty,
+        shutdown: CancellationToken,
+        metrics: Metrics,
     ) -> Self {
-        let (served, failed, why) =
+        let (served, failed, cause) =
             (CancellationToken::new(), CancellationToken::new(), Arc::<OnceLock<String>>::default());
-        let (within, tell, told, ended) = (tasks.clone(), served.clone(), why.clone(), failed.clone());
+        let (group, on_ready, cause_slot, on_failure) = (tasks.clone(), served.clone(), cause.clone(), failed.clone());
         tasks.spawn(async move {
-            let Err(error) = run(&within, &beside, listener, names, (leaving, duty), &tell).await;
-            told.get_or_init(|| format!("webhooks cannot be served: {error:#}"));
-            ended.cancel();
+            let Err(error) = run(&group, &external, listener, names, (shutdown, metrics), &on_ready).await;
+            cause_slot.get_or_init(|| format!("cannot serve webhooks: {error:#}"));
+            on_failure.cancel();
         });
-        Webhooks { served, failed, why }
+        Webhooks { served, failed, cause }
     }
 
-    /// Waits until they are served.
+    /// Waits until the webhooks are being served.
     pub(super) async fn served(&self) -> Result<(), Failure> {
         tokio::select! {
             biased;
@@ -67,41 +68,41 @@ impl Webhooks {
         }
     }
 
-    /// Waits until they are served no longer, and says why.
+    /// Waits until the webhook server fails, and returns the error.
     pub(super) async fn failed(&self) -> Failure {
         self.failed.cancelled().await;
-        Failure::new(Code::Failed, self.why.get().cloned().unwrap_or("webhooks are served no longer".to_owned()))
+        Failure::new(Code::Failed, self.cause.get().cloned().unwrap_or("the webhook server stopped".to_owned()))
     }
 }
 
-/// Serves reviews; ends where they cannot be served.
+/// Serves reviews and renews the certificate. Returns only on failure.
 async fn run(
     tasks: &Tasks,
-    beside: &Arc<Beside>,
+    external: &Arc<Beside>,
     listener: TcpListener,
     names: Vec<SubjectName>,
-    (leaving, duty): (CancellationToken, Duty),
+    (shutdown, metrics): (CancellationToken, Metrics),
     served: &CancellationToken,
 ) -> anyhow::Result<std::convert::Infallible> {
-    let mut own = Own { names, issuer: String::new(), pair: None };
+    let mut certificate = WebhookCertificate { names, issuer: String::new(), pair: None };
     let certificates = loop {
-        match own.renewed(beside).await {
+        match certificate.renew_if_needed(external).await {
             Ok(Some(pair)) => match ServingCertificates::new(&pair) {
                 Ok(certificates) => break Arc::new(certificates),
-                Err(error) => warn!(error = %anyhow::Error::from(error), "the webhooks' certificate cannot be used"),
+                Err(error) => warn!(error = %anyhow::Error::from(error), "failed to load the webhook certificate"),
             },
             Ok(None) => {}
             Err(error) => {
-                warn!(error = %format!("{error:#}"), "the webhooks' certificate cannot be issued, trying again")
+                warn!(error = %format!("{error:#}"), "failed to issue the webhook certificate, retrying")
             }
         }
-        tokio::time::sleep(FIRST_LOOK_EVERY).await;
+        tokio::time::sleep(INITIAL_CA_POLL_INTERVAL).await;
     };
     let config = server_config(certificates.clone())?;
-    let (reviews, stop) = (Reviews::new(beside.webhook(), leaving, duty), tasks.stopping());
+    let (reviews, stop) = (Reviews::new(external.webhook(), shutdown, metrics), tasks.stopping());
     let (ended, mut end) = tokio::sync::oneshot::channel();
     tasks.spawn_draining(async move {
-        // Nobody waits for it any more where the tasks are being stopped.
+        // The receiver is dropped during shutdown.
         let _ = ended.send(listener::serve(listener, Some(config), reviews, limits(), stop).await);
     });
     served.cancel();
@@ -110,44 +111,44 @@ async fn run(
             biased;
             ended = &mut end => match ended {
                 Ok(ended) => {
-                    ended.context("the listener cannot be used")?;
-                    anyhow::bail!("the listener has ended");
+                    ended.context("the listener failed")?;
+                    anyhow::bail!("the listener stopped");
                 }
-                // It panicked, which the alarm says, or all tasks end.
+                // The listener panicked, which the failure signal reports, or all tasks are stopping.
                 Err(_) => std::future::pending().await,
             },
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(CA_POLL_INTERVAL) => {}
         }
-        match own.renewed(beside).await {
+        match certificate.renew_if_needed(external).await {
             Ok(Some(pair)) => {
                 if let Err(error) = certificates.set_platform(&pair) {
-                    warn!(error = %anyhow::Error::from(error), "the webhooks' new certificate cannot be used");
+                    warn!(error = %anyhow::Error::from(error), "failed to load the renewed webhook certificate");
                 }
             }
             Ok(None) => {}
-            Err(error) => warn!(error = %format!("{error:#}"), "the webhooks' certificate cannot be looked after"),
+            Err(error) => warn!(error = %format!("{error:#}"), "failed to renew the webhook certificate"),
         }
     }
 }
 
 /// This replica's certificate.
-struct Own {
+struct WebhookCertificate {
     names: Vec<SubjectName>,
-    /// Fingerprint of the authority that issued it.
+    /// The fingerprint of the issuing CA.
     issuer: String,
     pair: Option<CertificatePair>,
 }
 
-impl Own {
-    /// A new certificate, if there is an authority and it is time for one.
-    async fn renewed(&mut self, beside: &Beside) -> anyhow::Result<Option<CertificatePair>> {
-        let Some(authority) = beside.authority().await? else { return Ok(None) };
-        let now = seams().now().as_second();
-        let due = self.pair.as_ref().is_none_or(|pair| is_due(pair.certificate(), now));
-        if !due && self.issuer == authority.fingerprint() {
+impl WebhookCertificate {
+    /// Issues a new certificate if there is none, it expires soon, or the CA has changed. Does nothing without a CA.
+    async fn renew_if_needed(&mut self, external: &Beside) -> anyhow::Result<Option<CertificatePair>> {
+        let Some(authority) = external.authority().await? else { return Ok(None) };
+        let now = system_env().now().as_second();
+        let expiring = self.pair.as_ref().is_none_or(|pair| is_due(pair.certificate(), now));
+        if !expiring && self.issuer == authority.fingerprint() {
             return Ok(None);
         }
-        let pair = authority.issue(&self.names, &RandomKeys, now).context("no certificate can be issued")?;
+        let pair = authority.issue(&self.names, &RandomKeys, now).context("cannot issue a certificate")?;
         self.issuer = authority.fingerprint();
         self.pair = Some(pair.clone());
         Ok(Some(pair))

@@ -1,12 +1,11 @@
-//! `allot catalog` on files: what goes to stdout, what to stderr, and with which code they end. There is no
-//! server in any of it.
+//! The output and exit codes of `allot catalog` on files. These tests start no server.
 
 use std::process::Output;
 
 use allotment_machinery::yaml;
 use serde_json::Value;
 
-use crate::harness::{Folder, allot};
+use crate::harness::{TestEnv, allot};
 
 const CENTRAL: &str = "
 apiVersion: core.gardener.cloud/v1beta1
@@ -34,16 +33,16 @@ spec:
   machineTypes: [{name: m5.large, cpu: '2', memory: 8Gi}, {name: big, cpu: 64, memory: 1Ti}]
 ";
 
-/// Runs `allot catalog` with those words, on files of those names and contents in a folder of their own.
+/// Writes `files` to a new directory and runs `allot catalog` on them.
 #[track_caller]
-fn catalog(files: &[(&str, &str)], words: &[&str]) -> (Folder, Output) {
-    let folder = Folder::new();
+fn catalog(files: &[(&str, &str)], arguments: &[&str]) -> (TestEnv, Output) {
+    let env = TestEnv::new();
     for (name, text) in files {
-        std::fs::write(folder.0.join(name), text).expect("a file is written");
+        std::fs::write(env.0.join(name), text).expect("a file is written");
     }
     let names = files.iter().map(|(name, _)| *name);
-    let output = allot(&folder).current_dir(&folder.0).arg("catalog").args(words).args(names).output();
-    (folder, output.expect("the command runs"))
+    let output = allot(&env).current_dir(&env.0).arg("catalog").args(arguments).args(names).output();
+    (env, output.expect("the command runs"))
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -51,8 +50,8 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[track_caller]
-fn check(files: &[(&str, &str)], words: &[&str], code: i32, stdout: &str, stderr: &[&str]) {
-    let (_folder, output) = catalog(files, words);
+fn check(files: &[(&str, &str)], arguments: &[&str], code: i32, stdout: &str, stderr: &[&str]) {
+    let (_env, output) = catalog(files, arguments);
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(code), "{out}{err}");
     assert_eq!(out, stdout, "{err}");
@@ -60,16 +59,16 @@ fn check(files: &[(&str, &str)], words: &[&str], code: i32, stdout: &str, stderr
 }
 
 const AT: &str = "2025-01-01T00:00:00Z";
-const OWN: &str = "team.yaml: PrivateCloudProfile team/own";
-const SLIP: &str = "central.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: a version is a text, and \
+const PRIVATE_PROFILE: &str = "team.yaml: PrivateCloudProfile team/own";
+const UNQUOTED_VERSION: &str = "central.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: a version is a text, and \
                     this a number: quote the version, \"15.10\"";
-const DATE: &str = "team.yaml: PrivateCloudProfile team/own: spec.kubernetes.versions[1.29.1].expirationDate: \"2027-06-1T00:00:00Z\": not a \
+const MALFORMED_DATE: &str = "team.yaml: PrivateCloudProfile team/own: spec.kubernetes.versions[1.29.1].expirationDate: \"2027-06-1T00:00:00Z\": not a \
                     time by RFC 3339: write \"2027-06-01T00:00:00Z\"";
 const CONFLICT: &str = "team.yaml: PrivateCloudProfile team/own: spec.machineTypes[m5.large]: cpu differs from what the parent says, which holds \
                         (parent {\"cpu\":\"4\"}, here {\"cpu\":\"2\"})";
 
 #[test]
-fn rendered_profiles_alone_go_to_stdout_and_warnings_to_stderr() {
+fn render_prints_profiles_to_stdout_and_warnings_to_stderr() {
     let expect = "apiVersion: core.gardener.cloud/v1beta1
 kind: CloudProfile
 metadata:
@@ -96,57 +95,54 @@ spec:
     ratio: 1.10
   type: aws
 ";
-    let warnings = [SLIP, DATE, CONFLICT].map(|text| format!("warning: {text}"));
+    let warnings = [UNQUOTED_VERSION, MALFORMED_DATE, CONFLICT].map(|text| format!("warning: {text}"));
     let warnings: Vec<&str> = warnings.iter().map(String::as_str).collect();
     // Parents may come after their children.
     check(&[("team.yaml", TEAM), ("central.yaml", CENTRAL)], &["render", "--at", AT], 0, expect, &warnings);
 
-    let (_folder, output) =
+    let (_env, output) =
         catalog(&[("central.yaml", CENTRAL), ("team.yaml", TEAM)], &["render", "--at", AT, "-o", "json"]);
-    let read: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!((&read["kind"], &read["metadata"]["name"]), (&Value::from("CloudProfile"), &Value::from("own")));
+    let parsed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!((&parsed["kind"], &parsed["metadata"]["name"]), (&Value::from("CloudProfile"), &Value::from("own")));
     assert!(
         text(&output.stdout).contains("\"large\": 123456789012345678901,\n      \"ratio\": 1.10\n"),
-        "kept to the letter"
+        "number text must be preserved"
     );
     let two = format!("{TEAM}---\n{}", TEAM.replace("name: own", "name: other"));
-    let (_folder, output) = catalog(&[("c", CENTRAL), ("t", &two)], &["render", "--at", AT, "-o", "json"]);
-    let read: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!((&read["kind"], &read["items"][1]["metadata"]["name"]), (&Value::from("List"), &Value::from("other")));
-    let (_folder, output) = catalog(&[("c", CENTRAL), ("t", &two)], &["render", "--at", AT]);
+    let (_env, output) = catalog(&[("c", CENTRAL), ("t", &two)], &["render", "--at", AT, "-o", "json"]);
+    let parsed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(
+        (&parsed["kind"], &parsed["items"][1]["metadata"]["name"]),
+        (&Value::from("List"), &Value::from("other"))
+    );
+    let (_env, output) = catalog(&[("c", CENTRAL), ("t", &two)], &["render", "--at", AT]);
     assert_eq!(yaml::parse_stream(&text(&output.stdout)).expect("YAML").len(), 2);
 }
 
 #[test]
-fn nothing_is_printed_where_a_profile_would_be_refused() {
+fn render_prints_nothing_for_invalid_profiles() {
     let late = &["render", "--at", "2028-01-01T00:00:00Z"];
-    let (_folder, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", TEAM)], late);
+    let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", TEAM)], late);
     let err = text(&output.stderr);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), String::new()), "{err}");
-    let refused = format!(
-        "error: {OWN}: spec.kubernetes.versions[1.29.1].expirationDate: Invalid value: \"2027-06-01T00:00:00Z\": is in the past: choose \
-         a date to come, or leave the version out\nerror: nothing is rendered: 1 error in the profiles\n"
+    let rejected = format!(
+        "error: {PRIVATE_PROFILE}: spec.kubernetes.versions[1.29.1].expirationDate: Invalid value: \"2027-06-01T00:00:00Z\": is in the past: choose \
+         a date to come, or leave the version out\nerror: nothing was rendered: 1 error in the profiles\n"
     );
-    assert!(err.ends_with(&refused), "{err}");
-    for (files, says) in [
+    assert!(err.ends_with(&rejected), "{err}");
+    for (files, message) in [
         (
             &[("team.yaml", TEAM)][..],
             "spec.parent: Invalid value: \"central\": CloudProfile \"central\" is in none of the files: add its file",
         ),
-        (&[("central.yaml", CENTRAL)], "there is no PrivateCloudProfile in the files, so there is nothing to render"),
+        (&[("central.yaml", CENTRAL)], "nothing to render: the files contain no PrivateCloudProfile"),
         (
             &[("x.yaml", "kind: Pod\napiVersion: v1\n")],
-            "x.yaml holds no CloudProfile or PrivateCloudProfile of core.gardener.cloud",
+            "x.yaml contains no CloudProfile or PrivateCloudProfile of core.gardener.cloud",
         ),
         (&[("x.yaml", "a: [")], "x.yaml is neither YAML nor JSON"),
-        (
-            &[("a", CENTRAL), ("b", CENTRAL), ("team.yaml", TEAM)],
-            "b: CloudProfile central: stands in the files more than once",
-        ),
-        (
-            &[("a", CENTRAL), ("b", TEAM), ("c", TEAM)],
-            "c: PrivateCloudProfile team/own: stands in the files more than once",
-        ),
+        (&[("a", CENTRAL), ("b", CENTRAL), ("team.yaml", TEAM)], "b: CloudProfile central: is defined more than once"),
+        (&[("a", CENTRAL), ("b", TEAM), ("c", TEAM)], "c: PrivateCloudProfile team/own: is defined more than once"),
         (&[("a", CENTRAL), ("b", &TEAM.replace("central", "own"))], "CloudProfile \"own\" is in none of the files"),
         (
             &[("a", &CENTRAL.replace("type: aws", "a: b")), ("b", TEAM)],
@@ -157,73 +153,74 @@ fn nothing_is_printed_where_a_profile_would_be_refused() {
             "spec.machineTypes[m5.large]: invalid type: sequence, expected a quantity such as 4 or 8Gi",
         ),
     ] {
-        let (_folder, output) = catalog(files, &["render", "--at", AT]);
+        let (_env, output) = catalog(files, &["render", "--at", AT]);
         let err = text(&output.stderr);
         assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), String::new()), "{err}");
-        assert!(err.contains(says), "it does not say {says:?}: {err}");
+        assert!(err.contains(message), "expected {message:?} in: {err}");
     }
 }
 
 #[test]
-fn the_kind_of_other_landscapes_is_read_without_what_it_may_not_say_here() {
-    let theirs = TEAM
-        .replace("kind: PrivateCloudProfile", "kind: NamespacedCloudProfile")
-        .replace("parent: central", "parent: {kind: CloudProfile, name: central}\n  providerConfig: {theirs: true}");
-    let (_folder, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &theirs)], &["render", "--at", AT]);
+fn namespaced_profile_is_read_without_provider_config() {
+    let namespaced = TEAM.replace("kind: PrivateCloudProfile", "kind: NamespacedCloudProfile").replace(
+        "parent: central",
+        "parent: {kind: CloudProfile, name: central}\n  providerConfig: {namespaced: true}",
+    );
+    let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &namespaced)], &["render", "--at", AT]);
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(0), "{err}");
     let ignored = "warning: team.yaml: NamespacedCloudProfile team/own: spec.providerConfig: is ignored: providerConfig is inherited";
     assert!(err.contains(ignored), "{err}");
     assert!(out.contains("ratio: 1.10") && !out.contains("theirs"), "{out}");
-    let ours = theirs.replace("NamespacedCloudProfile", "PrivateCloudProfile");
-    let (_folder, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &ours)], &["render", "--at", AT]);
+    let private = namespaced.replace("NamespacedCloudProfile", "PrivateCloudProfile");
+    let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &private)], &["render", "--at", AT]);
     let err = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{err}");
     assert!(err.contains("spec.providerConfig: Forbidden: providerConfig is inherited from the parent"), "{err}");
 }
 
 #[test]
-fn lint_ends_with_what_it_found() {
+fn lint_exit_code_reflects_findings() {
     let files = [("central.yaml", CENTRAL), ("team.yaml", TEAM)];
-    let found = format!("error: {SLIP}\nerror: {DATE}\nwarning: {CONFLICT}\n");
+    let found = format!("error: {UNQUOTED_VERSION}\nerror: {MALFORMED_DATE}\nwarning: {CONFLICT}\n");
     check(&files, &["lint", "--at", AT], 1, &found, &["error: 2 errors in the profiles"]);
     let (central, team) = (CENTRAL.replace("15.10", "'15.10'"), TEAM.replace("06-1T", "06-01T"));
-    let right = [("central.yaml", central.as_str()), ("team.yaml", team.as_str())];
-    check(&right, &["lint", "--at", AT], 0, &format!("warning: {CONFLICT}\n"), &[]);
+    let valid = [("central.yaml", central.as_str()), ("team.yaml", team.as_str())];
+    check(&valid, &["lint", "--at", AT], 0, &format!("warning: {CONFLICT}\n"), &[]);
     check(
-        &right,
+        &valid,
         &["lint", "--strict", "--at", AT],
         1,
         &format!("error: {CONFLICT}\n"),
         &["error: 1 error in the profiles"],
     );
-    check(&right[..1], &["lint", "--at", AT], 0, "", &[]);
+    check(&valid[..1], &["lint", "--at", AT], 0, "", &[]);
     let twice = central.replace("  type: aws\n", "  type: aws\n  type: aws\n");
-    let (_folder, output) = catalog(&[("central.yaml", &twice)], &["lint", "--at", AT]);
+    let (_env, output) = catalog(&[("central.yaml", &twice)], &["lint", "--at", AT]);
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stdout).contains("key \"type\" already set in map"), "{}", text(&output.stdout));
-    let (_folder, output) = catalog(&[("x.yaml", "a: [")], &["lint"]);
+    let (_env, output) = catalog(&[("x.yaml", "a: [")], &["lint"]);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(2), String::new()), "{}", text(&output.stderr));
-    let folder = Folder::new();
-    let output = allot(&folder).args(["catalog", "lint", "not-there.yaml"]).output().expect("it runs");
+    let env = TestEnv::new();
+    let output = allot(&env).args(["catalog", "lint", "not-there.yaml"]).output().expect("allot runs");
     assert_eq!(output.status.code(), Some(2));
     assert!(text(&output.stderr).contains("cannot read not-there.yaml"), "{}", text(&output.stderr));
-    let wrong = |words: &[&str]| allot(&folder).args(words).output().expect("it runs").status.code();
+    let exit_code = |arguments: &[&str]| allot(&env).args(arguments).output().expect("allot runs").status.code();
     assert_eq!(
-        wrong(&["catalog", "lint", "--no-such-flag", "x"]),
+        exit_code(&["catalog", "lint", "--no-such-flag", "x"]),
         Some(2),
-        "as every check that could not do its work"
+        "lint exits with 2 whenever it cannot run"
     );
-    assert_eq!(wrong(&["--context", "x", "catalog", "lint"]), Some(2));
-    assert_eq!(wrong(&["catalog", "lint", "--help"]), Some(0));
-    assert_eq!(wrong(&["catalog", "render", "--no-such-flag"]), Some(64));
-    assert_eq!(wrong(&["catalog", "diff", "--exit-code", "--no-such-flag", "x"]), Some(2));
-    assert_eq!(wrong(&["catalog", "diff", "--no-such-flag", "x"]), Some(64));
-    assert_eq!(wrong(&["request", "catalog", "lint"]), Some(64));
+    assert_eq!(exit_code(&["--context", "x", "catalog", "lint"]), Some(2));
+    assert_eq!(exit_code(&["catalog", "lint", "--help"]), Some(0));
+    assert_eq!(exit_code(&["catalog", "render", "--no-such-flag"]), Some(64));
+    assert_eq!(exit_code(&["catalog", "diff", "--exit-code", "--no-such-flag", "x"]), Some(2));
+    assert_eq!(exit_code(&["catalog", "diff", "--no-such-flag", "x"]), Some(64));
+    assert_eq!(exit_code(&["request", "catalog", "lint"]), Some(64));
 }
 
 #[test]
-fn lint_tells_what_is_more_than_a_definition_allows() {
+fn lint_enforces_schema_size_limits() {
     let central = CENTRAL.replace("15.10", "'15.10'");
     let many: String = (0..5001).map(|n| format!("\n  - {{name: m{n}, cpu: 1, memory: 1Gi}}")).collect();
     let team = "apiVersion: core.gardener.cloud/v1beta1\nkind: PrivateCloudProfile\nmetadata: {name: own, namespace: team}\nspec:\n  \
@@ -239,17 +236,17 @@ fn lint_tells_what_is_more_than_a_definition_allows() {
 }
 
 #[test]
-fn lint_refuses_what_an_api_server_refuses_and_takes_what_it_takes() {
-    let right = CENTRAL.replace("15.10", "'15.10'");
+fn lint_agrees_with_the_api_server() {
+    let valid = CENTRAL.replace("15.10", "'15.10'");
     let check = |from: &str, to: &str, expect: Option<&str>| {
-        let central = right.replace(from, to);
-        assert_ne!(central, right, "{from}");
-        let (_folder, output) = catalog(&[("central.yaml", &central)], &["lint", "--at", AT]);
-        let said = text(&output.stdout);
+        let central = valid.replace(from, to);
+        assert_ne!(central, valid, "{from}");
+        let (_env, output) = catalog(&[("central.yaml", &central)], &["lint", "--at", AT]);
+        let stdout = text(&output.stdout);
         let expect = expect.map(|expect| format!("error: central.yaml: CloudProfile central: {expect}"));
-        assert_eq!(output.status.code(), Some(i32::from(expect.is_some())), "{to:.80}: {said}");
-        assert!(said.starts_with(expect.as_deref().unwrap_or_default()), "{to:.80}: {said}");
-        assert_eq!(said.lines().count(), usize::from(expect.is_some()), "{to:.80}: {said}");
+        assert_eq!(output.status.code(), Some(i32::from(expect.is_some())), "{to:.80}: {stdout}");
+        assert!(stdout.starts_with(expect.as_deref().unwrap_or_default()), "{to:.80}: {stdout}");
+        assert_eq!(stdout.lines().count(), usize::from(expect.is_some()), "{to:.80}: {stdout}");
     };
     let number = "spec.machineTypes[0].cpu: Invalid value: \"number\": spec.machineTypes[0].cpu in body must be of type integer,string";
     check("cpu: '4'", "cpu: 1.5", Some(number));
@@ -271,12 +268,12 @@ fn lint_refuses_what_an_api_server_refuses_and_takes_what_it_takes() {
     check("{name: central}", "{name: central, labels: [a]}", Some("metadata: invalid type: sequence"));
     let large = format!("{{name: central, annotations: {{a: {}}}}}", "x".repeat(300_000));
     check("{name: central}", &large, Some("metadata.annotations: Too long"));
-    // What a server shows of an object and does not take from a writer.
+    // The API server ignores the status on create.
     check("spec:", "status: {conditions: no list}\nspec:", None);
 }
 
 #[test]
-fn differences_are_told_by_key_and_what_the_parent_holds_against_is_marked() {
+fn diff_lists_changes_and_conflicts_by_key() {
     let team = TEAM.replace("06-1T", "06-01T");
     let central = CENTRAL.replace("15.10", "'15.10'");
     let files = [("central.yaml", central.as_str()), ("team.yaml", team.as_str())];
@@ -284,15 +281,15 @@ fn differences_are_told_by_key_and_what_the_parent_holds_against_is_marked() {
 +++ PrivateCloudProfile team/own
 ~ spec.kubernetes.versions[1.29.1].expirationDate: 2026-01-01T00:00:00Z -> 2027-06-01T00:00:00Z
 + spec.machineTypes[big]
-! spec.machineTypes[m5.large]: parent value {\"cpu\":\"4\"} holds, child value {\"cpu\":\"2\"}: cpu differs from what the parent says, which holds
+! spec.machineTypes[m5.large]: parent value {\"cpu\":\"4\"} overrides child value {\"cpu\":\"2\"}: cpu differs from what the parent says, which holds
 ";
     let warning = format!("warning: {CONFLICT}");
     check(&files, &["diff", "--at", AT], 0, expect, &[&warning]);
     check(&files, &["diff", "--at", AT, "--exit-code"], 1, expect, &[&warning]);
 
-    let (_folder, output) = catalog(&files, &["diff", "--at", AT, "-o", "json"]);
-    let read: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    let profile = &read["profiles"][0];
+    let (_env, output) = catalog(&files, &["diff", "--at", AT, "-o", "json"]);
+    let parsed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let profile = &parsed["profiles"][0];
     assert_eq!(
         (&profile["parent"], &profile["namespace"], &profile["name"]),
         (&"central".into(), &"team".into(), &"own".into())
@@ -303,45 +300,46 @@ fn differences_are_told_by_key_and_what_the_parent_holds_against_is_marked() {
 
     let empty = "apiVersion: core.gardener.cloud/v1beta1\nkind: PrivateCloudProfile\nmetadata: {name: own, namespace: team}\n\
                  spec: {parent: central}\n";
-    let same = "PrivateCloudProfile team/own says nothing that CloudProfile central does not say";
+    let same = "PrivateCloudProfile team/own does not differ from CloudProfile central";
     check(&[files[0], ("team.yaml", empty)], &["diff", "--at", AT, "--exit-code"], 0, "", &[same]);
 
-    let folder = Folder::new();
-    let missing = |words: &[&str]| allot(&folder).args(["catalog", "diff"]).args(words).output().expect("it runs");
+    let env = TestEnv::new();
+    let missing =
+        |arguments: &[&str]| allot(&env).args(["catalog", "diff"]).args(arguments).output().expect("allot runs");
     let output = missing(&["own"]);
-    let hint = "error: cannot read own: No such file or directory (os error 2); for PrivateCloudProfiles of a server name their \
-                namespace with -n\n";
+    let hint = "error: cannot read own: No such file or directory (os error 2); to compare PrivateCloudProfiles on the \
+     server, pass their namespace with -n\n";
     assert_eq!((output.status.code(), text(&output.stderr).as_str()), (Some(1), hint));
     assert_eq!(missing(&["own", "--exit-code"]).status.code(), Some(2));
 }
 
 #[test]
-fn what_is_refused_outside_the_spec_is_an_error_as_well() {
+fn lint_validates_api_version_and_metadata() {
     let check = |from: &str, to: &str, expect: &str| {
         let team = TEAM.replace("06-1T", "06-01T").replace(from, to);
         let central = CENTRAL.replace("15.10", "'15.10'");
-        let (_folder, output) = catalog(&[("central.yaml", &central), ("team.yaml", &team)], &["lint", "--at", AT]);
+        let (_env, output) = catalog(&[("central.yaml", &central), ("team.yaml", &team)], &["lint", "--at", AT]);
         assert_eq!(output.status.code(), Some(1), "{to}: {}", text(&output.stdout));
         assert!(text(&output.stdout).contains(expect), "{to}: {}", text(&output.stdout));
     };
     check("name: own", "name: Own", "PrivateCloudProfile team/Own: metadata.name: Invalid value: \"Own\"");
-    check("namespace: team", "namespace: no", "metadata.namespace: Invalid value: a text is wanted");
-    check("name: own", "name: own, annotations: {a: true}", "metadata.annotations[a]: Invalid value: a text is wanted");
+    check("namespace: team", "namespace: no", "metadata.namespace: Invalid value: must be a string");
+    check("name: own", "name: own, annotations: {a: true}", "metadata.annotations[a]: Invalid value: must be a string");
     check("cloud/v1beta1", "cloud/v1alpha1", "apiVersion: \"core.gardener.cloud/v1alpha1\" is not served");
     check("machineTypes:", "regions: [{name: no}]\n  machineTypes:", "expected a string: put it in quotes");
     check("parent: central", "parent: own", "CloudProfile \"own\" is in none of the files");
-    let typed = TEAM.replace("kind: PrivateCloudProfile", "kind: PrivateCloudprofile");
-    let (_folder, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &typed)], &["lint", "--at", AT]);
-    let passed = "warning: team.yaml: a PrivateCloudprofile of core.gardener.cloud is passed over";
-    assert!(text(&output.stderr).contains(passed), "{}", text(&output.stderr));
+    let misspelled = TEAM.replace("kind: PrivateCloudProfile", "kind: PrivateCloudprofile");
+    let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &misspelled)], &["lint", "--at", AT]);
+    let skipped = "warning: team.yaml: skipping unsupported kind PrivateCloudprofile in core.gardener.cloud";
+    assert!(text(&output.stderr).contains(skipped), "{}", text(&output.stderr));
 }
 
 #[test]
-fn names_of_somebody_else_s_do_not_act_on_the_terminal() {
+fn control_characters_in_names_are_escaped() {
     let team = TEAM.replace("name: big", "name: \"big\\e[2J\\n--- forged\"");
     let files = [("central.yaml", CENTRAL), ("team.yaml", team.as_str())];
-    for words in [["diff", "--at", AT], ["lint", "--at", AT]] {
-        let (_folder, output) = catalog(&files, &words);
+    for arguments in [["diff", "--at", AT], ["lint", "--at", AT]] {
+        let (_env, output) = catalog(&files, &arguments);
         let all = format!("{}{}", text(&output.stdout), text(&output.stderr));
         assert!(!all.contains('\u{1b}') && !all.contains("\n--- forged"), "{all:?}");
         assert!(all.contains(r"u{1b}[2J"), "{all}");
@@ -349,7 +347,7 @@ fn names_of_somebody_else_s_do_not_act_on_the_terminal() {
 }
 
 #[test]
-fn lists_are_read_as_kubectl_prints_them() {
+fn reads_kubectl_lists() {
     let indented = |text: &str| {
         let documents = text.split("---\n").filter(|text| text.contains("core.gardener.cloud"));
         let item = |text: &str| {
@@ -362,22 +360,22 @@ fn lists_are_read_as_kubectl_prints_them() {
     let list = format!("apiVersion: v1\nkind: List\nitems:\n{central}{team}");
     let found =
         "all.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: a version is a text";
-    let (_folder, output) = catalog(&[("all.yaml", &list)], &["lint", "--at", AT]);
+    let (_env, output) = catalog(&[("all.yaml", &list)], &["lint", "--at", AT]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output.stderr));
     assert!(text(&output.stdout).contains(found), "{}", text(&output.stdout));
 
-    // A list of one kind need not say it again; a list beside other documents counts as well.
+    // Items of a typed list may omit their kind, and a list may share a file with other documents.
     let bare = |text: &str| {
-        let said = text.replace("apiVersion: core.gardener.cloud/v1beta1\n  kind: CloudProfile\n  ", "");
-        format!("apiVersion: core.gardener.cloud/v1beta1\nkind: CloudProfileList\nitems:\n{said}")
+        let items = text.replace("apiVersion: core.gardener.cloud/v1beta1\n  kind: CloudProfile\n  ", "");
+        format!("apiVersion: core.gardener.cloud/v1beta1\nkind: CloudProfileList\nitems:\n{items}")
     };
     assert!(!bare(&central).contains("kind: CloudProfile\n"));
     let stream = format!("{TEAM}---\n{}", bare(&central));
-    let (_folder, output) = catalog(&[("all.yaml", &stream)], &["render", "--at", AT]);
+    let (_env, output) = catalog(&[("all.yaml", &stream)], &["render", "--at", AT]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert!(text(&output.stdout).contains("name: own"), "{}", text(&output.stdout));
     let none = "apiVersion: v1\nkind: List\nitems: []\n";
-    let (_folder, output) = catalog(&[("none.yaml", none)], &["lint"]);
+    let (_env, output) = catalog(&[("none.yaml", none)], &["lint"]);
     assert_eq!(output.status.code(), Some(2), "{}", text(&output.stdout));
 }
 
@@ -399,36 +397,36 @@ spec: {cloudProfile: {kind: PrivateCloudProfile, name: none}, kubernetes: {versi
 ";
 
 #[test]
-fn what_expires_is_told_by_date_with_whom_it_concerns() {
+fn expiring_lists_versions_by_date_with_their_shoots() {
     let (central, team) = (CENTRAL.replace("15.10", "'15.10'"), TEAM.replace("06-1T", "06-01T"));
     let files = [("central.yaml", central.as_str()), ("team.yaml", team.as_str()), ("shoots.yaml", SHOOTS)];
-    let lost = "not shown: Shoot team/lost: there is no PrivateCloudProfile team/none";
+    let dangling = "not shown: Shoot team/lost: PrivateCloudProfile team/none not found";
     let at = ["expiring", "--at", "2027-05-20T00:00:00Z"];
     let expect = "\
 VERSION             EXPIRES                IN         PROFILES   SHOOTS
 kubernetes 1.29.1   2026-01-01T00:00:00Z   504d ago   central    other/old
 kubernetes 1.29.1   2027-06-01T00:00:00Z   12d        team/own   team/extended
 ";
-    check(&files, &at, 0, expect, &[lost]);
-    // As other landscapes call the private kind, in profiles and in Shoots that use them.
-    let [team_of_others, shoots_of_others] =
+    check(&files, &at, 0, expect, &[dangling]);
+    // NamespacedCloudProfile is accepted both as a kind and in Shoot references.
+    let [namespaced_team, namespaced_shoots] =
         [&team, SHOOTS].map(|text| text.replace("PrivateCloudProfile", "NamespacedCloudProfile"));
-    let of_others = [files[0], ("team.yaml", &team_of_others), ("shoots.yaml", &shoots_of_others)];
-    check(&of_others, &at, 0, expect, &[lost]);
+    let namespaced_files = [files[0], ("team.yaml", &namespaced_team), ("shoots.yaml", &namespaced_shoots)];
+    check(&namespaced_files, &at, 0, expect, &[dangling]);
     let near: String = expect.lines().take(2).map(|line| format!("{line}\n")).collect();
-    check(&files, &[at.as_slice(), &["--within", "11d"]].concat(), 0, &near, &[lost]);
-    let (_folder, output) = catalog(&files, &[at.as_slice(), &["-o", "json"]].concat());
-    let read: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!(read["until"], "2027-06-19T00:00:00Z");
-    assert_eq!(read["versions"][1]["shoots"][0], "team/extended");
-    assert_eq!((&read["versions"][0]["expired"], &read["versions"][1]["expired"]), (&true.into(), &false.into()));
-    check(&files[..1], &["expiring", "--at", AT], 0, "", &["nothing expires until 2025-01-31T00:00:00Z"]);
-    let none = "error: there is no CloudProfile in the files, so there is no version that could expire; add its file";
+    check(&files, &[at.as_slice(), &["--within", "11d"]].concat(), 0, &near, &[dangling]);
+    let (_env, output) = catalog(&files, &[at.as_slice(), &["-o", "json"]].concat());
+    let parsed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(parsed["until"], "2027-06-19T00:00:00Z");
+    assert_eq!(parsed["versions"][1]["shoots"][0], "team/extended");
+    assert_eq!((&parsed["versions"][0]["expired"], &parsed["versions"][1]["expired"]), (&true.into(), &false.into()));
+    check(&files[..1], &["expiring", "--at", AT], 0, "", &["no versions expire before 2025-01-31T00:00:00Z"]);
+    let none = "error: the files contain no CloudProfile; add the file that defines it";
     check(&files[1..2], &["expiring", "--at", AT], 1, "", &[none]);
 }
 
 #[test]
-fn the_examples_are_right_and_say_what_they_are_for() {
+fn examples_lint_and_render() {
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/catalog/");
     let read = |name: &str| std::fs::read_to_string(format!("{examples}{name}")).expect("an example");
     let (central, team, longer, shoot) =
@@ -436,13 +434,13 @@ fn the_examples_are_right_and_say_what_they_are_for() {
     for private in [&team, &longer] {
         let files = [("central.yaml", central.as_str()), ("private.yaml", private)];
         check(&files, &["lint", "--strict", "--at", "2027-01-01T00:00:00Z"], 0, "", &[]);
-        let (_folder, output) = catalog(&files, &["render", "-o", "json", "--at", "2027-01-01T00:00:00Z"]);
+        let (_env, output) = catalog(&files, &["render", "-o", "json", "--at", "2027-01-01T00:00:00Z"]);
         let rendered: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(rendered["spec"]["machineTypes"][1]["name"], "m5.xlarge");
         assert_eq!(rendered["spec"]["type"], "example");
     }
     let files = [("central.yaml", central.as_str()), ("longer.yaml", &longer), ("shoot.yaml", &shoot)];
-    let (_folder, output) = catalog(&files, &["expiring", "-o", "json", "--at", "2097-12-31T00:00:00Z"]);
-    let read: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!(read["versions"][0]["shoots"][0], "team-green/shop", "{read}");
+    let (_env, output) = catalog(&files, &["expiring", "-o", "json", "--at", "2097-12-31T00:00:00Z"]);
+    let parsed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(parsed["versions"][0]["shoots"][0], "team-green/shop", "{parsed}");
 }

@@ -1,4 +1,4 @@
-//! What writes of CloudProfiles, PrivateCloudProfiles and Shoots are answered, on every backend alike.
+//! Admission of CloudProfiles, PrivateCloudProfiles and Shoots.
 
 use allotment_api::catalog::{CloudProfile, PrivateCloudProfile};
 use k8s_openapi::api::rbac::v1::{ClusterRole, RoleBinding};
@@ -7,12 +7,15 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::admission::ask;
-use crate::harness::{ACTS, Folder, LIMIT, Up, allot, client, create, impersonate, make_namespace, until, until_gone};
+use crate::admission::send;
+use crate::harness::{
+    LEADER_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, impersonate, wait_for,
+    wait_for_deletion,
+};
 
 const PROFILES: &str = "/apis/core.gardener.cloud/v1beta1/cloudprofiles";
 
-fn of(namespace: &str, plural: &str) -> String {
+fn collection_path(namespace: &str, plural: &str) -> String {
     format!("/apis/core.gardener.cloud/v1beta1/namespaces/{namespace}/{plural}")
 }
 
@@ -43,7 +46,7 @@ fn shoot(name: &str, profile: Value) -> Value {
     )
 }
 
-/// Gives a user that ClusterRole in namespace `team`.
+/// Binds a user to a ClusterRole in namespace `team`.
 async fn bind(admin: &Client, user: &str, role: &str) {
     create(
         &Api::<RoleBinding>::namespaced(admin.clone(), "team"),
@@ -54,26 +57,26 @@ async fn bind(admin: &Client, user: &str, role: &str) {
     .await;
 }
 
-/// Asks until it is accepted: rights come a moment after the binding that gives them.
+/// Sends a request that must succeed. Retries on 403, because a new binding takes a moment to apply.
 async fn accepted(client: &Client, method: &str, path: &str, body: &Value) -> (String, Value) {
     let mut last = Value::Null;
-    let asked = async {
+    let retry = async {
         loop {
-            let answer = ask(client, method, path, body).await;
-            match answer.code {
-                200..300 => return (answer.warnings, answer.body),
-                403 => last = answer.body,
-                code => panic!("{method} {path}: {code} {}", answer.body),
+            let response = send(client, method, path, body).await;
+            match response.code {
+                200..300 => return (response.warnings, response.body),
+                403 => last = response.body,
+                code => panic!("{method} {path}: {code} {}", response.body),
             }
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
     };
-    let answered = tokio::time::timeout(LIMIT, asked).await;
-    answered.unwrap_or_else(|_| panic!("{method} {path} is not let: {last}"))
+    let result = tokio::time::timeout(TIMEOUT, retry).await;
+    result.unwrap_or_else(|_| panic!("{method} {path} is still forbidden: {last}"))
 }
 
 #[track_caller]
-fn says(body: &Value, expect: &[&str]) {
+fn assert_message(body: &Value, expect: &[&str]) {
     let message = body["message"].as_str().unwrap_or_default();
     for part in expect {
         assert!(message.contains(part), "{part:?} is not in {message}");
@@ -81,160 +84,165 @@ fn says(body: &Value, expect: &[&str]) {
 }
 
 #[tokio::test]
-async fn members_write_what_is_theirs_and_are_told_what_is_not() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
-    let (_, made) = accepted(&admin, "POST", PROFILES, &central()).await;
-    assert_eq!(made["metadata"]["finalizers"], json!(["allotment.dev/catalog"]));
-    let kubeconfig = std::fs::read_to_string(folder.kubeconfig()).expect("the kubeconfig is there");
+async fn enforces_permissions_validation_and_deletion_protection() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let (_, created) = accepted(&admin, "POST", PROFILES, &central()).await;
+    assert_eq!(created["metadata"]["finalizers"], json!(["allotment.dev/catalog"]));
+    let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("the kubeconfig exists");
     let alice = impersonate(&kubeconfig, "alice").await;
     bind(&admin, "alice", "edit").await;
 
-    // A Shoot in the same second as its profile.
-    let profiles = of("team", "privatecloudprofiles");
-    let mine = object("PrivateCloudProfile", "mine", json!({"parent": "central", "machineTypes": large()}));
-    let (_, made) = accepted(&alice, "POST", &profiles, &mine).await;
-    assert_eq!(made["metadata"]["finalizers"], json!(["allotment.dev/catalog"]));
+    // A Shoot can use a profile immediately after it is created.
+    let profiles = collection_path("team", "privatecloudprofiles");
+    let manifest = object("PrivateCloudProfile", "mine", json!({"parent": "central", "machineTypes": large()}));
+    let (_, created) = accepted(&alice, "POST", &profiles, &manifest).await;
+    assert_eq!(created["metadata"]["finalizers"], json!(["allotment.dev/catalog"]));
     let uses = json!({"kind": "PrivateCloudProfile", "name": "mine"});
-    let shoots = of("team", "shoots");
-    let answer = ask(&alice, "POST", &shoots, &shoot("s", uses.clone())).await;
-    assert_eq!(answer.code, 201, "{}", answer.body);
+    let shoots = collection_path("team", "shoots");
+    let response = send(&alice, "POST", &shoots, &shoot("s", uses.clone())).await;
+    assert_eq!(response.code, 201, "{}", response.body);
     let private = Api::<PrivateCloudProfile>::namespaced(admin.clone(), "team");
-    until(&private, "mine", |profile| {
+    wait_for(&private, "mine", |profile| {
         let rendered = profile.status.as_ref().and_then(|status| status.cloud_profile.as_ref());
         rendered.is_some_and(|rendered| rendered.spec.machine_types.len() == 2)
     })
     .await;
 
-    // What the verbs guard.
+    // Some fields require custom RBAC verbs.
     let path = format!("{profiles}/mine");
     let versions = json!({"versions": [{"version": "1.30.1", "expirationDate": "2100-01-01T00:00:00Z"}]});
-    let guarded = json!({"spec": {"kubernetes": versions, "machineImages": [{"name": "own", "versions": [{"version": "1.0.0"}]}]}});
-    let denied = ask(&alice, "PATCH", &path, &guarded).await;
+    let protected = json!({"spec": {"kubernetes": versions, "machineImages": [{"name": "own", "versions": [{"version": "1.0.0"}]}]}});
+    let denied = send(&alice, "PATCH", &path, &protected).await;
     assert_eq!(denied.code, 403, "{}", denied.body);
     let both = [
         "user \"alice\" is not allowed to modify .spec.kubernetes for \"privatecloudprofiles\"",
         "user \"alice\" is not allowed to modify .spec.machineImages for \"privatecloudprofiles\"",
         "verbs: [\"modify-spec-kubernetes\"]",
     ];
-    says(&denied.body, &both);
+    assert_message(&denied.body, &both);
     let types =
         json!({"spec": {"machineTypes": [large()[0], {"name": "small", "cpu": "1", "gpu": "0", "memory": "8Gi"}]}});
     let (warnings, _) = accepted(&alice, "PATCH", &path, &types).await;
     assert!(warnings.contains("spec.machineTypes[small]"), "{warnings}");
     bind(&admin, "alice", "privatecloudprofile-modify-special-fields").await;
-    accepted(&alice, "PATCH", &path, &guarded).await;
+    accepted(&alice, "PATCH", &path, &protected).await;
 
-    // What can never work, by field.
+    // Invalid specs are rejected with the field path.
     let cases = [
         ("unknown parent", json!({"parent": "nowhere"}), "spec.parent", "no CloudProfile of that name"),
         ("two levels", json!({"parent": "mine"}), "spec.parent", "multi-level inheritance is not supported"),
         ("inherited", json!({"parent": "central", "providerConfig": {}}), "spec.providerConfig", "is inherited"),
         (
-            "a slip",
+            "malformed date",
             json!({"parent": "central", "kubernetes": {"versions": [{"version": "1.30.1", "expirationDate": "2099-08-8T00:00:00Z"}]}}),
             "spec.kubernetes.versions[1.30.1].expirationDate",
             "2099-08-08T00:00:00Z",
         ),
     ];
     for (name, spec, field, expect) in cases {
-        let answer = ask(&alice, "POST", &profiles, &object("PrivateCloudProfile", "x", spec)).await;
+        let response = send(&alice, "POST", &profiles, &object("PrivateCloudProfile", "x", spec)).await;
         assert_eq!(
-            (answer.code, &answer.body["details"]["causes"][0]["field"]),
+            (response.code, &response.body["details"]["causes"][0]["field"]),
             (422, &json!(field)),
             "{name}: {}",
-            answer.body
+            response.body
         );
-        says(&answer.body, &[expect]);
+        assert_message(&response.body, &[expect]);
     }
     let mut forged = object("PrivateCloudProfile", "x", json!({"parent": "central"}));
     forged["metadata"]["annotations"] = json!({"allotment.dev/removed-versions": "[]"});
-    let (warnings, made) = accepted(&alice, "POST", &profiles, &forged).await;
+    let (warnings, created) = accepted(&alice, "POST", &profiles, &forged).await;
     assert!(warnings.contains("metadata.annotations[allotment.dev/removed-versions]"), "{warnings}");
-    assert_eq!(made["metadata"].get("annotations"), None, "it is not believed");
+    assert_eq!(created["metadata"].get("annotations"), None, "the forged annotation must be dropped");
     accepted(&alice, "DELETE", &format!("{profiles}/x"), &Value::Null).await;
-    let answer =
-        ask(&alice, "PATCH", &format!("{shoots}/s"), &json!({"spec": {"kubernetes": {"version": "1.29.0"}}})).await;
-    assert_eq!((answer.code, &answer.body["details"]["causes"][0]["field"]), (422, &json!("spec.kubernetes.version")));
+    let response =
+        send(&alice, "PATCH", &format!("{shoots}/s"), &json!({"spec": {"kubernetes": {"version": "1.29.0"}}})).await;
+    assert_eq!(
+        (response.code, &response.body["details"]["causes"][0]["field"]),
+        (422, &json!("spec.kubernetes.version"))
+    );
 
-    // Everybody reads CloudProfiles, whoever changes one is told what that would break.
+    // All users can read CloudProfiles. A change that would break dependents is rejected, and names them.
     let (_, read) = accepted(&alice, "GET", &format!("{PROFILES}/central"), &Value::Null).await;
     assert_eq!(read["spec"]["type"], "local");
     let dropped = json!({"spec": {"kubernetes": {"versions": [{"version": "1.31.0"}]}}});
-    let answer = ask(&admin, "PATCH", &format!("{PROFILES}/central"), &dropped).await;
-    assert_eq!(answer.code, 422, "{}", answer.body);
-    says(&answer.body, &["is used by Shoots team/s", "1 PrivateCloudProfile invalid: team/mine"]);
+    let response = send(&admin, "PATCH", &format!("{PROFILES}/central"), &dropped).await;
+    assert_eq!(response.code, 422, "{}", response.body);
+    assert_message(&response.body, &["is used by Shoots team/s", "1 PrivateCloudProfile invalid: team/mine"]);
 
-    // A deletion waits, and says for whom.
-    let answer = ask(&alice, "DELETE", &path, &json!({})).await;
-    assert_eq!(answer.code, 200, "{}", answer.body);
-    assert!(answer.warnings.contains("is used by Shoots s"), "{}", answer.warnings);
-    let late = ask(&alice, "POST", &shoots, &shoot("late", uses)).await;
+    // Deletion waits for dependents, and names them in a warning.
+    let response = send(&alice, "DELETE", &path, &json!({})).await;
+    assert_eq!(response.code, 200, "{}", response.body);
+    assert!(response.warnings.contains("is used by Shoots s"), "{}", response.warnings);
+    let late = send(&alice, "POST", &shoots, &shoot("late", uses)).await;
     assert_eq!(late.code, 422, "{}", late.body);
-    says(&late.body, &["is being deleted"]);
-    // Meanwhile it is judged as ever, and held.
-    let moved = ask(&alice, "PATCH", &path, &json!({"spec": {"parent": "other"}})).await;
+    assert_message(&late.body, &["is being deleted"]);
+    // A terminating profile is still validated, and its finalizer is protected.
+    let moved = send(&alice, "PATCH", &path, &json!({"spec": {"parent": "other"}})).await;
     assert_eq!(moved.code, 422, "{}", moved.body);
-    let let_go = ask(&alice, "PATCH", &path, &json!({"metadata": {"finalizers": null}})).await;
-    assert_eq!(let_go.code, 403, "{}", let_go.body);
-    says(&let_go.body, &["is used by Shoots s"]);
+    let unfinalized = send(&alice, "PATCH", &path, &json!({"metadata": {"finalizers": null}})).await;
+    assert_eq!(unfinalized.code, 403, "{}", unfinalized.body);
+    assert_message(&unfinalized.body, &["is used by Shoots s"]);
     accepted(&alice, "DELETE", &format!("{shoots}/s"), &json!({})).await;
-    until_gone(&private, "mine").await;
+    wait_for_deletion(&private, "mine").await;
     accepted(&admin, "DELETE", &format!("{PROFILES}/central"), &json!({})).await;
-    until_gone(&Api::<CloudProfile>::all(admin), "central").await;
+    wait_for_deletion(&Api::<CloudProfile>::all(admin), "central").await;
 }
 
 #[tokio::test]
-async fn a_shoot_names_its_profile_in_either_way() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
+async fn shoot_accepts_both_profile_reference_fields() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
     accepted(&admin, "POST", PROFILES, &central()).await;
     let odd = r#"{"a":1.5,"b":1099511627776}"#;
     let text = format!(
         r#"{{"apiVersion":"core.gardener.cloud/v1beta1","kind":"Shoot","metadata":{{"name":"s"}},"spec":{{"cloudProfileName":"central","odd":{odd},"provider":{{"type":"local"}}}}}}"#
     );
-    let (_, made) = accepted(&admin, "POST", &of("team", "shoots"), &serde_json::from_str(&text).expect("JSON")).await;
-    assert_eq!(made["spec"]["cloudProfile"], json!({"kind": "CloudProfile", "name": "central"}));
-    assert_eq!(made["spec"]["cloudProfileName"], "central");
-    assert_eq!(made["spec"]["odd"]["b"], json!(1_099_511_627_776_i64));
-    let torn = json!({"spec": {"cloudProfileName": "other"}});
-    let answer = ask(&admin, "PATCH", &format!("{}/s", of("team", "shoots")), &torn).await;
-    assert_eq!(answer.code, 422, "{}", answer.body);
+    let (_, created) =
+        accepted(&admin, "POST", &collection_path("team", "shoots"), &serde_json::from_str(&text).expect("JSON")).await;
+    assert_eq!(created["spec"]["cloudProfile"], json!({"kind": "CloudProfile", "name": "central"}));
+    assert_eq!(created["spec"]["cloudProfileName"], "central");
+    assert_eq!(created["spec"]["odd"]["b"], json!(1_099_511_627_776_i64));
+    let inconsistent = json!({"spec": {"cloudProfileName": "other"}});
+    let response = send(&admin, "PATCH", &format!("{}/s", collection_path("team", "shoots")), &inconsistent).await;
+    assert_eq!(response.code, 422, "{}", response.body);
 }
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn kinds_of_somebody_else_are_left_alone() {
-    let folder = Folder::new();
-    folder.kubernetes().await;
-    let admin = client(&folder.kubeconfig()).await;
-    let mut foreign = allotment_api::catalog_crds().pop().expect("that of Shoots");
+async fn foreign_catalog_crds_are_not_modified() {
+    let env = TestEnv::new();
+    env.kubernetes().await;
+    let admin = client(&env.kubeconfig()).await;
+    let mut foreign = allotment_api::catalog_crds().pop().expect("the Shoot CRD");
     for version in &mut foreign.spec.versions {
         version.additional_printer_columns = None;
     }
-    let definitions = Api::<CustomResourceDefinition>::all(admin.clone());
+    let crds = Api::<CustomResourceDefinition>::all(admin.clone());
     let name = "shoots.core.gardener.cloud";
-    definitions.patch(name, &PatchParams::apply("somebody"), &Patch::Apply(&foreign)).await.expect("a definition");
-    let mut command = allot(&folder);
-    command.args(["controllers", "--listen", "127.0.0.1:0", "--data-dir"]).arg(folder.data());
-    let ended = command.arg("--kubeconfig").arg(folder.own_kubeconfig()).output().expect("it runs");
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(1), "{said}");
-    assert!(said.contains("CustomResourceDefinition shoots.core.gardener.cloud"), "{said}");
-    assert!(said.contains("--without-catalog"), "{said}");
+    crds.patch(name, &PatchParams::apply("somebody"), &Patch::Apply(&foreign)).await.expect("a CRD");
+    let mut command = allot(&env);
+    command.args(["controllers", "--listen", "127.0.0.1:0", "--data-dir"]).arg(env.data());
+    let output = command.arg("--kubeconfig").arg(env.controller_kubeconfig()).output().expect("allot runs");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("CustomResourceDefinition shoots.core.gardener.cloud"), "{stderr}");
+    assert!(stderr.contains("--without-catalog"), "{stderr}");
 
-    let up = Up::replica(&folder, "without", &["--without-catalog"]).await;
-    up.until_says(ACTS).await;
-    let there = definitions.get_opt("cloudprofiles.core.gardener.cloud").await.expect("an answer");
-    assert!(there.is_none(), "{there:?}");
+    let server = Server::replica(&env, "without", &["--without-catalog"]).await;
+    server.wait_for_log(LEADER_MESSAGE).await;
+    let crd = crds.get_opt("cloudprofiles.core.gardener.cloud").await.expect("a response");
+    assert!(crd.is_none(), "{crd:?}");
     let role = Api::<ClusterRole>::all(admin.clone()).get_opt("privatecloudprofile-modify-special-fields").await;
-    assert!(role.expect("an answer").is_none());
-    // Nobody of ours judges them.
-    make_namespace(&admin, "team").await;
-    let answer = ask(&admin, "POST", &of("team", "shoots"), &shoot("s", json!({"name": "nowhere"}))).await;
-    assert_eq!(answer.code, 201, "{}", answer.body);
+    assert!(role.expect("a response").is_none());
+    // Allotment does not validate these Shoots.
+    create_namespace(&admin, "team").await;
+    let response =
+        send(&admin, "POST", &collection_path("team", "shoots"), &shoot("s", json!({"name": "nowhere"}))).await;
+    assert_eq!(response.code, 201, "{}", response.body);
 }

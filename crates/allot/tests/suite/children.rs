@@ -1,4 +1,4 @@
-//! Providers as children of the server (`allot up --provider-dir`): one at a time, and none of their Clusters in the way of others.
+//! Providers that run as child processes of `allot up --provider-dir`.
 
 use std::fs;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 use serde_json::json;
 
-use crate::external_providers::{Planes, make_provider, provider_dir};
-use crate::harness::{Folder, LIMIT, Up, client, create, is_beside, make_namespace, until};
+use crate::external_providers::{ExampleProvider, create_provider, provider_dir};
+use crate::harness::{Server, TIMEOUT, TestEnv, client, create, create_namespace, is_external, wait_for};
 use crate::requests::is_ready;
 
-/// Does not listen, and notes who runs: in `twice`, if somebody else does.
-const DEAF: &str = r#"#!/bin/sh
+/// A provider that ignores SIGTERM. It creates the file `twice` if an earlier instance is still running.
+const IGNORES_SIGTERM: &str = r#"#!/bin/sh
 [ "$1" = init ] && exit 0
 trap '' TERM
 for other in $(cat pids 2>/dev/null); do
@@ -24,61 +24,61 @@ while :; do sleep 0.1; done
 "#;
 
 #[tokio::test]
-async fn a_server_that_is_killed_and_started_again_runs_no_provider_beside_the_last_one() {
-    if is_beside() {
+async fn restart_never_runs_two_provider_instances() {
+    if is_external() {
         return;
     }
-    let folder = Folder::new();
-    let dir = provider_dir(&folder, "deaf.sh", DEAF);
+    let env = TestEnv::new();
+    let dir = provider_dir(&env, "deaf.sh", IGNORES_SIGTERM);
     let flags = ["--provider-dir", dir.to_str().expect("text")];
-    let up = Up::start_with(&folder, &flags).await;
-    make_provider(&client(&folder.kubeconfig()).await, "deaf", "deaf.sh").await;
-    let own = folder.data().join("providers/deaf");
-    let ran = || fs::read_to_string(own.join("pids")).unwrap_or_default().lines().count();
-    let until_ran = async |times: usize| {
-        let begin = tokio::time::Instant::now();
-        while ran() < times {
-            assert!(begin.elapsed() < LIMIT, "it ran {} times", ran());
+    let server = Server::start_with(&env, &flags).await;
+    create_provider(&client(&env.kubeconfig()).await, "deaf", "deaf.sh").await;
+    let work_dir = env.data().join("providers/deaf");
+    let starts = || fs::read_to_string(work_dir.join("pids")).unwrap_or_default().lines().count();
+    let wait_for_starts = async |times: usize| {
+        let started = tokio::time::Instant::now();
+        while starts() < times {
+            assert!(started.elapsed() < TIMEOUT, "the provider started only {} times", starts());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    until_ran(1).await;
-    up.kill();
-    let _up = Up::start_with(&folder, &flags).await;
-    until_ran(2).await;
-    assert!(!own.join("twice").exists(), "two ran at once");
+    wait_for_starts(1).await;
+    server.kill();
+    let _server = Server::start_with(&env, &flags).await;
+    wait_for_starts(2).await;
+    assert!(!work_dir.join("twice").exists(), "two instances ran concurrently");
 }
 
 #[tokio::test]
 #[ignore = "needs python3"]
-async fn a_cluster_that_the_example_cannot_serve_holds_up_no_other() {
-    if is_beside() {
+async fn failing_cluster_does_not_block_the_example_provider() {
+    if is_external() {
         return;
     }
-    let folder = Folder::new();
-    let planes = Planes::start(&folder).await;
-    let leases = Api::<Lease>::namespaced(planes.admin.clone(), "allot-system");
-    let lease = leases.get("provider-planes").await.expect("it beats");
+    let env = TestEnv::new();
+    let example = ExampleProvider::start(&env).await;
+    let leases = Api::<Lease>::namespaced(example.admin.clone(), "allot-system");
+    let lease = leases.get("provider-planes").await.expect("the heartbeat Lease");
     let process: u32 =
-        lease.spec.and_then(|spec| spec.holder_identity).expect("its process").parse().expect("a number");
+        lease.spec.and_then(|spec| spec.holder_identity).expect("the provider's PID").parse().expect("a number");
     crate::harness::signal(process, "STOP");
-    // The first that it comes to has no place for its folder.
+    // Make the first Cluster fail by putting a file where its directory belongs.
     for (namespace, is_bad) in [("a-team", true), ("b-team", false)] {
-        make_namespace(&planes.admin, namespace).await;
+        create_namespace(&example.admin, namespace).await;
         let object = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest", "metadata": {"name": "r"},
             "spec": {"purposes": ["mcp"], "traits": [{"trait": "infrastructure/vendor/planes"}]}});
-        create(&Api::<ClusterRequest>::namespaced(planes.admin.clone(), namespace), object).await;
-        let grants = Api::<ClusterRequestGrant>::namespaced(planes.admin.clone(), namespace);
-        let uid = until(&grants, "r", |_| true).await.spec.cluster_ref.uid;
+        create(&Api::<ClusterRequest>::namespaced(example.admin.clone(), namespace), object).await;
+        let grants = Api::<ClusterRequestGrant>::namespaced(example.admin.clone(), namespace);
+        let uid = wait_for(&grants, "r", |_| true).await.spec.cluster_ref.uid;
         if is_bad {
-            let clusters = folder.data().join("providers/planes/clusters");
-            fs::create_dir_all(&clusters).expect("a folder");
+            let clusters = env.data().join("providers/planes/clusters");
+            fs::create_dir_all(&clusters).expect("a directory");
             fs::write(clusters.join(uid), "in the way").expect("a file");
         }
     }
     crate::harness::signal(process, "CONT");
-    let requests = Api::<ClusterRequest>::namespaced(planes.admin.clone(), "b-team");
-    until(&requests, "r", is_ready).await;
-    let requests = Api::<ClusterRequest>::namespaced(planes.admin.clone(), "a-team");
-    assert!(!is_ready(&requests.get("r").await.expect("it is there")), "nobody made it");
+    let requests = Api::<ClusterRequest>::namespaced(example.admin.clone(), "b-team");
+    wait_for(&requests, "r", is_ready).await;
+    let requests = Api::<ClusterRequest>::namespaced(example.admin.clone(), "a-team");
+    assert!(!is_ready(&requests.get("r").await.expect("the object exists")), "the blocked Cluster became ready");
 }

@@ -1,5 +1,5 @@
-//! What every provider has to do, whoever runs it: one suite, a row for each provider. What one of them cannot do stands in
-//! its row, and is looked for like everything else.
+//! The conformance suite for providers. Each provider declares its capabilities, and the suite also verifies its
+//! limitations.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
@@ -15,120 +15,137 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::existing;
-use crate::external_providers::Planes;
-use crate::harness::{Folder, LIMIT, Up, by_token, client, client_of, code, create, make_namespace, until, until_gone};
+use crate::external_providers::ExampleProvider;
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, wait_for,
+    wait_for_deletion,
+};
 use crate::requests::is_ready;
 
-/// Stands where the kind command would, and makes clusters that are an API server and its store.
-const KIND: &str = include_str!("../kind.py");
+/// A fake `kind` executable whose clusters consist of kube-apiserver and etcd.
+const FAKE_KIND: &str = include_str!("../kind.py");
 
-/// A provider, and what is not the same for all.
-struct Row {
-    /// A trait that its clusters have, and no others.
-    of: &'static str,
-    /// What who wants a second cluster gets.
-    second: Second,
-    /// What keeps the tenants of a shared cluster to their prefixes.
+/// The behavior that differs between providers.
+struct Capabilities {
+    /// A trait that selects only this provider.
+    vendor_trait: &'static str,
+    second: SecondCluster,
     prefixes: Prefixes,
 }
 
-/// What who wants a second cluster gets.
+/// The result of requesting a second dedicated cluster.
 #[derive(PartialEq)]
-enum Second {
-    /// Another one, which knows nobody of the first.
+enum SecondCluster {
+    /// The provider creates another, isolated cluster.
     Another,
-    /// Nothing, and is told why: each profile stands for one cluster.
+    /// The request stays pending, because each profile represents one cluster.
     MaxClustersReached,
 }
 
-/// What keeps the tenants of a shared cluster to their prefixes.
+/// The provider's support for name prefixes on shared clusters.
 #[derive(PartialEq)]
 enum Prefixes {
-    /// Its API server refuses what bears no prefix, or another one's.
-    Kept,
-    /// Nothing: its API server judges by no policies. So nobody gets access to a shared one, and is told why.
+    /// The API server rejects names outside the tenant's prefix.
+    Enforced,
+    /// The API server has no admission policies, so access to shared clusters stays pending.
     NotEnforced,
 }
 
 #[tokio::test]
-async fn provider_local_keeps_the_contract() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    let row = Row { of: "infrastructure/vendor/local", second: Second::Another, prefixes: Prefixes::Kept };
-    keeps(&admin, &row).await;
-    let left = records(&admin, "c-").await;
-    assert!(left.is_empty(), "what it made its clusters from is left: {left:?}");
+async fn local_provider_conforms() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let capabilities = Capabilities {
+        vendor_trait: "infrastructure/vendor/local",
+        second: SecondCluster::Another,
+        prefixes: Prefixes::Enforced,
+    };
+    check_conformance(&admin, &capabilities).await;
+    let remaining = records(&admin, "c-").await;
+    assert!(remaining.is_empty(), "provider records were not deleted: {remaining:?}");
 }
 
 #[tokio::test]
 #[ignore = "needs python3"]
-async fn the_example_of_a_provider_in_another_process_keeps_the_contract() {
-    let folder = Folder::new();
-    let planes = Planes::start(&folder).await;
-    let row = Row { of: "infrastructure/vendor/planes", second: Second::Another, prefixes: Prefixes::NotEnforced };
-    keeps(&planes.admin, &row).await;
+async fn example_external_provider_conforms() {
+    let env = TestEnv::new();
+    let example = ExampleProvider::start(&env).await;
+    let capabilities = Capabilities {
+        vendor_trait: "infrastructure/vendor/planes",
+        second: SecondCluster::Another,
+        prefixes: Prefixes::NotEnforced,
+    };
+    check_conformance(&example.admin, &capabilities).await;
 }
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn provider_existing_keeps_the_contract() {
-    let folder = Folder::new();
-    let (_up, kubernetes) = tokio::join!(Up::start(&folder), existing::kubernetes(&folder));
-    let admin = client(&folder.kubeconfig()).await;
+async fn existing_provider_conforms() {
+    let env = TestEnv::new();
+    let (_server, kubernetes) = tokio::join!(Server::start(&env), existing::kubernetes(&env));
+    let admin = client(&env.kubeconfig()).await;
     let own = std::fs::read_to_string(kubernetes.kubeconfig()).expect("a kubeconfig");
-    let inside = client_of(&own).await;
-    let theirs = Api::<ConfigMap>::namespaced(inside.clone(), "default");
-    create(&theirs, json!({"metadata": {"name": "theirs"}})).await;
+    let target = client_from(&own).await;
+    let config_maps = Api::<ConfigMap>::namespaced(target.clone(), "default");
+    create(&config_maps, json!({"metadata": {"name": "theirs"}})).await;
     existing::apply_example(&admin, &own).await;
-    let row = Row { of: "infrastructure/vendor/example", second: Second::MaxClustersReached, prefixes: Prefixes::Kept };
-    keeps(&admin, &row).await;
-    // It was there before, and is left as it was.
-    assert_eq!(code(theirs.get("theirs").await), 200);
-    assert_eq!(existing::labelled(&inside).await, 0, "something of the platform's is left");
-    until_gone(&Api::<Namespace>::all(inside), "allot-access").await;
-    let left = records(&admin, "existing-").await;
-    assert!(left.is_empty(), "its record is left: {left:?}");
+    let capabilities = Capabilities {
+        vendor_trait: "infrastructure/vendor/example",
+        second: SecondCluster::MaxClustersReached,
+        prefixes: Prefixes::Enforced,
+    };
+    check_conformance(&admin, &capabilities).await;
+    // The imported cluster's own objects are preserved.
+    assert_eq!(code(config_maps.get("theirs").await), 200);
+    assert_eq!(existing::count_access_objects(&target).await, 0, "platform objects were left behind");
+    wait_for_deletion(&Api::<Namespace>::all(target), "allot-access").await;
+    let remaining = records(&admin, "existing-").await;
+    assert!(remaining.is_empty(), "provider records were not deleted: {remaining:?}");
 }
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver and python3"]
-async fn provider_kind_keeps_the_contract() {
-    let folder = Folder::new();
-    let kind = Kind::install(&folder);
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
+async fn kind_provider_conforms() {
+    let env = TestEnv::new();
+    let kind = FakeKind::install(&env);
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
     let provider = json!({"metadata": {"name": "kind"}, "spec": {"package": "builtin:kind"}});
     create(&Api::<ClusterProvider>::all(admin.clone()), provider).await;
     let config = json!({"metadata": {"name": "small"},
         "spec": {"providerRef": "kind", "versions": [{"version": "1.36.3"}]}});
     create(&Api::<KindConfig>::all(admin.clone()), config).await;
-    let row = Row { of: "infrastructure/vendor/kind", second: Second::Another, prefixes: Prefixes::Kept };
-    keeps(&admin, &row).await;
-    assert_eq!(kind.clusters(), Vec::<String>::new(), "its clusters go with their Clusters");
-    let left = records(&admin, "kind-").await;
-    assert!(left.is_empty(), "their records are left: {left:?}");
+    let capabilities = Capabilities {
+        vendor_trait: "infrastructure/vendor/kind",
+        second: SecondCluster::Another,
+        prefixes: Prefixes::Enforced,
+    };
+    check_conformance(&admin, &capabilities).await;
+    assert_eq!(kind.clusters(), Vec::<String>::new(), "kind clusters were not deleted");
+    let remaining = records(&admin, "kind-").await;
+    assert!(remaining.is_empty(), "provider records were not deleted: {remaining:?}");
 }
 
-/// The program in kind's place. What it made goes with this.
-struct Kind<'a>(&'a Folder);
+/// The installed fake `kind`. Dropping it deletes its clusters.
+struct FakeKind<'a>(&'a TestEnv);
 
-impl Kind<'_> {
-    fn install(folder: &Folder) -> Kind<'_> {
-        let path = folder.0.join("bin/kind");
-        std::fs::create_dir_all(folder.0.join("bin")).expect("a folder");
-        std::fs::write(&path, KIND).expect("a script");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
-        Kind(folder)
+impl FakeKind<'_> {
+    fn install(env: &TestEnv) -> FakeKind<'_> {
+        let path = env.0.join("bin/kind");
+        std::fs::create_dir_all(env.0.join("bin")).expect("a directory");
+        std::fs::write(&path, FAKE_KIND).expect("a script");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
+        FakeKind(env)
     }
 
     fn clusters(&self) -> Vec<String> {
         let Ok(found) = std::fs::read_dir(self.0.0.join("clusters")) else { return Vec::new() };
-        found.map(|entry| entry.expect("a folder").file_name().to_string_lossy().into_owned()).collect()
+        found.map(|entry| entry.expect("a directory").file_name().to_string_lossy().into_owned()).collect()
     }
 }
 
-impl Drop for Kind<'_> {
+impl Drop for FakeKind<'_> {
     fn drop(&mut self) {
         let command =
             std::process::Command::new(self.0.0.join("bin/kind")).args(["delete", "clusters", "--all"]).status();
@@ -136,136 +153,136 @@ impl Drop for Kind<'_> {
     }
 }
 
-/// What is recorded of Clusters under names that begin so.
-async fn records(admin: &Client, beginning: &str) -> Vec<String> {
+/// Returns the names of the provider record Secrets that start with `prefix`.
+async fn records(admin: &Client, prefix: &str) -> Vec<String> {
     let all = Api::<Secret>::namespaced(admin.clone(), "allot-planes").list(&ListParams::default()).await;
     let names = all.expect("a list").items.into_iter().map(|secret| secret.name_any());
-    names.filter(|name| name.starts_with(beginning)).collect()
+    names.filter(|name| name.starts_with(prefix)).collect()
 }
 
-/// Clusters of that provider are made, used, forgotten by their status, shared, and taken away.
-async fn keeps(admin: &Client, row: &Row) {
-    make_namespace(admin, "team").await;
+/// Tests provisioning, access, status recovery, sharing and deletion.
+async fn check_conformance(admin: &Client, capabilities: &Capabilities) {
+    create_namespace(admin, "team").await;
     for (name, dedicated) in [("alone", true), ("together", false)] {
-        let spec = json!({"dedicated": dedicated, "traits": [{"trait": row.of}]});
+        let spec = json!({"dedicated": dedicated, "traits": [{"trait": capabilities.vendor_trait}]});
         create(&Api::<Purpose>::all(admin.clone()), json!({"metadata": {"name": name}, "spec": spec})).await;
     }
-    keeps_one_alone(admin, row).await;
-    keeps_tenants_apart(admin, row).await;
+    check_dedicated_cluster(admin, capabilities).await;
+    check_shared_cluster(admin, capabilities).await;
 }
 
-async fn keeps_one_alone(admin: &Client, row: &Row) {
+async fn check_dedicated_cluster(admin: &Client, capabilities: &Capabilities) {
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
-    ask(admin, "r", json!({"purposes": ["alone"]})).await;
-    until(&requests, "r", is_ready).await;
-    let (clusters, name) = home(admin, "r").await;
+    request_cluster(admin, "r", json!({"purposes": ["alone"]})).await;
+    wait_for(&requests, "r", is_ready).await;
+    let (clusters, name) = cluster_of(admin, "r").await;
     let cluster = clusters.get(&name).await.expect("the Cluster");
 
-    // Each side holds it, and says its own part.
-    let (ours, theirs): (Vec<_>, Vec<_>) =
+    // The platform and the provider each add one finalizer and their part of the status.
+    let (from_platform, from_provider): (Vec<_>, Vec<_>) =
         cluster.finalizers().iter().partition(|finalizer| finalizer.starts_with("cluster.openmcp.cloud/"));
-    assert_eq!((ours.len(), theirs.len()), (1, 1), "{:?}", cluster.finalizers());
-    assert!(is_told_of(&cluster), "{:?}", cluster.status);
+    assert_eq!((from_platform.len(), from_provider.len()), (1, 1), "{:?}", cluster.finalizers());
+    assert!(has_full_status(&cluster), "{:?}", cluster.status);
 
     let everything = json!([{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["*"]}]);
-    let kubeconfig = enter(admin, "a", "r", json!([{"namespace": "default", "rules": everything}])).await;
-    let inside = Api::<ConfigMap>::namespaced(client_of(&kubeconfig).await, "default");
-    create(&inside, json!({"metadata": {"name": "c"}, "data": {"a": "b"}})).await;
-    let other = Api::<Secret>::namespaced(client_of(&kubeconfig).await, "default");
-    assert_eq!(code(other.list(&ListParams::default()).await), 403, "no more than was asked for");
-    let elsewhere = Api::<ConfigMap>::namespaced(client_of(&kubeconfig).await, "kube-system");
+    let kubeconfig = grant_access(admin, "a", "r", json!([{"namespace": "default", "rules": everything}])).await;
+    let target = Api::<ConfigMap>::namespaced(client_from(&kubeconfig).await, "default");
+    create(&target, json!({"metadata": {"name": "c"}, "data": {"a": "b"}})).await;
+    let other = Api::<Secret>::namespaced(client_from(&kubeconfig).await, "default");
+    assert_eq!(code(other.list(&ListParams::default()).await), 403, "Secrets were not requested");
+    let elsewhere = Api::<ConfigMap>::namespaced(client_from(&kubeconfig).await, "kube-system");
     assert_eq!(code(elsewhere.list(&ListParams::default()).await), 403, "nowhere else");
 
-    ask(admin, "second", json!({"purposes": ["alone"]})).await;
-    match row.second {
-        Second::Another => {
-            until(&requests, "second", is_ready).await;
-            let (_, another) = home(admin, "second").await;
+    request_cluster(admin, "second", json!({"purposes": ["alone"]})).await;
+    match capabilities.second {
+        SecondCluster::Another => {
+            wait_for(&requests, "second", is_ready).await;
+            let (_, another) = cluster_of(admin, "second").await;
             assert_ne!(another, name);
             let rules = json!([{"namespace": "default", "rules": everything}]);
-            let second = enter(admin, "b", "second", rules).await;
-            let maps = Api::<ConfigMap>::namespaced(client_of(&second).await, "default");
-            assert_eq!(code(maps.get("c").await), 404, "it is a cluster of its own");
+            let second = grant_access(admin, "b", "second", rules).await;
+            let maps = Api::<ConfigMap>::namespaced(client_from(&second).await, "default");
+            assert_eq!(code(maps.get("c").await), 404, "the clusters must be isolated");
         }
-        Second::MaxClustersReached => {
-            let waits = until(&requests, "second", |found| is_pending(found, "MaxClustersReached")).await;
-            assert!(!waits.status.expect("a status").message.is_empty());
+        SecondCluster::MaxClustersReached => {
+            let pending = wait_for(&requests, "second", |found| is_pending(found, "MaxClustersReached")).await;
+            assert!(!pending.status.expect("a status").message.is_empty());
         }
     }
 
-    // Whatever a status says can be found out again.
+    // A wiped status is rebuilt.
     let wiped =
         Patch::Json::<()>(serde_json::from_value(json!([{"op": "remove", "path": "/status"}])).expect("a patch"));
-    let left = clusters.patch_status(&name, &PatchParams::default(), &wiped).await;
-    assert_eq!(left.expect("an admin repairs what he likes").status, None, "all of it is forgotten");
-    until(&clusters, &name, is_told_of).await;
-    until(&requests, "r", is_ready).await;
-    assert_eq!(inside.get("c").await.expect("it is still there").data.expect("data")["a"], "b");
+    let patched = clusters.patch_status(&name, &PatchParams::default(), &wiped).await;
+    assert_eq!(patched.expect("patch succeeds").status, None, "the status was not removed");
+    wait_for(&clusters, &name, has_full_status).await;
+    wait_for(&requests, "r", is_ready).await;
+    assert_eq!(target.get("c").await.expect("the object exists").data.expect("data")["a"], "b");
 
-    // One in use waits for its users, and goes on for them.
-    clusters.delete(&name, &DeleteParams::default()).await.expect("it may be deleted");
-    until(&clusters, &name, |cluster| says(cluster, "DeletionBlocked")).await;
-    assert_eq!(code(inside.get("c").await), 200, "it is used");
+    // A terminating Cluster keeps working while it has tenants.
+    clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for(&clusters, &name, |cluster| is_condition_true(cluster, "DeletionBlocked")).await;
+    assert_eq!(code(target.get("c").await), 200, "the Cluster is still in use");
     revoke(admin, "a").await;
-    until_refused(&inside).await;
-    if row.second == Second::Another {
+    wait_for_unauthorized(&target).await;
+    if capabilities.second == SecondCluster::Another {
         revoke(admin, "b").await;
     }
-    let (others, another) = match row.second {
-        Second::Another => home(admin, "second").await,
-        Second::MaxClustersReached => (clusters.clone(), name.clone()),
+    let (others, another) = match capabilities.second {
+        SecondCluster::Another => cluster_of(admin, "second").await,
+        SecondCluster::MaxClustersReached => (clusters.clone(), name.clone()),
     };
     for request in ["second", "r"] {
-        requests.delete(request, &DeleteParams::default()).await.expect("it may be deleted");
-        until_gone(&requests, request).await;
+        requests.delete(request, &DeleteParams::default()).await.expect("delete succeeds");
+        wait_for_deletion(&requests, request).await;
     }
-    until_gone(&clusters, &name).await;
+    wait_for_deletion(&clusters, &name).await;
     let _ = others.delete(&another, &DeleteParams::default()).await;
-    until_gone(&others, &another).await;
+    wait_for_deletion(&others, &another).await;
 }
 
-async fn keeps_tenants_apart(admin: &Client, row: &Row) {
+async fn check_shared_cluster(admin: &Client, capabilities: &Capabilities) {
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
     for (name, prefix) in [("one", "foo-"), ("two", "bar-")] {
-        ask(admin, name, json!({"purposes": ["together"], "prefix": prefix})).await;
-        until(&requests, name, is_ready).await;
+        request_cluster(admin, name, json!({"purposes": ["together"], "prefix": prefix})).await;
+        wait_for(&requests, name, is_ready).await;
     }
-    let ((clusters, name), (_, same)) = (home(admin, "one").await, home(admin, "two").await);
-    assert_eq!(name, same, "they share it");
-    match row.prefixes {
-        Prefixes::Kept => {
-            let first = enter(admin, "a", "one", wanted("foo-")).await;
-            let second = enter(admin, "b", "two", wanted("bar-")).await;
-            kept_to_its_prefix(&first, "foo-", "bar-").await;
-            kept_to_its_prefix(&second, "bar-", "foo-").await;
+    let ((clusters, name), (_, same)) = (cluster_of(admin, "one").await, cluster_of(admin, "two").await);
+    assert_eq!(name, same, "the requests must share a Cluster");
+    match capabilities.prefixes {
+        Prefixes::Enforced => {
+            let first = grant_access(admin, "a", "one", tenant_permissions("foo-")).await;
+            let second = grant_access(admin, "b", "two", tenant_permissions("bar-")).await;
+            assert_prefix_enforced(&first, "foo-", "bar-").await;
+            assert_prefix_enforced(&second, "bar-", "foo-").await;
             for (access, kubeconfig, namespace) in [("a", first, "foo-app"), ("b", second, "bar-app")] {
-                let inside = Api::<ConfigMap>::namespaced(client_of(&kubeconfig).await, namespace);
+                let target = Api::<ConfigMap>::namespaced(client_from(&kubeconfig).await, namespace);
                 revoke(admin, access).await;
-                until_refused(&inside).await;
+                wait_for_unauthorized(&target).await;
             }
         }
         Prefixes::NotEnforced => {
-            ask_for_access(admin, "a", "one", wanted("foo-")).await;
+            request_access(admin, "a", "one", tenant_permissions("foo-")).await;
             let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
-            let waits = |found: &AccessRequest| {
+            let is_unenforced = |found: &AccessRequest| {
                 let status = found.status.clone().unwrap_or_default();
                 status.status == Some(Verdict::Pending) && status.reason == "PrefixNotEnforced"
             };
-            let found = until(&access, "a", waits).await;
-            assert_eq!(found.status.and_then(|status| status.access), None, "nobody gets in");
+            let found = wait_for(&access, "a", is_unenforced).await;
+            assert_eq!(found.status.and_then(|status| status.access), None, "no access may be issued");
             revoke(admin, "a").await;
         }
     }
     for request in ["one", "two"] {
-        requests.delete(request, &DeleteParams::default()).await.expect("it may be deleted");
-        until_gone(&requests, request).await;
+        requests.delete(request, &DeleteParams::default()).await.expect("delete succeeds");
+        wait_for_deletion(&requests, request).await;
     }
     let _ = clusters.delete(&name, &DeleteParams::default()).await;
-    until_gone(&clusters, &name).await;
+    wait_for_deletion(&clusters, &name).await;
 }
 
-/// What a tenant with that prefix asks for: to make namespaces, and to let others do the same.
-fn wanted(prefix: &str) -> Value {
+/// Returns the permissions for a tenant to create namespaces, and to delegate that to a ServiceAccount.
+fn tenant_permissions(prefix: &str) -> Value {
     let rule =
         |group: &str, kind: &str, verbs: &[&str]| json!({"apiGroups": [group], "resources": [kind], "verbs": verbs});
     let rbac = "rbac.authorization.k8s.io";
@@ -277,17 +294,17 @@ fn wanted(prefix: &str) -> Value {
     ])
 }
 
-/// The tenant with one prefix, whose neighbour has the other.
-async fn kept_to_its_prefix(kubeconfig: &str, own: &str, other: &str) {
-    let tenant = client_of(kubeconfig).await;
-    makes_only(&tenant, own, other, "b").await;
+/// Asserts that a tenant can use its `own` prefix, but not the `other` tenant's.
+async fn assert_prefix_enforced(kubeconfig: &str, own: &str, other: &str) {
+    let tenant = client_from(kubeconfig).await;
+    assert_namespace_access(&tenant, own, other, "b").await;
     let app = format!("{own}app");
     let maps = Api::<ConfigMap>::namespaced(tenant.clone(), &app);
     create(&maps, json!({"metadata": {"name": "m"}})).await;
     let elsewhere = Api::<ConfigMap>::namespaced(tenant.clone(), &format!("{own}b"));
     assert_eq!(code(elsewhere.list(&ListParams::default()).await), 403);
 
-    // So is who acts for it in its namespaces, with rights that it gave.
+    // The prefix also applies to ServiceAccounts in the tenant's namespaces.
     let accounts = Api::<ServiceAccount>::namespaced(tenant.clone(), &app);
     create(&accounts, json!({"metadata": {"name": "robot"}})).await;
     let (roles, bindings) = (Api::<ClusterRole>::all(tenant.clone()), Api::<ClusterRoleBinding>::all(tenant));
@@ -298,45 +315,45 @@ async fn kept_to_its_prefix(kubeconfig: &str, own: &str, other: &str) {
         "subjects": [{"kind": "ServiceAccount", "name": "robot", "namespace": app}]});
     create(&bindings, binding).await;
     let token = accounts.create_token_request("robot", &PostParams::default(), &TokenRequest::default()).await;
-    let token = token.expect("it may ask").status.and_then(|status| status.token).expect("a token");
-    makes_only(&by_token(kubeconfig, &token).await, own, other, "c").await;
-    for gone in [
+    let token = token.expect("a token").status.and_then(|status| status.token).expect("a token");
+    assert_namespace_access(&client_with_token(kubeconfig, &token).await, own, other, "c").await;
+    for status in [
         code(bindings.delete(&format!("{own}makes"), &DeleteParams::default()).await),
         code(roles.delete(&format!("{own}makes"), &DeleteParams::default()).await),
     ] {
-        assert_eq!(gone, 200, "what bears its prefix is its own");
+        assert_eq!(status, 200, "a tenant can delete objects with its prefix");
     }
 }
 
-/// Makes namespaces as may be made with that prefix, and none otherwise; takes away its own, and no other.
-async fn makes_only(caller: &Client, own: &str, other: &str, rest: &str) {
+/// Asserts that the caller can create and delete only namespaces with its `own` prefix.
+async fn assert_namespace_access(caller: &Client, own: &str, other: &str, suffix: &str) {
     let namespaces = Api::<Namespace>::all(caller.clone());
-    let name = |prefix: &str, rest: &str| format!("{prefix}{rest}");
+    let name = |prefix: &str, suffix: &str| format!("{prefix}{suffix}");
     for (name, expect) in [
-        (name(own, rest), 200),
-        (name(other, rest), 403),
+        (name(own, suffix), 200),
+        (name(other, suffix), 403),
         (name("plain", ""), 403),
         (name(own.trim_end_matches('-'), ""), 403),
     ] {
         let namespace = serde_json::from_value(json!({"metadata": {"name": name}})).expect("a namespace");
         assert_eq!(code(namespaces.create(&PostParams::default(), &namespace).await), expect, "{name}");
     }
-    for (name, expect) in [(name("default", ""), 403), (name(other, "app"), 403), (name(own, rest), 200)] {
+    for (name, expect) in [(name("default", ""), 403), (name(other, "app"), 403), (name(own, suffix), 200)] {
         assert_eq!(code(namespaces.delete(&name, &DeleteParams::default()).await), expect, "{name}");
     }
 }
 
-/// Whether its status says all that a status says.
-fn is_told_of(cluster: &Cluster) -> bool {
+/// Returns whether both the platform and the provider have filled in the status.
+fn has_full_status(cluster: &Cluster) -> bool {
     let status = cluster.status.clone().unwrap_or_default();
     let types: Vec<String> = status.conditions.iter().map(|condition| condition.type_.clone()).collect();
-    let both = ["ClusterHealthy", "Provisioned", "Ready", "Withdrawn"];
+    let required = ["ClusterHealthy", "Provisioned", "Ready", "Withdrawn"];
     status.phase.is_some()
         && status.kubernetes.is_some_and(|kubernetes| kubernetes.version.is_some())
-        && both.iter().all(|wanted| types.iter().any(|found| found == wanted))
+        && required.iter().all(|name| types.iter().any(|found| found == name))
 }
 
-fn says(cluster: &Cluster, kind: &str) -> bool {
+fn is_condition_true(cluster: &Cluster, kind: &str) -> bool {
     let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
     conditions.into_iter().any(|condition| condition.type_ == kind && condition.status == "True")
 }
@@ -346,32 +363,32 @@ fn is_pending(request: &ClusterRequest, reason: &str) -> bool {
     status.is_some_and(|status| status.status == Some(Verdict::Pending) && status.reason == reason)
 }
 
-async fn ask(admin: &Client, name: &str, spec: Value) {
+async fn request_cluster(admin: &Client, name: &str, spec: Value) {
     let object = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
         "metadata": {"name": name}, "spec": spec});
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), object).await;
 }
 
-/// The Cluster that a request was given.
-async fn home(admin: &Client, request: &str) -> (Api<Cluster>, String) {
+/// Returns the API and name of the Cluster assigned to a request.
+async fn cluster_of(admin: &Client, request: &str) -> (Api<Cluster>, String) {
     let request = Api::<ClusterRequest>::namespaced(admin.clone(), "team").get(request).await.expect("the request");
-    let noted = &request.annotations()["cluster.openmcp.cloud/cluster-name"];
-    let (namespace, name) = noted.split_once('/').expect("a namespace and a name");
+    let annotated = &request.annotations()["cluster.openmcp.cloud/cluster-name"];
+    let (namespace, name) = annotated.split_once('/').expect("a namespace and a name");
     (Api::namespaced(admin.clone(), namespace), name.to_owned())
 }
 
-async fn ask_for_access(admin: &Client, name: &str, request: &str, permissions: Value) {
+async fn request_access(admin: &Client, name: &str, request: &str, permissions: Value) {
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
     let object = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
         "metadata": {"name": name}, "spec": {"requestRef": {"name": request}, "permissions": permissions}});
     create(&access, object).await;
 }
 
-/// Access to the Cluster of a request; the text of its kubeconfig.
-async fn enter(admin: &Client, name: &str, request: &str, permissions: Value) -> String {
-    ask_for_access(admin, name, request, permissions).await;
+/// Requests access, waits for it and returns the kubeconfig.
+async fn grant_access(admin: &Client, name: &str, request: &str, permissions: Value) -> String {
+    request_access(admin, name, request, permissions).await;
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
-    let granted = until(&access, name, is_granted).await;
+    let granted = wait_for(&access, name, is_granted).await;
     let secret = granted.status.and_then(|status| status.access).expect("access").secret_ref.name;
     let secret = Api::<Secret>::namespaced(admin.clone(), "team").get(&secret).await.expect("the Secret");
     String::from_utf8(secret.data.expect("data")["kubeconfig"].0.clone()).expect("text")
@@ -379,15 +396,15 @@ async fn enter(admin: &Client, name: &str, request: &str, permissions: Value) ->
 
 async fn revoke(admin: &Client, name: &str) {
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
-    access.delete(name, &DeleteParams::default()).await.expect("it may be deleted");
-    until_gone(&access, name).await;
+    access.delete(name, &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&access, name).await;
 }
 
-/// Waits until a token is not taken any more: kube-apiserver remembers for ten seconds that it took one.
-async fn until_refused(inside: &Api<ConfigMap>) {
-    let begin = tokio::time::Instant::now();
-    while code(inside.get("c").await) != 401 {
-        assert!(begin.elapsed() < LIMIT, "the token still works");
+/// Waits until the token is rejected. kube-apiserver caches successful authentication for ten seconds.
+async fn wait_for_unauthorized(target: &Api<ConfigMap>) {
+    let started = tokio::time::Instant::now();
+    while code(target.get("c").await) != 401 {
+        assert!(started.elapsed() < TIMEOUT, "the token still works");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

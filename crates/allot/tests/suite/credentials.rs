@@ -1,24 +1,24 @@
-//! What can mint admin rights lies in one namespace: everything else that is stored, said or counted is read.
+//! Checks that admin credentials stay in `allot-planes`, by scanning all objects, logs and metrics.
 
 use kube::api::{DynamicObject, ListParams};
 use kube::discovery::{Discovery, verbs};
 use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
-use crate::access::granted;
-use crate::harness::{Folder, Up, client, is_beside};
+use crate::access::setup_access;
+use crate::harness::{Server, TestEnv, client, is_external};
 
-/// "PRIVATE KEY" as it stands in PEM, and in base64 at each of its three alignments.
+/// "PRIVATE KEY" as plain text, and in base64 at each of its three alignments.
 const KEYS: [&str; 4] = ["PRIVATE KEY", "UFJJVkFURSBLRV", "BSSVZBVEUgS0VZ", "QUklWQVRFIEtFW"];
-/// The beginning of a JSON web token, and of its base64.
+/// The start of a JWT, as plain text and in base64.
 const TOKENS: [&str; 2] = ["eyJhbGciOi", "ZXlKaGJHY2lPa"];
 
-fn holds(text: &str, signs: &[&str]) -> bool {
-    signs.iter().any(|sign| text.contains(sign))
+fn contains_any(text: &str, markers: &[&str]) -> bool {
+    markers.iter().any(|marker| text.contains(marker))
 }
 
-/// Every object that the platform stores: kind, namespace, name and all of its text.
-async fn everything(admin: &Client) -> Vec<(String, String, String, String)> {
+/// Returns the kind, namespace, name and JSON of every stored object.
+async fn all_objects(admin: &Client) -> Vec<(String, String, String, String)> {
     let discovery = Discovery::new(admin.clone()).run_aggregated().await.expect("discovery");
     let mut found = Vec::new();
     for (resource, capabilities) in discovery.groups().flat_map(|group| group.resources_by_stability()) {
@@ -26,7 +26,7 @@ async fn everything(admin: &Client) -> Vec<(String, String, String, String)> {
             continue;
         }
         let objects = Api::<DynamicObject>::all_with(admin.clone(), &resource);
-        for object in objects.list(&ListParams::default()).await.expect("an admin may list").items {
+        for object in objects.list(&ListParams::default()).await.expect("list succeeds").items {
             let text = serde_json::to_string(&object).expect("JSON");
             let namespace = object.namespace().unwrap_or_default();
             found.push((resource.kind.clone(), namespace, object.name_any(), text));
@@ -36,41 +36,46 @@ async fn everything(admin: &Client) -> Vec<(String, String, String, String)> {
 }
 
 #[tokio::test]
-async fn nothing_outside_one_namespace_can_mint_admin_rights() {
-    let folder = Folder::new();
-    let up = Up::start_with(&folder, &["--access-token-lifetime", "10m"]).await;
-    let admin = client(&folder.kubeconfig()).await;
-    granted(&admin, "team").await;
+async fn admin_credentials_stay_in_one_namespace() {
+    let env = TestEnv::new();
+    let server = Server::start_with(&env, &["--access-token-lifetime", "10m"]).await;
+    let admin = client(&env.kubeconfig()).await;
+    setup_access(&admin, "team").await;
 
-    let all = everything(&admin).await;
+    let all = all_objects(&admin).await;
     let kinds: std::collections::BTreeSet<&str> = all.iter().map(|(kind, ..)| kind.as_str()).collect();
     for kind in ["Secret", "Cluster", "ClusterRequestGrant", "AccessRequest", "ConfigMap", "ClusterProvider"] {
-        assert!(kinds.contains(kind), "{kind} is read too: {kinds:?}");
+        assert!(kinds.contains(kind), "{kind} was not scanned: {kinds:?}");
     }
-    let mut planes = 0;
-    let mut answers = 0;
+    let mut key_secrets = 0;
+    let mut token_secrets = 0;
     for (kind, namespace, name, text) in &all {
         if kind == "Secret" && namespace == "allot-planes" {
-            planes += usize::from(holds(text, &KEYS));
+            key_secrets += usize::from(contains_any(text, &KEYS));
             continue;
         }
-        assert!(!holds(text, &KEYS), "{kind} {namespace}/{name} holds a private key");
-        if holds(text, &TOKENS) {
+        assert!(!contains_any(text, &KEYS), "{kind} {namespace}/{name} holds a private key");
+        if contains_any(text, &TOKENS) {
             assert_eq!((kind.as_str(), namespace.as_str()), ("Secret", "team"), "{name} holds a token");
-            answers += 1;
+            token_secrets += 1;
         }
     }
-    // Beside another API server the authority of the webhooks lies there too.
-    assert_eq!((planes, answers), (1 + usize::from(is_beside()), 1), "the signs find what is known to be there");
+    // In external mode, the namespace also holds the webhook CA.
+    assert_eq!(
+        (key_secrets, token_secrets),
+        (1 + usize::from(is_external()), 1),
+        "the markers must match the known credentials"
+    );
 
-    // The one token is that of the identity asked for, and of nobody else.
-    let (_, _, _, secret) = all.iter().find(|(kind, at, ..)| kind == "Secret" && at == "team").expect("the answer");
+    // The only token belongs to the AccessRequest's ServiceAccount.
+    let (_, _, _, secret) =
+        all.iter().find(|(kind, namespace, ..)| kind == "Secret" && namespace == "team").expect("the access Secret");
     let secret: Value = serde_json::from_str(secret).expect("JSON");
     let token = secret["data"]["token"].as_str().expect("a token");
     let token: k8s_openapi::ByteString = serde_json::from_value(token.into()).expect("base64");
     let token = String::from_utf8(token.0).expect("text");
     let claims = token.split('.').nth(1).expect("claims");
-    // The same text by the other alphabet, padded.
+    // Convert base64url to padded standard base64.
     let padded = format!("{}{}", claims.replace('-', "+").replace('_', "/"), "=".repeat((4 - claims.len() % 4) % 4));
     let claims: k8s_openapi::ByteString = serde_json::from_value(padded.into()).expect("base64");
     let claims: Value = serde_json::from_slice(&claims.0).expect("claims");
@@ -79,9 +84,12 @@ async fn nothing_outside_one_namespace_can_mint_admin_rights() {
 
     let request = http::Request::get("/metrics").body(Vec::new()).expect("a request");
     let metrics = admin.request_text(request).await.expect("metrics");
-    assert!(metrics.contains("# TYPE"), "metrics are read: {metrics}");
-    assert!(!holds(&metrics, &KEYS) && !holds(&metrics, &TOKENS) && !metrics.contains(&token), "metrics tell a secret");
-    assert!(up.interrupt().await.success());
-    let log = std::fs::read_to_string(folder.0.join("log")).expect("the log");
-    assert!(!log.is_empty() && !holds(&log, &KEYS) && !holds(&log, &TOKENS), "the log tells a secret");
+    assert!(metrics.contains("# TYPE"), "unexpected metrics: {metrics}");
+    assert!(
+        !contains_any(&metrics, &KEYS) && !contains_any(&metrics, &TOKENS) && !metrics.contains(&token),
+        "the metrics leak a secret"
+    );
+    assert!(server.interrupt().await.success());
+    let log = std::fs::read_to_string(env.0.join("log")).expect("the log");
+    assert!(!log.is_empty() && !contains_any(&log, &KEYS) && !contains_any(&log, &TOKENS), "the log leaks a secret");
 }

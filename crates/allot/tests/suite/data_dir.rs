@@ -1,4 +1,4 @@
-//! The data folder: found again, and left alone when it is not ours to use.
+//! The data directory: recovery after a crash, and startup errors that leave it unchanged.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -9,14 +9,14 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
-use crate::harness::{Folder, Up, allot, client, client_of, make_namespace, run};
+use crate::harness::{Server, TestEnv, allot, client, client_from, create_namespace, run};
 
-/// Every file below a folder with its content.
+/// Returns the content of every file under `dir`.
 fn content(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
     let mut open = vec![dir.to_owned()];
     while let Some(next) = open.pop() {
-        for entry in std::fs::read_dir(next).expect("a folder") {
+        for entry in std::fs::read_dir(next).expect("a directory") {
             let path = entry.expect("an entry").path();
             if path.is_dir() {
                 open.push(path);
@@ -28,196 +28,198 @@ fn content(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     found
 }
 
-fn up(folder: &Folder, data: &Path, listen: &str) -> (Option<i32>, String) {
-    let output = allot(folder).args(["up", "--listen", listen, "--data-dir"]).arg(data).output().expect("it runs");
+fn run_up(env: &TestEnv, data: &Path, listen: &str) -> (Option<i32>, String) {
+    let output = allot(env).args(["up", "--listen", listen, "--data-dir"]).arg(data).output().expect("allot runs");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 #[tokio::test]
-async fn after_kill_9_everything_is_found_again_at_the_same_address() {
-    let folder = Folder::new();
-    let first = Up::start(&folder).await;
-    let kubeconfig = std::fs::read_to_string(folder.kubeconfig()).expect("a kubeconfig");
-    let mode = std::fs::metadata(folder.kubeconfig()).expect("a file").permissions().mode();
+async fn recovers_data_and_address_after_sigkill() {
+    let env = TestEnv::new();
+    let first = Server::start(&env).await;
+    let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
+    let mode = std::fs::metadata(env.kubeconfig()).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    make_namespace(&client(&folder.kubeconfig()).await, "n").await;
-    assert!(run(&folder, &["request", "r", "-n", "n", "--purpose", "mcp", "--wait"]).status.success());
+    create_namespace(&client(&env.kubeconfig()).await, "n").await;
+    assert!(run(&env, &["request", "r", "-n", "n", "--purpose", "mcp", "--wait"]).status.success());
     first.kill();
 
-    let second = Up::start(&folder).await;
-    let admin = client_of(&kubeconfig).await;
+    let second = Server::start(&env).await;
+    let admin = client_from(&kubeconfig).await;
     let grants = Api::<ClusterRequestGrant>::namespaced(admin.clone(), "n");
     let grant = grants.get("r").await.expect("the grant survived");
-    assert!(run(&folder, &["request", "r", "-n", "n", "--purpose", "mcp", "--wait"]).status.success());
-    assert_eq!(grants.get("r").await.expect("it stays").uid(), grant.uid());
+    assert!(run(&env, &["request", "r", "-n", "n", "--purpose", "mcp", "--wait"]).status.success());
+    assert_eq!(grants.get("r").await.expect("the object exists").uid(), grant.uid());
     let namespaces =
         Api::<Namespace>::all(admin).list(&ListParams::default()).await.expect("the first kubeconfig works");
     assert!(namespaces.items.iter().any(|namespace| namespace.name_any() == "n"));
     let status = second.interrupt().await;
-    assert!(status.success(), "Ctrl-C ended it with {status}");
+    assert!(status.success(), "exited with {status} after Ctrl-C");
 }
 
 #[tokio::test]
-async fn a_folder_in_use_is_refused() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let (code, says) = up(&folder, &folder.data(), "127.0.0.1:0");
-    assert_eq!(code, Some(10), "{says}");
-    assert_eq!(says.lines().count(), 1, "{says}");
-    assert!(says.contains("in use"), "{says}");
+async fn rejects_directory_in_use() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let (code, message) = run_up(&env, &env.data(), "127.0.0.1:0");
+    assert_eq!(code, Some(10), "{message}");
+    assert_eq!(message.lines().count(), 1, "{message}");
+    assert!(message.contains("in use"), "{message}");
 }
 
 #[tokio::test]
-async fn a_foreign_folder_is_left_as_it_was() {
-    let folder = Folder::new();
-    let foreign = folder.0.join("photos");
-    std::fs::create_dir(&foreign).expect("a folder");
+async fn rejects_foreign_directory() {
+    let env = TestEnv::new();
+    let foreign = env.0.join("photos");
+    std::fs::create_dir(&foreign).expect("a directory");
     std::fs::write(foreign.join("cat.jpg"), "meow").expect("a file");
     let before = content(&foreign);
-    let (code, says) = up(&folder, &foreign, "127.0.0.1:0");
-    assert_eq!(code, Some(11), "{says}");
-    assert_eq!(says.lines().count(), 1, "{says}");
-    assert!(says.contains("cat.jpg"), "{says}");
+    let (code, message) = run_up(&env, &foreign, "127.0.0.1:0");
+    assert_eq!(code, Some(11), "{message}");
+    assert_eq!(message.lines().count(), 1, "{message}");
+    assert!(message.contains("cat.jpg"), "{message}");
     assert_eq!(content(&foreign), before);
 }
 
 #[tokio::test]
-async fn a_taken_address_leaves_a_new_folder_unmade() {
-    let folder = Folder::new();
+async fn address_in_use_creates_no_directory() {
+    let env = TestEnv::new();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = taken.local_addr().expect("an address").to_string();
-    let (code, says) = up(&folder, &folder.data(), &address);
-    assert_eq!(code, Some(13), "{says}");
-    assert_eq!(says.lines().count(), 1, "{says}");
-    assert!(says.contains(&address), "{says}");
-    assert!(!folder.data().exists(), "the folder was made");
+    let (code, message) = run_up(&env, &env.data(), &address);
+    assert_eq!(code, Some(13), "{message}");
+    assert_eq!(message.lines().count(), 1, "{message}");
+    assert!(message.contains(&address), "{message}");
+    assert!(!env.data().exists(), "the data directory was created");
 }
 
 #[tokio::test]
-async fn a_folder_of_a_newer_version_is_left_as_it_was() {
-    let folder = Folder::new();
-    Up::start(&folder).await.interrupt().await;
-    let format = folder.data().join("store").join("FORMAT");
-    let text = std::fs::read_to_string(&format).expect("the store says its format");
+async fn rejects_directory_from_newer_version() {
+    let env = TestEnv::new();
+    Server::start(&env).await.interrupt().await;
+    let format = env.data().join("store").join("FORMAT");
+    let text = std::fs::read_to_string(&format).expect("the format marker");
     let newer = text.replace('2', "999");
-    assert_ne!(text, newer, "the format is not 2 any more; write what a newer one would");
-    std::fs::write(&format, newer).expect("it can be written");
-    let before = content(&folder.data());
-    let (code, says) = up(&folder, &folder.data(), "127.0.0.1:0");
-    assert_eq!(code, Some(12), "{says}");
-    assert_eq!(says.lines().count(), 1, "{says}");
-    assert_eq!(content(&folder.data()), before);
+    assert_ne!(text, newer, "the store format is no longer 2; update this test");
+    std::fs::write(&format, newer).expect("the write succeeds");
+    let before = content(&env.data());
+    let (code, message) = run_up(&env, &env.data(), "127.0.0.1:0");
+    assert_eq!(code, Some(12), "{message}");
+    assert_eq!(message.lines().count(), 1, "{message}");
+    assert_eq!(content(&env.data()), before);
 }
 
 #[tokio::test]
-async fn a_folder_that_only_looks_like_ours_is_left_as_it_was() {
-    let folder = Folder::new();
+async fn rejects_foreign_directory_with_store_entry() {
+    let env = TestEnv::new();
     for (name, file) in [("a", "store/song.mp3"), ("b", "store")] {
-        let foreign = folder.0.join(name);
-        std::fs::create_dir_all(foreign.join(file).parent().expect("below it")).expect("a folder");
+        let foreign = env.0.join(name);
+        std::fs::create_dir_all(foreign.join(file).parent().expect("a parent directory")).expect("a directory");
         std::fs::write(foreign.join(file), "la").expect("a file");
         let before = content(&foreign);
-        let (code, says) = up(&folder, &foreign, "127.0.0.1:0");
-        assert_eq!(code, Some(11), "{file}: {says}");
-        assert_eq!(says.lines().count(), 1, "{says}");
+        let (code, message) = run_up(&env, &foreign, "127.0.0.1:0");
+        assert_eq!(code, Some(11), "{file}: {message}");
+        assert_eq!(message.lines().count(), 1, "{message}");
         assert_eq!(content(&foreign), before);
     }
 }
 
 #[tokio::test]
-async fn what_cannot_be_put_where_it_is_wanted_is_told_before_anything_is_made() {
-    let folder = Folder::new();
-    let theirs = folder.0.join("config");
-    std::fs::write(&theirs, "clusters: [{name: prod, cluster: {server: https://prod}}]\n").expect("a file");
-    let before = content(&folder.0);
-    let absent = folder.0.join("absent").join("file");
-    for (flag, path, says) in [
-        ("--kubeconfig", &theirs, "prod"),
+async fn validates_output_paths_before_starting() {
+    let env = TestEnv::new();
+    let user_config = env.0.join("config");
+    std::fs::write(&user_config, "clusters: [{name: prod, cluster: {server: https://prod}}]\n").expect("a file");
+    let before = content(&env.0);
+    let absent = env.0.join("absent").join("file");
+    for (flag, path, message) in [
+        ("--kubeconfig", &user_config, "prod"),
         ("--kubeconfig", &absent, "absent"),
-        ("--kubeconfig", &folder.0, "is a folder"),
+        ("--kubeconfig", &env.0, "is a directory"),
         ("--pid-file", &absent, "absent"),
     ] {
-        let mut command = allot(&folder);
-        command.args(["up", "--listen", "127.0.0.1:0", "--data-dir"]).arg(folder.data()).arg(flag).arg(path);
-        let output = command.output().expect("it runs");
+        let mut command = allot(&env);
+        command.args(["up", "--listen", "127.0.0.1:0", "--data-dir"]).arg(env.data()).arg(flag).arg(path);
+        let output = command.output().expect("allot runs");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert_eq!(text.lines().count(), 1, "{text}");
-        assert!(text.contains(says) && text.contains(flag), "{text}");
-        assert_eq!(content(&folder.0), before, "{flag}: something was made or changed");
+        assert!(text.contains(message) && text.contains(flag), "{text}");
+        assert_eq!(content(&env.0), before, "{flag}: files were created or changed");
     }
 }
 
 #[tokio::test]
-async fn what_kubeconfigs_depend_on_is_not_made_anew_in_silence() {
-    let folder = Folder::new();
-    Up::start(&folder).await.interrupt().await;
-    let data = folder.data();
+async fn never_regenerates_missing_ca_or_address() {
+    let env = TestEnv::new();
+    Server::start(&env).await.interrupt().await;
+    let data = env.data();
     for (file, text) in [("pki/ca.crt", None), ("pki/ca.key", Some("")), ("address", Some("nowhere\n"))] {
         let path = data.join(file);
-        let kept = std::fs::read(&path).expect("the file is there");
+        let original = std::fs::read(&path).expect("the file exists");
         match text {
-            Some(text) => std::fs::write(&path, text).expect("it can be written"),
-            None => std::fs::remove_file(&path).expect("it can be removed"),
+            Some(text) => std::fs::write(&path, text).expect("the write succeeds"),
+            None => std::fs::remove_file(&path).expect("delete succeeds"),
         }
         let before = content(&data);
-        let (code, says) = up(&folder, &data, "127.0.0.1:0");
-        assert_eq!(code, Some(14), "{file}: {says}");
-        assert!(says.lines().count() == 1 && says.contains(file), "{says}");
+        let (code, message) = run_up(&env, &data, "127.0.0.1:0");
+        assert_eq!(code, Some(14), "{file}: {message}");
+        assert!(message.lines().count() == 1 && message.contains(file), "{message}");
         assert_eq!(content(&data), before, "{file}");
-        std::fs::write(&path, kept).expect("it can be put back");
+        std::fs::write(&path, original).expect("the write succeeds");
     }
 }
 
-/// Damage in the middle of the log stops the start, says where, and can be repaired with what is before it kept.
 #[tokio::test]
-async fn a_damaged_store_is_refused_with_the_place_and_repaired_on_demand() {
-    let folder = Folder::new();
-    let first = Up::start(&folder).await;
-    make_namespace(&client(&folder.kubeconfig()).await, "early").await;
-    let log = folder.data().join("store").join("log-00000000000000000001");
-    let early = folder.data().join("early");
+async fn reports_and_repairs_damaged_store() {
+    let env = TestEnv::new();
+    let first = Server::start(&env).await;
+    create_namespace(&client(&env.kubeconfig()).await, "early").await;
+    let log = env.data().join("store").join("log-00000000000000000001");
+    let early = env.data().join("early");
     std::fs::copy(&log, &early).expect("a copy");
-    make_namespace(&client(&folder.kubeconfig()).await, "late").await;
-    let data = folder.data().display().to_string();
-    let store = |what: &[&str]| {
-        let output = run(&folder, &[&["store"], what, &["--data-dir", &data]].concat());
+    create_namespace(&client(&env.kubeconfig()).await, "late").await;
+    let data = env.data().display().to_string();
+    let store = |arguments: &[&str]| {
+        let output = run(&env, &[&["store"], arguments, &["--data-dir", &data]].concat());
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         (output.status.code(), text(&output.stdout), text(&output.stderr))
     };
-    assert_eq!(store(&["check"]).0, Some(10), "it is in use");
+    assert_eq!(store(&["check"]).0, Some(10), "the store is in use");
     first.interrupt().await;
-    let (code, says, _) = store(&["check"]);
+    let (code, message, _) = store(&["check"]);
     assert_eq!(code, Some(0));
-    assert!(says.starts_with("the store is right: revision "), "{says}");
-    assert_eq!(store(&["repair", "--yes"]).1, "the store is right; there is nothing to repair\n");
+    assert!(message.starts_with("No damage found: revision "), "{message}");
+    assert_eq!(store(&["repair", "--yes"]).1, "No damage found. There is nothing to repair.\n");
 
-    // The frame behind what was there before the second namespace.
+    // Corrupt the first frame written after namespace `early`.
     let used = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte != 0).expect("not empty") + 1;
-    let at = used(&std::fs::read(&early).expect("reads")) + 40;
-    std::fs::remove_file(early).expect("goes");
-    let mut bytes = std::fs::read(&log).expect("reads");
-    assert!(at + 100 < bytes.len(), "something was written behind it");
-    bytes[at] ^= 0xff;
-    std::fs::write(&log, &bytes).expect("writes");
-    let before = content(&folder.data());
-    let (code, says) = up(&folder, &folder.data(), "127.0.0.1:0");
-    assert_eq!((code, says.lines().count()), (Some(14), 1), "{says}");
-    assert!(says.contains("log-00000000000000000001 is damaged at byte "), "{says}");
-    let (code, _, says) = store(&["check"]);
-    assert_eq!(code, Some(14), "{says}");
-    let (code, plan, says) = store(&["repair"]);
-    assert_eq!(code, Some(1), "{says}");
+    let offset = used(&std::fs::read(&early).expect("the file exists")) + 40;
+    std::fs::remove_file(early).expect("delete succeeds");
+    let mut bytes = std::fs::read(&log).expect("the file exists");
+    assert!(offset + 100 < bytes.len(), "the damage must be in the middle of the log");
+    bytes[offset] ^= 0xff;
+    std::fs::write(&log, &bytes).expect("the write succeeds");
+    let before = content(&env.data());
+    let (code, message) = run_up(&env, &env.data(), "127.0.0.1:0");
+    assert_eq!((code, message.lines().count()), (Some(14), 1), "{message}");
+    assert!(message.contains("log-00000000000000000001 is damaged at byte "), "{message}");
+    let (code, _, message) = store(&["check"]);
+    assert_eq!(code, Some(14), "{message}");
+    let (code, plan, message) = store(&["repair"]);
+    assert_eq!(code, Some(1), "{message}");
     assert!(plan.contains("to lose:") && plan.contains("to keep:") && plan.contains("damaged-log-"), "{plan}");
-    assert_eq!(content(&folder.data()), before, "nothing was touched");
-    let (code, done, says) = store(&["repair", "--yes"]);
-    assert_eq!(code, Some(0), "{says}");
+    assert_eq!(content(&env.data()), before, "files changed without --yes");
+    let (code, done, message) = store(&["repair", "--yes"]);
+    assert_eq!(code, Some(0), "{message}");
     assert!(done.contains("kept:"), "{done}");
-    assert_eq!(std::fs::read(log.with_file_name("damaged-log-00000000000000000001")).expect("is aside"), bytes);
-    let _second = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    let namespaces = Api::<Namespace>::all(admin).list(&ListParams::default()).await.expect("it serves again");
-    assert!(namespaces.items.iter().any(|namespace| namespace.name_any() == "early"), "what was before is there");
+    assert_eq!(std::fs::read(log.with_file_name("damaged-log-00000000000000000001")).expect("the saved log"), bytes);
+    let _second = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let namespaces = Api::<Namespace>::all(admin).list(&ListParams::default()).await.expect("list succeeds");
+    assert!(
+        namespaces.items.iter().any(|namespace| namespace.name_any() == "early"),
+        "data before the damage was lost"
+    );
     let version = namespaces.metadata.resource_version.and_then(|version| version.parse::<u64>().ok());
     assert!(version.is_some_and(|version| version > 1_000_000_000), "{version:?}");
 }

@@ -1,8 +1,8 @@
-//! A running platform in a folder of its own, and what tests wait with.
+//! Test fixtures: temporary directories, server processes, clients and wait helpers.
 //!
-//! The cases run on two backends, which the environment chooses: `allot up`, and with `ALLOTMENT_BESIDE` set
-//! `allot controllers` beside Kubernetes' own API server, whose programs lie in the folder `ALLOTMENT_KUBERNETES`
-//! (`cargo xtask assets` builds them). There it has the rights of `deploy/controllers/rbac.yaml` and no others.
+//! By default, [`Server::start`] runs `allot up` (embedded mode). With `ALLOTMENT_BESIDE` set, it runs `allot controllers`
+//! against kube-apiserver (external mode), with only the permissions in `deploy/controllers/rbac.yaml`.
+//! `ALLOTMENT_KUBERNETES` is the directory with the Kubernetes binaries, which `cargo xtask assets` builds.
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -25,27 +25,26 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-/// How long anything may take before a test gives up.
-pub(crate) const LIMIT: Duration = Duration::from_secs(60);
-/// How long the Lease of a replica holds: short, since a test that kills one waits for its end.
-pub(crate) const LEASE: &str = "3s";
-/// What a replica says once it acts, and while it does not.
-pub(crate) const ACTS: &str = "acting; Ctrl-C stops it";
-pub(crate) const STANDS_BY: &str = "standing by";
-/// The rights that the documents say are enough.
+/// The timeout for every wait.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+/// A short Lease duration, because tests that kill a leader wait for its Lease to expire.
+pub(crate) const LEASE_DURATION: &str = "3s";
+/// The messages that a replica prints when it becomes leader or standby.
+pub(crate) const LEADER_MESSAGE: &str = "acting; this replica is the leader";
+pub(crate) const STANDBY_MESSAGE: &str = "standing by";
+/// The documented RBAC manifests for external mode.
 const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
 static COUNT: AtomicU32 = AtomicU32::new(0);
 
-/// Whether the cases run beside Kubernetes' own API server.
-pub(crate) fn is_beside() -> bool {
+/// Returns whether the suite runs in external mode.
+pub(crate) fn is_external() -> bool {
     std::env::var_os("ALLOTMENT_BESIDE").is_some()
 }
 
-/// A folder that goes with the test, Kubernetes' own API server where that is asked for, and the port that its
-/// platform comes back to.
-pub(crate) struct Folder(pub(crate) PathBuf, OnceCell<Kubernetes>, u16);
+/// The resources of one test, which outlive server restarts.
+pub(crate) struct TestEnv(pub(crate) PathBuf, OnceCell<Kubernetes>, u16);
 
-impl Folder {
+impl TestEnv {
     pub(crate) fn new() -> Self {
         let path = std::env::temp_dir().join(format!(
             "allot-test-{}-{}",
@@ -54,7 +53,7 @@ impl Folder {
         ));
         std::fs::create_dir_all(&path).expect("a folder for the test");
         let [port] = ports::unused().expect("a port");
-        Folder(path, OnceCell::new(), port)
+        TestEnv(path, OnceCell::new(), port)
     }
 
     pub(crate) fn data(&self) -> PathBuf {
@@ -65,17 +64,17 @@ impl Folder {
         self.0.join("kubeconfig")
     }
 
-    /// The kubeconfig of the identity that `allot controllers` has.
-    pub(crate) fn own_kubeconfig(&self) -> PathBuf {
+    /// Returns the path of the kubeconfig for `allot controllers`.
+    pub(crate) fn controller_kubeconfig(&self) -> PathBuf {
         self.0.join("controllers.kubeconfig")
     }
 
-    /// Starts Kubernetes' own API server, once, with an administrator's kubeconfig and our own.
+    /// Starts kube-apiserver on first use, and writes the admin and controller kubeconfigs.
     pub(crate) async fn kubernetes(&self) -> &Kubernetes {
         let start = || async {
             let programs = std::env::var_os("ALLOTMENT_KUBERNETES").map(PathBuf::from);
             let options = Options {
-                programs: programs.expect("ALLOTMENT_KUBERNETES names the folder with kube-apiserver and etcd"),
+                programs: programs.expect("ALLOTMENT_KUBERNETES is set"),
                 dir: self.0.join("kubernetes"),
                 controllers: true,
                 quotas: false,
@@ -84,16 +83,16 @@ impl Folder {
             };
             let kubernetes = Kubernetes::start(&options).await.expect("Kubernetes starts");
             std::fs::copy(kubernetes.kubeconfig(), self.kubeconfig()).expect("a kubeconfig");
-            self.allow().await;
+            self.install_rbac().await;
             kubernetes
         };
         self.1.get_or_init(start).await
     }
 
-    /// Gives `allot controllers` an identity and the rights that the documents name.
-    async fn allow(&self) {
-        let text = std::fs::read_to_string(self.kubeconfig()).expect("the kubeconfig is there");
-        let admin = client_of(&text).await;
+    /// Applies the RBAC manifests and writes a kubeconfig for their ServiceAccount.
+    async fn install_rbac(&self) {
+        let text = std::fs::read_to_string(self.kubeconfig()).expect("the kubeconfig exists");
+        let admin = client_from(&text).await;
         for document in yaml::parse_stream(RBAC).expect("YAML") {
             let object: DynamicObject = serde_json::from_slice(&document.value.to_vec()).expect("an object");
             let types = object.types.clone().expect("a kind");
@@ -104,22 +103,23 @@ impl Folder {
                 None => Api::all_with(admin.clone(), &kind),
             };
             let params = PatchParams::apply("test");
-            api.patch(&object.name_any(), &params, &Patch::Apply(&object)).await.expect("it is accepted");
+            api.patch(&object.name_any(), &params, &Patch::Apply(&object)).await.expect("the write succeeds");
         }
         let accounts = Api::<ServiceAccount>::namespaced(admin, "allot-system");
         let spec = Some(TokenRequestSpec { expiration_seconds: Some(7200), ..TokenRequestSpec::default() });
         let request = TokenRequest { spec, ..TokenRequest::default() };
-        let answer = accounts.create_token_request("allot-controllers", &PostParams::default(), &request).await;
-        let token = answer.expect("a token").status.and_then(|status| status.token).expect("a token");
-        let mut own = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
-        for user in &mut own.auth_infos {
+        let response = accounts.create_token_request("allot-controllers", &PostParams::default(), &request).await;
+        let token = response.expect("a token").status.and_then(|status| status.token).expect("a token");
+        let mut kubeconfig = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
+        for user in &mut kubeconfig.auth_infos {
             user.auth_info = Some(AuthInfo { token: Some(token.clone().into()), ..Default::default() });
         }
-        std::fs::write(self.own_kubeconfig(), serde_json::to_string(&own).expect("JSON")).expect("a kubeconfig");
+        std::fs::write(self.controller_kubeconfig(), serde_json::to_string(&kubeconfig).expect("JSON"))
+            .expect("a kubeconfig");
     }
 }
 
-impl Drop for Folder {
+impl Drop for TestEnv {
     fn drop(&mut self) {
         // Before its data goes.
         drop(self.1.take());
@@ -127,73 +127,73 @@ impl Drop for Folder {
     }
 }
 
-/// The command under test, cut off from the user's own files.
-pub(crate) fn allot(folder: &Folder) -> Command {
+/// Returns an `allot` command that is isolated from the user's files.
+pub(crate) fn allot(env: &TestEnv) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_allot"));
-    command.env("HOME", &folder.0).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
-    // Programs that a test puts there are found first.
+    command.env("HOME", &env.0).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
+    // Fake executables in `bin` take precedence.
     let path = std::env::var("PATH").unwrap_or_default();
-    command.env("PATH", format!("{}:{path}", folder.0.join("bin").display()));
-    // Whoever took this proxy for loopback would get no answer.
+    command.env("PATH", format!("{}:{path}", env.0.join("bin").display()));
+    // This dead proxy makes any client fail that uses a proxy for loopback.
     command.env("HTTPS_PROXY", "http://127.0.0.1:9").env("https_proxy", "http://127.0.0.1:9");
-    // The example provider's clusters are processes of the same command.
+    // The example provider runs each cluster as an `allot` process.
     command.env("ALLOT", env!("CARGO_BIN_EXE_allot"));
     command
 }
 
-/// Runs a client command to its end.
-pub(crate) fn run(folder: &Folder, arguments: &[&str]) -> Output {
-    let kubeconfig = folder.kubeconfig();
-    allot(folder).args(arguments).env("KUBECONFIG", kubeconfig).output().expect("the command runs")
+/// Runs a client command with the admin kubeconfig.
+pub(crate) fn run(env: &TestEnv, arguments: &[&str]) -> Output {
+    let kubeconfig = env.kubeconfig();
+    allot(env).args(arguments).env("KUBECONFIG", kubeconfig).output().expect("the command runs")
 }
 
-/// A running platform; killed, not stopped, when it is dropped.
-pub(crate) struct Up {
+/// A running server process. Dropping it sends SIGKILL.
+pub(crate) struct Server {
     child: std::process::Child,
     pid_file: PathBuf,
     log: PathBuf,
-    /// How long the log was before it.
-    before: usize,
+    /// The offset at which this process's output starts in the log file.
+    log_offset: usize,
 }
 
-impl Up {
-    pub(crate) async fn start(folder: &Folder) -> Up {
-        Up::start_with(folder, &[]).await
+impl Server {
+    pub(crate) async fn start(env: &TestEnv) -> Server {
+        Server::start_with(env, &[]).await
     }
 
-    pub(crate) async fn start_with(folder: &Folder, flags: &[&str]) -> Up {
-        if is_beside() {
-            let up = Up::replica(folder, "log", flags).await;
-            // One that was killed before holds its Lease for a while.
-            up.until_says(ACTS).await;
-            return up;
+    pub(crate) async fn start_with(env: &TestEnv, flags: &[&str]) -> Server {
+        if is_external() {
+            let server = Server::replica(env, "log", flags).await;
+            // A killed predecessor holds the Lease until it expires.
+            server.wait_for_log(LEADER_MESSAGE).await;
+            return server;
         }
-        let mut command = allot(folder);
-        command.arg("up").arg("--kubeconfig").arg(folder.kubeconfig()).args(flags);
-        Up::launch(folder, command, "log").await
+        let mut command = allot(env);
+        command.arg("up").arg("--kubeconfig").arg(env.kubeconfig()).args(flags);
+        Server::launch(env, command, "log").await
     }
 
-    /// A replica of `allot controllers`, which acts or stands by; replicas of one folder share their data.
-    pub(crate) async fn replica(folder: &Folder, log: &str, flags: &[&str]) -> Up {
-        folder.kubernetes().await;
-        let mut command = allot(folder);
-        command.arg("controllers").arg("--kubeconfig").arg(folder.own_kubeconfig()).args(flags);
+    /// Starts an `allot controllers` replica in either mode. Replicas in one test share a data directory.
+    pub(crate) async fn replica(env: &TestEnv, log: &str, flags: &[&str]) -> Server {
+        env.kubernetes().await;
+        let mut command = allot(env);
+        command.arg("controllers").arg("--kubeconfig").arg(env.controller_kubeconfig()).args(flags);
         if !flags.contains(&"--lease-duration") {
-            command.args(["--lease-duration", LEASE]);
+            command.args(["--lease-duration", LEASE_DURATION]);
         }
-        Up::launch(folder, command, log).await
+        Server::launch(env, command, log).await
     }
 
-    async fn launch(folder: &Folder, mut command: Command, log: &str) -> Up {
-        let pid_file = folder.0.join(format!("{log}.pid"));
+    async fn launch(env: &TestEnv, mut command: Command, log: &str) -> Server {
+        let pid_file = env.0.join(format!("{log}.pid"));
         let _ = std::fs::remove_file(&pid_file);
-        let log = folder.0.join(log);
-        let before = std::fs::read(&log).map_or(0, |text| text.len());
+        let log = env.0.join(log);
+        let log_offset = std::fs::read(&log).map_or(0, |text| text.len());
         let file = std::fs::OpenOptions::new().create(true).append(true).open(&log).expect("a log");
         let child = command
-            .args(["--listen", &format!("127.0.0.1:{}", folder.2)])
+            .args(["--listen", &format!("127.0.0.1:{}", env.2)])
             .arg("--data-dir")
-            .arg(folder.data())
+            .arg(env.data())
             .arg("--pid-file")
             .arg(&pid_file)
             .stdin(Stdio::null())
@@ -201,29 +201,29 @@ impl Up {
             .stderr(file)
             .spawn()
             .expect("allot starts");
-        let mut up = Up { child, pid_file, log, before };
-        let begin = tokio::time::Instant::now();
-        while !up.pid_file.exists() {
-            if let Some(status) = up.child.try_wait().expect("a child can be asked") {
-                panic!("allot ended with {status}: {}", up.log());
+        let mut server = Server { child, pid_file, log, log_offset };
+        let started = tokio::time::Instant::now();
+        while !server.pid_file.exists() {
+            if let Some(status) = server.child.try_wait().expect("the process status") {
+                panic!("allot exited with {status}: {}", server.log());
             }
-            assert!(begin.elapsed() < LIMIT, "allot is not ready: {}", up.log());
+            assert!(started.elapsed() < TIMEOUT, "allot is not ready: {}", server.log());
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
-        up
+        server
     }
 
-    /// What it has said.
+    /// Returns the process's stderr so far.
     pub(crate) fn log(&self) -> String {
         let text = std::fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(&text[self.before.min(text.len())..]).into_owned()
+        String::from_utf8_lossy(&text[self.log_offset.min(text.len())..]).into_owned()
     }
 
-    /// Waits until it has said that.
-    pub(crate) async fn until_says(&self, text: &str) {
-        let begin = tokio::time::Instant::now();
+    /// Waits until the log contains `text`.
+    pub(crate) async fn wait_for_log(&self, text: &str) {
+        let started = tokio::time::Instant::now();
         while !self.log().contains(text) {
-            assert!(begin.elapsed() < LIMIT, "it does not say {text:?}: {}", self.log());
+            assert!(started.elapsed() < TIMEOUT, "expected {text:?} in the log: {}", self.log());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
@@ -233,44 +233,44 @@ impl Up {
         signal(self.id(), name);
     }
 
-    /// The number of its process.
+    /// Returns the process ID.
     pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Waits until it ends by itself; gives its exit code and what it said.
-    pub(crate) async fn ends(mut self) -> (Option<i32>, String) {
-        let begin = tokio::time::Instant::now();
+    /// Waits for the process to exit, and returns its exit code and log.
+    pub(crate) async fn wait_for_exit(mut self) -> (Option<i32>, String) {
+        let started = tokio::time::Instant::now();
         loop {
-            if let Some(status) = self.child.try_wait().expect("a child can be asked") {
+            if let Some(status) = self.child.try_wait().expect("the process status") {
                 return (status.code(), self.log());
             }
-            assert!(begin.elapsed() < LIMIT, "it does not end: {}", self.log());
+            assert!(started.elapsed() < TIMEOUT, "allot did not exit: {}", self.log());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// `kill -9`.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) fn kill(mut self) {
-        self.child.kill().expect("the process is there");
-        self.child.wait().expect("it ends");
+        self.child.kill().expect("the process is running");
+        self.child.wait().expect("the process exits");
     }
 
-    /// Ctrl-C; gives the exit status.
+    /// Sends SIGINT and returns the exit status.
     pub(crate) async fn interrupt(mut self) -> std::process::ExitStatus {
         self.signal("INT");
-        let begin = tokio::time::Instant::now();
+        let started = tokio::time::Instant::now();
         loop {
-            if let Some(status) = self.child.try_wait().expect("a child can be asked") {
+            if let Some(status) = self.child.try_wait().expect("the process status") {
                 return status;
             }
-            assert!(begin.elapsed() < LIMIT, "it does not stop");
+            assert!(started.elapsed() < TIMEOUT, "allot did not stop");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 }
 
-impl Drop for Up {
+impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -283,101 +283,101 @@ pub(crate) fn signal(pid: u32, name: &str) {
     assert!(Command::new("kill").args([&format!("-{name}"), &pid]).status().expect("kill runs").success());
 }
 
-/// A client by a kubeconfig file.
+/// Builds a client from a kubeconfig file.
 pub(crate) async fn client(kubeconfig: &Path) -> Client {
-    client_of(&std::fs::read_to_string(kubeconfig).expect("the kubeconfig is there")).await
+    client_from(&std::fs::read_to_string(kubeconfig).expect("the kubeconfig exists")).await
 }
 
-/// A client by the text of a kubeconfig.
-pub(crate) async fn client_of(text: &str) -> Client {
+/// Builds a client from kubeconfig text.
+pub(crate) async fn client_from(text: &str) -> Client {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let kubeconfig = Kubeconfig::from_yaml(text).expect("a kubeconfig");
     let config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-    Client::try_from(config.expect("a kubeconfig that can be used")).expect("a client")
+    Client::try_from(config.expect("a valid kubeconfig")).expect("a client")
 }
 
-/// A client by the text of a kubeconfig, that acts as somebody else.
+/// Builds a client that impersonates `user`.
 pub(crate) async fn impersonate(kubeconfig: &str, user: &str) -> Client {
     let mut kubeconfig = Kubeconfig::from_yaml(kubeconfig).expect("a kubeconfig");
-    for own in kubeconfig.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()) {
-        own.impersonate = Some(user.to_owned());
+    for auth in kubeconfig.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()) {
+        auth.impersonate = Some(user.to_owned());
     }
-    client_of(&serde_json::to_string(&kubeconfig).expect("JSON")).await
+    client_from(&serde_json::to_string(&kubeconfig).expect("JSON")).await
 }
 
-/// A client of the same server whose only proof is that token.
-pub(crate) async fn by_token(kubeconfig: &str, token: &str) -> Client {
+/// Builds a client for the kubeconfig's server that authenticates only with `token`.
+pub(crate) async fn client_with_token(kubeconfig: &str, token: &str) -> Client {
     let mut kubeconfig = Kubeconfig::from_yaml(kubeconfig).expect("a kubeconfig");
     kubeconfig.auth_infos[0].auth_info = Some(AuthInfo { token: Some(token.to_owned().into()), ..AuthInfo::default() });
-    client_of(&serde_json::to_string(&kubeconfig).expect("JSON")).await
+    client_from(&serde_json::to_string(&kubeconfig).expect("JSON")).await
 }
 
-/// Makes an object from its JSON.
+/// Creates an object from JSON.
 pub(crate) async fn create<K>(api: &Api<K>, object: Value) -> K
 where
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
-    let object: K = serde_json::from_value(object).expect("an object of that kind");
-    api.create(&PostParams::default(), &object).await.expect("it is accepted")
+    let object: K = serde_json::from_value(object).expect("a valid object");
+    api.create(&PostParams::default(), &object).await.expect("the write succeeds")
 }
 
-pub(crate) async fn make_namespace(client: &Client, name: &str) {
+pub(crate) async fn create_namespace(client: &Client, name: &str) {
     let api = Api::<Namespace>::all(client.clone());
     create(&api, serde_json::json!({"metadata": {"name": name}})).await;
 }
 
-/// Waits until the object is as `condition` wants it.
-pub(crate) async fn until<K>(api: &Api<K>, name: &str, condition: impl Fn(&K) -> bool) -> K
+/// Waits until the object meets `condition`, and returns it.
+pub(crate) async fn wait_for<K>(api: &Api<K>, name: &str, condition: impl Fn(&K) -> bool) -> K
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let met = await_condition(api.clone(), name, move |object: Option<&K>| object.is_some_and(&condition));
-    match tokio::time::timeout(LIMIT, met).await {
-        Ok(found) => found.expect("the watch goes on").expect("it is there"),
-        Err(_) => panic!("{name} is not as wanted after {LIMIT:?}: {:#?}", api.get_opt(name).await),
+    match tokio::time::timeout(TIMEOUT, met).await {
+        Ok(found) => found.expect("the watch stays open").expect("the object exists"),
+        Err(_) => panic!("{name} did not meet the condition within {TIMEOUT:?}: {:#?}", api.get_opt(name).await),
     }
 }
 
-/// Waits until the object is gone.
-pub(crate) async fn until_gone<K>(api: &Api<K>, name: &str)
+/// Waits until the object is deleted.
+pub(crate) async fn wait_for_deletion<K>(api: &Api<K>, name: &str)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    // Before its first list a watch tells of no object either, so a read has the last word.
-    let gone = async {
+    // A watch also reports no object before its initial list, so confirm with a GET.
+    let deleted = async {
         loop {
-            let told = await_condition(api.clone(), name, |object: Option<&K>| object.is_none()).await;
-            if told.is_ok() && api.get_opt(name).await.is_ok_and(|object| object.is_none()) {
+            let watched = await_condition(api.clone(), name, |object: Option<&K>| object.is_none()).await;
+            if watched.is_ok() && api.get_opt(name).await.is_ok_and(|object| object.is_none()) {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    if tokio::time::timeout(LIMIT, gone).await.is_err() {
-        panic!("{name} is still there after {LIMIT:?}: {:#?}", api.get_opt(name).await);
+    if tokio::time::timeout(TIMEOUT, deleted).await.is_err() {
+        panic!("{name} still exists after {TIMEOUT:?}: {:#?}", api.get_opt(name).await);
     }
 }
 
-/// The HTTP code of an error.
-pub(crate) fn code<T>(answer: Result<T, kube::Error>) -> u16 {
-    match answer {
+/// Returns the HTTP status code of an API error, or 200 for success.
+pub(crate) fn code<T>(response: Result<T, kube::Error>) -> u16 {
+    match response {
         Ok(_) => 200,
         Err(kube::Error::Api(status)) => status.code,
-        Err(error) => panic!("no answer of the API: {error}"),
+        Err(error) => panic!("the request failed without a response: {error}"),
     }
 }
 
-/// Does what an identity has the right to, once it has: rights come a moment after it.
-pub(crate) async fn once_let<T, F: Future<Output = Result<T, kube::Error>>>(act: impl Fn() -> F) -> T {
-    let acted = async {
+/// Retries a call while it is forbidden, because new RBAC rules take a moment to apply.
+pub(crate) async fn retry_forbidden<T, F: Future<Output = Result<T, kube::Error>>>(call: impl Fn() -> F) -> T {
+    let retry = async {
         loop {
-            match act().await {
+            match call().await {
                 Err(kube::Error::Api(status)) if status.code == 403 => {
                     tokio::time::sleep(Duration::from_millis(20)).await
                 }
-                done => break done.expect("it may"),
+                result => break result.expect("the write succeeds"),
             }
         }
     };
-    tokio::time::timeout(LIMIT, acted).await.expect("its rights come")
+    tokio::time::timeout(TIMEOUT, retry).await.expect("the permissions take effect")
 }

@@ -1,5 +1,4 @@
-//! Provider `kind`, with a program in its place that speaks the same command line and writes down what it was asked.
-//! The cluster that it hands out is a logical one.
+//! The `kind` provider, tested with a fake `kind` script that records its calls and returns a logical cluster.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -15,14 +14,16 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::access::is_granted;
-use crate::harness::{Folder, LIMIT, Up, client, client_of, code, create, make_namespace, until, until_gone};
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, wait_for, wait_for_deletion,
+};
 use crate::requests::is_ready;
 
-/// What the documents say to apply.
+/// The documented example manifests.
 const EXAMPLE: &str = include_str!("../../../../examples/kind.yaml");
 
-/// Keeps clusters as files; a file `fail-WORD` makes the command of that word fail, `hang` makes creation last and `hang-get`
-/// the list of clusters.
+/// A fake `kind` that stores clusters as files. Marker files inject faults: `fail-VERB` fails that verb, `hang` blocks
+/// creation and `hang-get` blocks listing.
 const FAKE: &str = r#"#!/bin/sh
 state="STATE"
 name=""
@@ -57,47 +58,47 @@ case "$1 $2" in
 esac
 "#;
 
-/// The program in kind's place.
+/// The state directory of the fake `kind`.
 struct Fake(PathBuf);
 
 impl Fake {
-    /// Not yet where it is found.
-    fn new(folder: &Folder) -> Fake {
-        let state = folder.0.join("kind-state");
-        std::fs::create_dir_all(state.join("clusters")).expect("a folder");
-        std::fs::create_dir_all(folder.0.join("bin")).expect("a folder");
+    /// Creates the state directory, without installing the script.
+    fn new(env: &TestEnv) -> Fake {
+        let state = env.0.join("kind-state");
+        std::fs::create_dir_all(state.join("clusters")).expect("a directory");
+        std::fs::create_dir_all(env.0.join("bin")).expect("a directory");
         Fake(state)
     }
 
-    fn install(&self, folder: &Folder) {
-        let (aside, path) = (self.0.join("kind"), folder.0.join("bin/kind"));
-        std::fs::write(&aside, FAKE.replace("STATE", &self.0.display().to_string())).expect("a script");
-        std::fs::set_permissions(&aside, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
-        std::fs::rename(aside, path).expect("it is put there whole");
+    fn install(&self, env: &TestEnv) {
+        let (staged, path) = (self.0.join("kind"), env.0.join("bin/kind"));
+        std::fs::write(&staged, FAKE.replace("STATE", &self.0.display().to_string())).expect("a script");
+        std::fs::set_permissions(&staged, std::fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
+        std::fs::rename(staged, path).expect("rename succeeds");
     }
 
     fn set(&self, name: &str, text: &str) {
-        std::fs::write(self.0.join(name), text).expect("it can be written");
+        std::fs::write(self.0.join(name), text).expect("the write succeeds");
     }
 
     fn unset(&self, name: &str) {
-        std::fs::remove_file(self.0.join(name)).expect("it is there");
+        std::fs::remove_file(self.0.join(name)).expect("the file exists");
     }
 
-    fn asked(&self) -> Vec<String> {
+    fn calls(&self) -> Vec<String> {
         let text = std::fs::read_to_string(self.0.join("asked")).unwrap_or_default();
         text.lines().map(str::to_owned).collect()
     }
 
     fn clusters(&self) -> Vec<String> {
-        let found = std::fs::read_dir(self.0.join("clusters")).expect("a folder");
+        let found = std::fs::read_dir(self.0.join("clusters")).expect("a directory");
         found.map(|entry| entry.expect("a file").file_name().to_string_lossy().into_owned()).collect()
     }
 
-    async fn until(&self, what: &str, met: impl Fn(&Fake) -> bool) {
-        let begin = tokio::time::Instant::now();
-        while !met(self) {
-            assert!(begin.elapsed() < LIMIT, "{what}: {:?} {:?}", self.asked(), self.clusters());
+    async fn wait_for(&self, description: &str, condition: impl Fn(&Fake) -> bool) {
+        let started = tokio::time::Instant::now();
+        while !condition(self) {
+            assert!(started.elapsed() < TIMEOUT, "{description}: {:?} {:?}", self.calls(), self.clusters());
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     }
@@ -111,33 +112,34 @@ async fn apply_example(admin: &Client) {
             "ClusterProvider" => drop(create(&Api::<ClusterProvider>::all(admin.clone()), object).await),
             "ProviderConfig" => drop(create(&Api::<KindConfig>::all(admin.clone()), object).await),
             "Purpose" => drop(create(&Api::<Purpose>::all(admin.clone()), object).await),
-            other => panic!("the example has a {other}, which nobody tests"),
+            other => panic!("unexpected kind {other} in the example"),
         }
     }
 }
 
-/// All rights in what a request of namespace `team` was given; the text of the kubeconfig.
-async fn enter(admin: &Client, name: &str, request: &str) -> String {
+/// Requests full access for a ClusterRequest in namespace `team`, and returns the kubeconfig.
+async fn grant_access(admin: &Client, name: &str, request: &str) -> String {
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
     let all = json!([{"rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}]);
     let object = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
         "metadata": {"name": name}, "spec": {"requestRef": {"name": request}, "permissions": all}});
     create(&access, object).await;
-    let granted = until(&access, name, is_granted).await;
+    let granted = wait_for(&access, name, is_granted).await;
     let secret = granted.status.and_then(|status| status.access).expect("access").secret_ref.name;
     let secret = Api::<Secret>::namespaced(admin.clone(), "team").get(&secret).await.expect("the Secret");
     String::from_utf8(secret.data.expect("data")["kubeconfig"].0.clone()).expect("text")
 }
 
-/// The same with an identity that is nobody's AccessRequest: one of those is taken away by the Cluster that it is not of.
-async fn outside(kubeconfig: &str) -> String {
-    let inside = client_of(kubeconfig).await;
-    let accounts = Api::<ServiceAccount>::namespaced(inside.clone(), "kube-system");
+/// Returns an admin kubeconfig that does not depend on an AccessRequest. The kind Cluster's cleanup would delete
+/// another Cluster's access ServiceAccount.
+async fn standalone_admin(kubeconfig: &str) -> String {
+    let target = client_from(kubeconfig).await;
+    let accounts = Api::<ServiceAccount>::namespaced(target.clone(), "kube-system");
     create(&accounts, json!({"metadata": {"name": "kind"}})).await;
     let group = "rbac.authorization.k8s.io";
     let binding = json!({"metadata": {"name": "kind"}, "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": "cluster-admin"},
         "subjects": [{"kind": "ServiceAccount", "name": "kind", "namespace": "kube-system"}]});
-    create(&Api::<ClusterRoleBinding>::all(inside), binding).await;
+    create(&Api::<ClusterRoleBinding>::all(target), binding).await;
     let token = accounts.create_token_request("kind", &PostParams::default(), &TokenRequest::default()).await;
     let token = token.expect("a token").status.and_then(|status| status.token).expect("a token");
     let mut kubeconfig = Kubeconfig::from_yaml(kubeconfig).expect("a kubeconfig");
@@ -146,21 +148,21 @@ async fn outside(kubeconfig: &str) -> String {
     serde_json::to_string(&kubeconfig).expect("JSON")
 }
 
-async fn ask(admin: &Client, name: &str, purpose: &str) {
+async fn request_cluster(admin: &Client, name: &str, purpose: &str) {
     let object = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
         "metadata": {"name": name}, "spec": {"purposes": [purpose], "kubernetes": {"version": "1.34"}}});
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), object).await;
 }
 
-/// The key of the Cluster that a request was given.
-async fn home(admin: &Client, request: &str) -> (Api<Cluster>, String) {
+/// Returns the API and name of the Cluster assigned to a request.
+async fn cluster_of(admin: &Client, request: &str) -> (Api<Cluster>, String) {
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
-    let noted = until(&requests, request, |found: &ClusterRequest| {
+    let annotated = wait_for(&requests, request, |found: &ClusterRequest| {
         found.annotations().contains_key("cluster.openmcp.cloud/cluster-name")
     })
     .await;
-    let noted = noted.annotations()["cluster.openmcp.cloud/cluster-name"].clone();
-    let (namespace, name) = noted.split_once('/').expect("a namespace and a name");
+    let annotated = annotated.annotations()["cluster.openmcp.cloud/cluster-name"].clone();
+    let (namespace, name) = annotated.split_once('/').expect("a namespace and a name");
     (Api::namespaced(admin.clone(), namespace), name.to_owned())
 }
 
@@ -170,7 +172,7 @@ fn health(cluster: &Cluster) -> Option<(String, String)> {
     conditions.next().map(|condition| (condition.reason.clone(), condition.message.clone()))
 }
 
-fn provider_says(provider: &ClusterProvider, reason: &str) -> bool {
+fn has_reason(provider: &ClusterProvider, reason: &str) -> bool {
     provider.status.as_ref().is_some_and(|status| status.reason == reason)
 }
 
@@ -180,153 +182,154 @@ async fn records(admin: &Client) -> Vec<Secret> {
 }
 
 #[tokio::test]
-async fn clusters_are_made_and_deleted_by_the_kind_command_whatever_happens_in_between() {
-    let folder = Folder::new();
-    let fake = Fake::new(&folder);
-    let up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
+async fn cluster_lifecycle_survives_failures_and_restarts() {
+    let env = TestEnv::new();
+    let fake = Fake::new(&env);
+    let server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
     create(
         &Api::<ClusterRequest>::namespaced(admin.clone(), "team"),
         json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
             "metadata": {"name": "logical"}, "spec": {"purposes": ["mcp"]}}),
     )
     .await;
-    fake.set("kubeconfig", &outside(&enter(&admin, "logical", "logical").await).await);
+    fake.set("kubeconfig", &standalone_admin(&grant_access(&admin, "logical", "logical").await).await);
 
-    // Without the command, and without what it needs, it is told what to install.
+    // The status reports a missing `kind`, and then a missing Docker.
     apply_example(&admin).await;
     let providers = Api::<ClusterProvider>::all(admin.clone());
     let missing =
-        until(&providers, "kind", |found| provider_says(found, "ToolNotUsable")).await.status.expect("a status");
+        wait_for(&providers, "kind", |found| has_reason(found, "ToolNotUsable")).await.status.expect("a status");
     assert!(!missing.ready && missing.message.contains("install kind"), "{missing:?}");
-    ask(&admin, "r", "pods").await;
-    fake.set("fail-get", "docker is not there");
-    fake.install(&folder);
-    until(&providers, "kind", |found| {
-        found.status.as_ref().is_some_and(|status| status.message.contains("docker is not there"))
+    request_cluster(&admin, "r", "pods").await;
+    fake.set("fail-get", "docker is not installed");
+    fake.install(&env);
+    wait_for(&providers, "kind", |found| {
+        found.status.as_ref().is_some_and(|status| status.message.contains("docker is not installed"))
     })
     .await;
     fake.unset("fail-get");
     fake.set("fail-create", "no space left on device");
 
-    // A failure is told and tried again.
-    let (clusters, name) = home(&admin, "r").await;
-    let failed = until(&clusters, &name, |found| health(found).is_some_and(|(reason, _)| reason == "Failed")).await;
-    let (_, message) = health(&failed).expect("told");
+    // A failed creation is reported and retried.
+    let (clusters, name) = cluster_of(&admin, "r").await;
+    let failed = wait_for(&clusters, &name, |found| health(found).is_some_and(|(reason, _)| reason == "Failed")).await;
+    let (_, message) = health(&failed).expect("the condition is set");
     assert!(message.contains("no space left on device") && !message.contains("Preparing"), "{message}");
     fake.set("hang", "");
     fake.unset("fail-create");
-    fake.until("it is made again", |fake| !fake.clusters().is_empty()).await;
-    let asked = fake.asked();
-    let [made] = fake.clusters().try_into().expect("one cluster");
-    let [creation] = asked.try_into().expect("one creation");
-    let (words, definition) = creation.split_once(" < ").expect("a definition");
+    fake.wait_for("creation is retried", |fake| !fake.clusters().is_empty()).await;
+    let calls = fake.calls();
+    let [created] = fake.clusters().try_into().expect("one cluster");
+    let [creation] = calls.try_into().expect("one creation");
+    let (command, config) = creation.split_once(" < ").expect("a kind config");
     assert_eq!(
-        words,
+        command,
         format!(
-            "create cluster --name {made} --image kindest/node:v1.34.0 --kubeconfig kubeconfig --wait 5m --config -"
+            "create cluster --name {created} --image kindest/node:v1.34.0 --kubeconfig kubeconfig --wait 5m --config -"
         )
     );
-    let definition: Value = serde_json::from_str(definition).expect("JSON");
-    assert_eq!(definition["nodes"], json!([{"role": "control-plane"}, {"role": "worker"}]));
+    let config: Value = serde_json::from_str(config).expect("JSON");
+    assert_eq!(config["nodes"], json!([{"role": "control-plane"}, {"role": "worker"}]));
 
-    // Killed in between: what is there by half is deleted, and made anew.
-    up.kill();
+    // After a crash, the partly created cluster is deleted and recreated.
+    server.kill();
     fake.unset("hang");
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
-    until(&requests, "r", is_ready).await;
-    assert_eq!(fake.clusters(), std::slice::from_ref(&made));
-    assert_eq!(fake.asked()[1], format!("delete cluster --name {made} --kubeconfig kubeconfig"));
+    wait_for(&requests, "r", is_ready).await;
+    assert_eq!(fake.clusters(), std::slice::from_ref(&created));
+    assert_eq!(fake.calls()[1], format!("delete cluster --name {created} --kubeconfig kubeconfig"));
     let record = records(&admin).await.remove(0);
-    assert!(record.data.expect("data").contains_key("kubeconfig"), "its kubeconfig is kept");
-    let inside = client_of(&enter(&admin, "a", "r").await).await;
-    make_namespace(&inside, "anything").await;
-    assert_eq!(code(Api::<Namespace>::all(inside).get("anything").await), 200);
+    assert!(record.data.expect("data").contains_key("kubeconfig"), "the kubeconfig was not stored");
+    let target = client_from(&grant_access(&admin, "a", "r").await).await;
+    create_namespace(&target, "anything").await;
+    assert_eq!(code(Api::<Namespace>::all(target).get("anything").await), 200);
 
-    // Deletion that fails is told and tried again.
-    fake.set("fail-delete", "docker does not answer");
+    // A failed deletion is reported and retried.
+    fake.set("fail-delete", "docker is not responding");
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
-    access.delete("a", &DeleteParams::default()).await.expect("it can be deleted");
-    requests.delete("r", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&requests, "r").await;
+    access.delete("a", &DeleteParams::default()).await.expect("delete succeeds");
+    requests.delete("r", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "r").await;
     let (clusters, params) = (Api::<Cluster>::namespaced(admin.clone(), "team"), DeleteParams::default());
-    clusters.delete(&name, &params).await.expect("it can be deleted");
-    until(&clusters, &name, |found| {
-        health(found).is_some_and(|(_, message)| message.contains("docker does not answer"))
+    clusters.delete(&name, &params).await.expect("delete succeeds");
+    wait_for(&clusters, &name, |found| {
+        health(found).is_some_and(|(_, message)| message.contains("docker is not responding"))
     })
     .await;
     fake.unset("fail-delete");
-    until_gone(&clusters, &name).await;
+    wait_for_deletion(&clusters, &name).await;
     assert!(fake.clusters().is_empty(), "{:?}", fake.clusters());
-    assert!(records(&admin).await.is_empty(), "its record is left");
+    assert!(records(&admin).await.is_empty(), "the provider record was not deleted");
 
-    // By force it goes all the same, and it is told what is left.
-    ask(&admin, "again", "pods").await;
-    until(&requests, "again", is_ready).await;
-    let (clusters, name) = home(&admin, "again").await;
-    fake.set("fail-delete", "docker does not answer");
-    requests.delete("again", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&requests, "again").await;
-    clusters.delete(&name, &DeleteParams::default()).await.expect("it can be deleted");
+    // Forced deletion succeeds anyway, and an Event names the leftover cluster.
+    request_cluster(&admin, "again", "pods").await;
+    wait_for(&requests, "again", is_ready).await;
+    let (clusters, name) = cluster_of(&admin, "again").await;
+    fake.set("fail-delete", "docker is not responding");
+    requests.delete("again", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "again").await;
+    clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
     let force = Patch::Merge(json!({"metadata": {"annotations": {"cluster.openmcp.cloud/force-delete": "true"}}}));
-    clusters.patch(&name, &PatchParams::default(), &force).await.expect("it can be changed");
-    until_gone(&clusters, &name).await;
-    let [left] = fake.clusters().try_into().expect("one is left");
+    clusters.patch(&name, &PatchParams::default(), &force).await.expect("patch succeeds");
+    wait_for_deletion(&clusters, &name).await;
+    let [leftover] = fake.clusters().try_into().expect("one is left");
     let events = Api::<Event>::namespaced(admin.clone(), "team").list(&ListParams::default()).await.expect("a list");
-    let told = events.items.iter().any(|event| {
-        event.reason.as_deref() == Some("LeftBehind") && event.message.as_ref().is_some_and(|text| text.contains(&left))
+    let reported = events.items.iter().any(|event| {
+        event.reason.as_deref() == Some("LeftBehind")
+            && event.message.as_ref().is_some_and(|text| text.contains(&leftover))
     });
-    assert!(told, "{events:?}");
-    assert!(!folder.0.join(".kube").exists(), "the user's own kubeconfig is nobody's business");
+    assert!(reported, "{events:?}");
+    assert!(!env.0.join(".kube").exists(), "the user's kubeconfig was modified");
 }
 
 #[tokio::test]
-async fn by_force_a_cluster_goes_while_kind_still_makes_it() {
-    let folder = Folder::new();
-    let fake = Fake::new(&folder);
-    fake.install(&folder);
+async fn force_delete_interrupts_creation() {
+    let env = TestEnv::new();
+    let fake = Fake::new(&env);
+    fake.install(&env);
     fake.set("hang", "");
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
     apply_example(&admin).await;
-    ask(&admin, "r", "pods").await;
-    fake.until("it is being made", |fake| !fake.clusters().is_empty()).await;
-    let (clusters, name) = home(&admin, "r").await;
+    request_cluster(&admin, "r", "pods").await;
+    fake.wait_for("creation starts", |fake| !fake.clusters().is_empty()).await;
+    let (clusters, name) = cluster_of(&admin, "r").await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
-    requests.delete("r", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&requests, "r").await;
+    requests.delete("r", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "r").await;
     let _ = clusters.delete(&name, &DeleteParams::default()).await;
     let force = Patch::Merge(json!({"metadata": {"annotations": {"cluster.openmcp.cloud/force-delete": "true"}}}));
-    clusters.patch(&name, &PatchParams::default(), &force).await.expect("it can be changed");
-    until_gone(&clusters, &name).await;
-    assert!(fake.clusters().is_empty(), "what was made by half is deleted: {:?}", fake.clusters());
-    assert!(records(&admin).await.is_empty(), "its record is left");
-    let creating = std::fs::read_to_string(fake.0.join("creating")).expect("it began");
+    clusters.patch(&name, &PatchParams::default(), &force).await.expect("patch succeeds");
+    wait_for_deletion(&clusters, &name).await;
+    assert!(fake.clusters().is_empty(), "the partly created cluster was not deleted: {:?}", fake.clusters());
+    assert!(records(&admin).await.is_empty(), "the provider record was not deleted");
+    let creating = std::fs::read_to_string(fake.0.join("creating")).expect("the PID file");
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", creating.trim()));
-    assert!(!stat.is_ok_and(|stat| !stat.contains(") Z ")), "kind goes on making it");
+    assert!(!stat.is_ok_and(|stat| !stat.contains(") Z ")), "kind is still running");
 }
 
 #[tokio::test]
-async fn a_kind_command_that_hangs_holds_up_no_other_provider() {
-    let folder = Folder::new();
-    let fake = Fake::new(&folder);
-    fake.install(&folder);
+async fn hung_kind_command_does_not_block_other_providers() {
+    let env = TestEnv::new();
+    let fake = Fake::new(&env);
+    fake.install(&env);
     fake.set("hang-get", "");
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
     let providers = Api::<ClusterProvider>::all(admin.clone());
     let provider = |name: &str, package: &str| json!({"metadata": {"name": name}, "spec": {"package": package}});
     for index in 0..24 {
         create(&providers, provider(&format!("kind-{index}"), "builtin:kind")).await;
     }
-    fake.until("kind is asked", |fake| fake.0.join("asked-to-list").exists()).await;
-    let begin = tokio::time::Instant::now();
+    fake.wait_for("kind is called", |fake| fake.0.join("asked-to-list").exists()).await;
+    let started = tokio::time::Instant::now();
     create(&providers, provider("moon", "builtin:moon")).await;
-    until(&providers, "moon", |found| provider_says(found, "PackageNotAllowed")).await;
-    // It is given up after half a minute.
-    assert!(begin.elapsed() < std::time::Duration::from_secs(20), "{:?}", begin.elapsed());
+    wait_for(&providers, "moon", |found| has_reason(found, "PackageNotAllowed")).await;
+    // A blocked worker would wait for the command's 30-second timeout.
+    assert!(started.elapsed() < std::time::Duration::from_secs(20), "{:?}", started.elapsed());
 }

@@ -1,5 +1,4 @@
-//! What Rust operators are made of, against `allot up` over TLS: kube-rs' watcher with its store, a
-//! Controller with owned objects and a finalizer, and waiting.
+//! Compatibility of the embedded API server with kube-rs: watchers, reflectors, controllers and finalizers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,44 +16,45 @@ use kube::{Api, Client, Resource as _, ResourceExt as _};
 use serde_json::json;
 use tokio::sync::oneshot;
 
-use crate::harness::{Folder, LIMIT, Up, client, create, make_namespace, until, until_gone};
+use crate::harness::{Server, TIMEOUT, TestEnv, client, create, create_namespace, wait_for, wait_for_deletion};
 
 const FINALIZER: &str = "rust.example.com/copies";
 
-fn labelled(name: &str, value: &str) -> serde_json::Value {
+fn config_map(name: &str, value: &str) -> serde_json::Value {
     json!({"metadata": {"name": name, "labels": {"copied": "yes"}}, "data": {"value": value}})
 }
 
 #[tokio::test]
-async fn a_watcher_sees_what_there_is_and_what_comes_by_list_and_by_stream() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "n").await;
+async fn watcher_supports_paginated_and_streaming_lists() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "n").await;
     let maps = Api::<ConfigMap>::namespaced(admin.clone(), "n");
     for number in 0..25 {
-        create(&maps, labelled(&format!("m{number:02}"), "1")).await;
+        create(&maps, config_map(&format!("m{number:02}"), "1")).await;
     }
-    // Small pages, so that the first list takes several requests; then the list that comes in the stream.
+    // Test a list that needs several pages, then a streaming list.
     let selected = || watcher::Config::default().labels("copied=yes");
     for config in [selected().page_size(10), selected().streaming_lists()] {
         let (reader, writer) = store::<ConfigMap>();
         let stream = reflector(writer, watcher(maps.clone(), config)).applied_objects();
         let mut stream = std::pin::pin!(stream);
-        let first = tokio::time::timeout(LIMIT, stream.by_ref().take(25).try_collect::<Vec<_>>()).await;
-        assert_eq!(first.expect("in time").expect("the watch goes on").len(), 25);
+        let first = tokio::time::timeout(TIMEOUT, stream.by_ref().take(25).try_collect::<Vec<_>>()).await;
+        assert_eq!(first.expect("in time").expect("the watch stays open").len(), 25);
         let patch = Patch::Merge(json!({"data": {"value": "2"}}));
         maps.patch("m07", &PatchParams::default(), &patch).await.expect("patched");
-        let next = tokio::time::timeout(LIMIT, stream.try_next()).await.expect("in time").expect("the watch goes on");
+        let next =
+            tokio::time::timeout(TIMEOUT, stream.try_next()).await.expect("in time").expect("the watch stays open");
         assert_eq!(next.expect("an object").name_any(), "m07");
-        let kept = reader.find(|map| map.name_any() == "m07").expect("it is in the store");
-        assert_eq!(kept.data.as_ref().expect("data")["value"], "2");
+        let cached = reader.find(|map| map.name_any() == "m07").expect("the object is cached");
+        assert_eq!(cached.data.as_ref().expect("data")["value"], "2");
         let patch = Patch::Merge(json!({"data": {"value": "1"}}));
         maps.patch("m07", &PatchParams::default(), &patch).await.expect("patched back");
     }
 }
 
-/// Keeps a Secret beside each ConfigMap, made by a merge of what it should be, and takes its time to let go.
+/// Reconciles a ConfigMap into a Secret with the same data, and deletes the Secret in a finalizer.
 async fn copy(map: Arc<ConfigMap>, client: Arc<Client>) -> Result<Action, finalizer::Error<kube::Error>> {
     let maps = Api::<ConfigMap>::namespaced((*client).clone(), "n");
     let secrets = Api::<Secret>::namespaced((*client).clone(), "n");
@@ -62,13 +62,13 @@ async fn copy(map: Arc<ConfigMap>, client: Arc<Client>) -> Result<Action, finali
         match event {
             finalizer::Event::Apply(map) => {
                 let name = map.name_any();
-                let owner = map.controller_owner_ref(&()).expect("it has a UID");
-                let wanted: Secret = serde_json::from_value(json!({
+                let owner = map.controller_owner_ref(&()).expect("a UID");
+                let desired: Secret = serde_json::from_value(json!({
                     "metadata": {"name": name, "ownerReferences": [owner]}, "stringData": map.data}))
                 .expect("a Secret");
-                match secrets.create(&PostParams::default(), &wanted).await {
+                match secrets.create(&PostParams::default(), &desired).await {
                     Err(kube::Error::Api(status)) if status.code == 409 => {
-                        secrets.patch(&name, &PatchParams::default(), &Patch::Merge(&wanted)).await?;
+                        secrets.patch(&name, &PatchParams::default(), &Patch::Merge(&desired)).await?;
                     }
                     other => drop(other?),
                 }
@@ -83,14 +83,14 @@ async fn copy(map: Arc<ConfigMap>, client: Arc<Client>) -> Result<Action, finali
 }
 
 #[tokio::test]
-async fn a_controller_keeps_what_it_owns_and_cleans_up_before_its_object_goes() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "n").await;
+async fn controller_reconciles_owned_objects_and_runs_finalizer() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "n").await;
     let maps = Api::<ConfigMap>::namespaced(admin.clone(), "n");
     let secrets = Api::<Secret>::namespaced(admin.clone(), "n");
-    create(&maps, labelled("before", "1")).await;
+    create(&maps, config_map("before", "1")).await;
 
     let (stop, stopped) = oneshot::channel::<()>();
     let controller = Controller::new(maps.clone(), watcher::Config::default().labels("copied=yes"))
@@ -99,50 +99,49 @@ async fn a_controller_keeps_what_it_owns_and_cleans_up_before_its_object_goes() 
         .run(copy, |_, _, _| Action::requeue(Duration::from_millis(100)), Arc::new(admin.clone()))
         .for_each(|_| std::future::ready(()));
     let steps = async {
-        create(&maps, labelled("after", "1")).await;
-        let says =
+        create(&maps, config_map("after", "1")).await;
+        let has_value =
             |secret: &Secret, value: &str| secret.data.as_ref().is_some_and(|data| data["value"].0 == value.as_bytes());
-        until(&secrets, "before", |secret| says(secret, "1")).await;
-        until(&secrets, "after", |secret| says(secret, "1")).await;
-        // What it owns comes back, with another UID.
-        let first = secrets.get("after").await.expect("it is there").uid();
+        wait_for(&secrets, "before", |secret| has_value(secret, "1")).await;
+        wait_for(&secrets, "after", |secret| has_value(secret, "1")).await;
+        // A deleted owned object is recreated.
+        let first = secrets.get("after").await.expect("the object exists").uid();
         secrets.delete("after", &DeleteParams::default()).await.expect("deleted");
-        until(&secrets, "after", |secret| secret.uid() != first).await;
+        wait_for(&secrets, "after", |secret| secret.uid() != first).await;
         let patch = Patch::Merge(json!({"data": {"value": "2"}}));
         maps.patch("after", &PatchParams::default(), &patch).await.expect("patched");
-        until(&secrets, "after", |secret| says(secret, "2")).await;
-        assert_eq!(maps.get("after").await.expect("it is there").finalizers(), [FINALIZER]);
+        wait_for(&secrets, "after", |secret| has_value(secret, "2")).await;
+        assert_eq!(maps.get("after").await.expect("the object exists").finalizers(), [FINALIZER]);
         maps.delete("after", &DeleteParams::default()).await.expect("deleted");
-        until_gone(&maps, "after").await;
-        until_gone(&secrets, "after").await;
+        wait_for_deletion(&maps, "after").await;
+        wait_for_deletion(&secrets, "after").await;
         stop.send(()).expect("the controller runs");
     };
-    tokio::time::timeout(LIMIT * 2, futures::future::join(controller, steps))
+    tokio::time::timeout(TIMEOUT * 2, futures::future::join(controller, steps))
         .await
-        .expect("it ends when it is told to");
+        .expect("the controller shuts down");
 }
 
 #[tokio::test]
-async fn waiting_for_a_definition_ends_as_soon_as_it_is_served() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    let definitions = Api::<CustomResourceDefinition>::all(admin.clone());
+async fn established_crd_is_served() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let crds = Api::<CustomResourceDefinition>::all(admin.clone());
     create(
-        &definitions,
+        &crds,
         json!({"metadata": {"name": "toys.rust.example.com"}, "spec": {
             "group": "rust.example.com", "scope": "Cluster", "names": {"plural": "toys", "kind": "Toy"},
             "versions": [{"name": "v1", "served": true, "storage": true,
                 "schema": {"openAPIV3Schema": {"type": "object"}}}]}}),
     )
     .await;
-    let established =
-        kube::runtime::wait::await_condition(definitions.clone(), "toys.rust.example.com", is_crd_established());
-    tokio::time::timeout(LIMIT, established).await.expect("in time").expect("the watch goes on");
+    let established = kube::runtime::wait::await_condition(crds.clone(), "toys.rust.example.com", is_crd_established());
+    tokio::time::timeout(TIMEOUT, established).await.expect("in time").expect("the watch stays open");
     let kind = kube::core::GroupVersionKind::gvk("rust.example.com", "v1", "Toy");
     let found = kube::discovery::pinned_kind(&admin, &kind);
-    let (resource, _) = found.await.expect("discovery knows it");
+    let (resource, _) = found.await.expect("the kind is in discovery");
     let toys = Api::<kube::core::DynamicObject>::all_with(admin, &resource);
     let toy = kube::core::DynamicObject::new("bear", &resource);
-    toys.create(&PostParams::default(), &toy).await.expect("it is served");
+    toys.create(&PostParams::default(), &toy).await.expect("create succeeds");
 }

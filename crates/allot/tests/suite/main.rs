@@ -1,7 +1,7 @@
-//! The command as users run it, as a process, with clients over TLS: `allot up`, and with `ALLOTMENT_BESIDE` set the
-//! same cases on `allot controllers` beside Kubernetes' own API server (see `harness`).
+//! End-to-end tests that run the `allot` binary and connect to it over TLS.
 //!
-//! `children`, `folder`, `kube_rs` and parts of `outside` are about `allot up` alone, `beside` about `allot controllers` alone.
+//! The whole suite runs twice: in embedded mode, and with `ALLOTMENT_BESIDE` set in external mode (see `harness`). A
+//! test runs in both unless it starts with `embedded_only!` or `external_only!`.
 
 mod access;
 mod admission;

@@ -1,4 +1,4 @@
-//! `allot access --merge`: kubectl's own kubeconfig, changed only by who agrees.
+//! `allot access --merge` changes kubectl's kubeconfig only after confirmation.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -10,124 +10,128 @@ use kube::api::ListParams;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client};
 
-use crate::access::granted;
-use crate::commands::{check, said};
-use crate::harness::{Folder, Up, allot, client, code};
+use crate::access::setup_access;
+use crate::commands::{check, output_text};
+use crate::harness::{Server, TestEnv, allot, client, code};
 
-/// `allot access` of the platform, with what kubectl would read named by `KUBECONFIG` or lying in the home folder.
-fn merge(folder: &Folder, list: Option<&str>, flags: &[&str]) -> Output {
-    let mut command = allot(folder);
+/// Runs `allot access --merge`, with `KUBECONFIG` set to `list` if given.
+fn merge(env: &TestEnv, list: Option<&str>, flags: &[&str]) -> Output {
+    let mut command = allot(env);
     if let Some(list) = list {
         command.env("KUBECONFIG", list);
     }
-    command.args(["access", "a", "-n", "n", "--merge", "--kubeconfig"]).arg(folder.kubeconfig()).args(flags);
+    command.args(["access", "a", "-n", "n", "--merge", "--kubeconfig"]).arg(env.kubeconfig()).args(flags);
     command.output().expect("the command runs")
 }
 
 fn mode(path: &Path) -> u32 {
-    fs::metadata(path).expect("it is there").permissions().mode() & 0o777
+    fs::metadata(path).expect("the file exists").permissions().mode() & 0o777
 }
 
-/// A client by a context of a kubeconfig.
-async fn by_context(path: &Path, context: &str) -> Client {
+/// Builds a client for a context in a kubeconfig file.
+async fn client_for_context(path: &Path, context: &str) -> Client {
     let options = KubeConfigOptions { context: Some(context.to_owned()), ..KubeConfigOptions::default() };
     let kubeconfig = Kubeconfig::read_from(path).expect("a kubeconfig");
-    let config = kube::Config::from_custom_kubeconfig(kubeconfig, &options).await.expect("it can be used");
+    let config = kube::Config::from_custom_kubeconfig(kubeconfig, &options).await.expect("a valid kubeconfig");
     Client::try_from(config).expect("a client")
 }
 
 #[tokio::test]
-async fn a_context_is_merged_once_somebody_agrees_and_everything_else_stays() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    granted(&admin, "n").await;
+async fn merges_context_and_preserves_other_entries() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    setup_access(&admin, "n").await;
 
-    // Unasked, nothing is touched.
-    let own = folder.0.join(".kube/config");
-    check(&merge(&folder, None, &[]), 1, &["there is no terminal to ask at", "--yes"]);
-    assert!(!own.exists(), "a file was made unasked");
-    let done = merge(&folder, None, &["--yes"]);
-    check(&done, 0, &["use it with: kubectl --context n/a"]);
-    assert_eq!(String::from_utf8_lossy(&done.stdout), "n/a\n");
-    assert_eq!((mode(&own), mode(own.parent().expect("a folder"))), (0o600, 0o700));
-    let inside = Api::<Namespace>::all(by_context(&own, "n/a").await);
-    assert_eq!(code(inside.list(&ListParams::default()).await), 200);
-    let first = fs::read_to_string(&own).expect("text");
+    // Nothing is written without confirmation.
+    let default_config = env.0.join(".kube/config");
+    check(&merge(&env, None, &[]), 1, &["needs a terminal to ask for confirmation", "--yes"]);
+    assert!(!default_config.exists(), "the file was created without confirmation");
+    let output = merge(&env, None, &["--yes"]);
+    check(&output, 0, &["use it with: kubectl --context n/a"]);
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "n/a\n");
+    assert_eq!((mode(&default_config), mode(default_config.parent().expect("a directory"))), (0o600, 0o700));
+    let target = Api::<Namespace>::all(client_for_context(&default_config, "n/a").await);
+    assert_eq!(code(target.list(&ListParams::default()).await), 200);
+    let first = fs::read_to_string(&default_config).expect("text");
     assert!(first.contains("current-context: n/a"), "{first}");
-    check(&merge(&folder, None, &["--yes"]), 0, &["has it already, just so"]);
-    assert_eq!(fs::read_to_string(&own).expect("text"), first);
+    check(&merge(&env, None, &["--yes"]), 0, &["is already up to date"]);
+    assert_eq!(fs::read_to_string(&default_config).expect("text"), first);
 
-    // What others have there stays, link and all; readable by everybody it stays no longer.
-    let real = folder.0.join("real");
+    // Other entries and the symlink are preserved, and the mode becomes 0600.
+    let real = env.0.join("real");
     let others = "apiVersion: v1\nkind: Config\ncurrent-context: work\nclusters:\n- name: work\n  cluster:\n    \
         server: https://work.example.com\n    unknown: kept\ncontexts:\n- name: work\n  context: {cluster: work, user: me}\n\
         users:\n- name: me\n  user: {token: secret}\n";
     fs::write(&real, others).expect("a file");
     fs::set_permissions(&real, fs::Permissions::from_mode(0o644)).expect("a mode");
-    let link = folder.0.join("link");
+    let link = env.0.join("link");
     symlink(&real, &link).expect("a link");
-    let list = format!("{}:{}", folder.0.join("absent").display(), link.display());
-    check(&merge(&folder, Some(&list), &["--yes", "--static"]), 0, &["add to", "link"]);
-    assert!(link.is_symlink() && !folder.0.join("absent").exists());
+    let list = format!("{}:{}", env.0.join("absent").display(), link.display());
+    check(&merge(&env, Some(&list), &["--yes", "--static"]), 0, &["add to", "link"]);
+    assert!(link.is_symlink() && !env.0.join("absent").exists());
     assert_eq!(mode(&real), 0o600);
     let text = fs::read_to_string(&real).expect("text");
     for kept in ["current-context: work", "unknown: kept", "token: secret", "server: https://work.example.com"] {
-        assert!(text.contains(kept), "{kept:?} is gone: {text}");
+        assert!(text.contains(kept), "{kept:?} was removed: {text}");
     }
-    let inside = Api::<Namespace>::all(by_context(&link, "n/a").await);
-    assert_eq!(code(inside.list(&ListParams::default()).await), 200);
-    // From the token to the plugin: its own is brought up to date where it lies.
-    check(&merge(&folder, Some(&list), &["--yes"]), 0, &["bring up to date"]);
+    let target = Api::<Namespace>::all(client_for_context(&link, "n/a").await);
+    assert_eq!(code(target.list(&ListParams::default()).await), 200);
+    // Switching from a static token to the plugin updates the entry in place.
+    check(&merge(&env, Some(&list), &["--yes"]), 0, &["update in"]);
     let text = fs::read_to_string(&real).expect("text");
     assert!(text.contains("credential") && text.contains("token: secret"), "{text}");
 
-    // Somebody else's of that name is theirs.
-    let theirs = "contexts: [{name: n/a, context: {cluster: x, user: y}}]\n";
-    fs::write(&real, theirs).expect("a file");
-    let refused = merge(&folder, Some(&list), &["--yes"]);
-    check(&refused, 1, &["a context is called \"n/a\" and is not of this AccessRequest", "nothing was written"]);
-    assert_eq!(fs::read_to_string(&real).expect("text"), theirs);
-    // Nor while another command changes the file, nor into the platform's own.
+    // An unrelated entry with the same name is not replaced.
+    let unrelated = "contexts: [{name: n/a, context: {cluster: x, user: y}}]\n";
+    fs::write(&real, unrelated).expect("a file");
+    let rejected = merge(&env, Some(&list), &["--yes"]);
+    check(&rejected, 1, &["already has a context named \"n/a\" from another source", "nothing was written"]);
+    assert_eq!(fs::read_to_string(&real).expect("text"), unrelated);
+    // A locked file and the platform's own kubeconfig are both rejected.
     fs::write(&real, "").expect("a file");
-    fs::write(folder.0.join("real.lock"), "").expect("a file");
-    check(&merge(&folder, Some(&list), &["--yes"]), 1, &["is being changed by another command", "real.lock"]);
-    let platform = folder.kubeconfig();
+    fs::write(env.0.join("real.lock"), "").expect("a file");
+    check(&merge(&env, Some(&list), &["--yes"]), 1, &["is locked by another command", "real.lock"]);
+    let platform = env.kubeconfig();
     let before = fs::read_to_string(&platform).expect("text");
-    if !crate::harness::is_beside() {
-        check(&merge(&folder, platform.to_str(), &["--yes"]), 1, &["`allot up` writes anew"]);
+    if !crate::harness::is_external() {
+        check(&merge(&env, platform.to_str(), &["--yes"]), 1, &["`allot up` overwrites"]);
     }
     assert_eq!(fs::read_to_string(&platform).expect("text"), before);
-    let flags = merge(&folder, None, &["--yes", "--wait", "--timeout", "1ms", "--context", "none"]);
+    let flags = merge(&env, None, &["--yes", "--wait", "--timeout", "1ms", "--context", "none"]);
     check(&flags, 1, &["it has no context \"none\""]);
-    assert!(!said(&flags).contains("secret"));
+    assert!(!output_text(&flags).contains("secret"));
 }
 
 #[tokio::test]
-async fn at_a_terminal_it_asks_and_a_no_is_a_no() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    granted(&admin, "n").await;
-    let own = folder.0.join(".kube/config");
-    let ask = |answer: &str| {
+async fn prompts_for_confirmation_on_a_terminal() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    setup_access(&admin, "n").await;
+    let default_config = env.0.join(".kube/config");
+    let merge_with_input = |input: &str| {
         let mut command = std::process::Command::new("python3");
-        let words = ["access", "a", "-n", "n", "--merge", "--kubeconfig"];
-        command.args(["-c", TERMINAL, answer, env!("CARGO_BIN_EXE_allot")]).args(words).arg(folder.kubeconfig());
-        command.env("HOME", &folder.0).env_remove("KUBECONFIG").output().expect("python3 runs")
+        let arguments = ["access", "a", "-n", "n", "--merge", "--kubeconfig"];
+        command.args(["-c", TERMINAL, input, env!("CARGO_BIN_EXE_allot")]).args(arguments).arg(env.kubeconfig());
+        command.env("HOME", &env.0).env_remove("KUBECONFIG").output().expect("python3 runs")
     };
-    check(&ask("n"), 1, &["make ", ".kube/config with context \"n/a\"", "Do it? [y/N]", "is as it was"]);
-    assert!(!own.exists());
-    check(&ask("y"), 0, &["use it with"]);
-    assert!(own.exists());
-    fs::write(&own, "users: [{name: n/a, user: {token: secret}}]\n").expect("a file");
-    check(&ask("no"), 1, &["this replaces a user called \"n/a\" that is not of this AccessRequest"]);
-    assert!(fs::read_to_string(&own).expect("text").contains("secret"));
-    check(&ask("yes"), 0, &["this replaces a user"]);
-    assert!(!fs::read_to_string(&own).expect("text").contains("secret"));
+    check(
+        &merge_with_input("n"),
+        1,
+        &["create ", ".kube/config with context \"n/a\"", "Continue? [y/N]", "was not changed"],
+    );
+    assert!(!default_config.exists());
+    check(&merge_with_input("y"), 0, &["use it with"]);
+    assert!(default_config.exists());
+    fs::write(&default_config, "users: [{name: n/a, user: {token: secret}}]\n").expect("a file");
+    check(&merge_with_input("no"), 1, &["this replaces a user named \"n/a\" from another source"]);
+    assert!(fs::read_to_string(&default_config).expect("text").contains("secret"));
+    check(&merge_with_input("yes"), 0, &["this replaces a user"]);
+    assert!(!fs::read_to_string(&default_config).expect("text").contains("secret"));
 }
 
-/// Runs a command at a terminal of its own, and types an answer once it asks.
+/// A Python script that runs a command on a pseudo-terminal and answers its prompt.
 const TERMINAL: &str = r#"
 import os, pty, sys
 answer, *command = sys.argv[1:]

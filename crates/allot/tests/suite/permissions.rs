@@ -1,4 +1,4 @@
-//! What the commands say to those with few rights or none, and where there is nobody to ask.
+//! Command output for restricted users, invalid credentials and unreachable servers.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use kube::config::Kubeconfig;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::access::granted;
-use crate::commands::{check, said};
-use crate::harness::{Folder, LIMIT, Up, allot, client, create, run};
+use crate::access::setup_access;
+use crate::commands::{check, output_text};
+use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, create, run};
 
-/// A kubeconfig of a ServiceAccount with these rights in one namespace, in a file.
-async fn few_rights(folder: &Folder, admin: &Client, namespace: &str, rules: Value) -> String {
+/// Creates a ServiceAccount with `rules` in one namespace, and returns the path of its kubeconfig.
+async fn restricted_kubeconfig(env: &TestEnv, admin: &Client, namespace: &str, rules: Value) -> String {
     let accounts = Api::<ServiceAccount>::namespaced(admin.clone(), namespace);
     create(&accounts, json!({"metadata": {"name": "few"}})).await;
     create(&Api::<Role>::namespaced(admin.clone(), namespace), json!({"metadata": {"name": "few"}, "rules": rules}))
@@ -28,84 +28,100 @@ async fn few_rights(folder: &Folder, admin: &Client, namespace: &str, rules: Val
     let request = TokenRequest { spec: Some(spec), ..TokenRequest::default() };
     let token = accounts.create_token_request("few", &PostParams::default(), &request).await.expect("a token");
     let token = token.status.and_then(|status| status.token).expect("a token");
-    let text = std::fs::read_to_string(folder.kubeconfig()).expect("the kubeconfig is there");
-    let mut own = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
-    for user in &mut own.auth_infos {
+    let text = std::fs::read_to_string(env.kubeconfig()).expect("the kubeconfig exists");
+    let mut config = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
+    for user in &mut config.auth_infos {
         user.auth_info = Some(kube::config::AuthInfo { token: Some(token.clone().into()), ..Default::default() });
     }
-    let path = folder.0.join("few.kubeconfig");
-    std::fs::write(&path, serde_json::to_string(&own).expect("JSON")).expect("a file");
+    let path = env.0.join("few.kubeconfig");
+    std::fs::write(&path, serde_json::to_string(&config).expect("JSON")).expect("a file");
     path.to_str().expect("text").to_owned()
 }
 
 #[tokio::test]
-async fn with_few_rights_commands_show_what_may_be_seen_and_say_what_may_not() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    granted(&admin, "team").await;
+async fn commands_show_visible_objects_and_report_forbidden_ones() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    setup_access(&admin, "team").await;
     let rules = json!([{"apiGroups": ["cluster.openmcp.cloud"], "verbs": ["get", "list", "watch", "create"],
         "resources": ["clusterrequests", "clusterrequestgrants", "accessrequests", "accesspolicies"]}]);
-    let few = few_rights(&folder, &admin, "team", rules).await;
-    let as_few = |arguments: &[&str]| run(&folder, &[arguments, &["--kubeconfig", &few]].concat());
+    let kubeconfig = restricted_kubeconfig(&env, &admin, "team", rules).await;
+    let run_restricted = |arguments: &[&str]| run(&env, &[arguments, &["--kubeconfig", &kubeconfig]].concat());
 
-    check(&as_few(&["tree"]), 1, &["cannot list clusterrequests", "name a namespace of yours with -n"]);
-    check(&as_few(&["tree", "-n", "team"]), 0, &["(may not be seen)", "ClusterRequest team/r", "AccessRequest team/a"]);
-    check(&as_few(&["tree", "-n", "default"]), 1, &["cannot list", "in namespace default"]);
-    let top = as_few(&["top", "-n", "team"]);
-    check(&top, 0, &["not shown: cannot list clusters", "1 request granted", "- Clusters: they may not be listed"]);
-    check(&as_few(&["top"]), 1, &["cannot list", "-n names another"]);
-    let told = as_few(&["top", "-o", "json"]);
-    assert_eq!(told.status.code(), Some(1), "what reads it is not told that all is well");
-    let told: Value = serde_json::from_slice(&told.stdout).expect("JSON");
-    assert!(told["unseen"].as_array().is_some_and(|unseen| unseen.len() == 5), "{told}");
+    check(&run_restricted(&["tree"]), 1, &["cannot list clusterrequests", "select one of your namespaces with -n"]);
+    check(
+        &run_restricted(&["tree", "-n", "team"]),
+        0,
+        &["(not visible)", "ClusterRequest team/r", "AccessRequest team/a"],
+    );
+    check(&run_restricted(&["tree", "-n", "default"]), 1, &["cannot list", "in namespace default"]);
+    let top = run_restricted(&["top", "-n", "team"]);
+    check(&top, 0, &["not shown: cannot list clusters", "1 request granted", "- Clusters: no permission to list"]);
+    check(&run_restricted(&["top"]), 1, &["cannot list", "-n names another"]);
+    let report = run_restricted(&["top", "-o", "json"]);
+    assert_eq!(report.status.code(), Some(1), "an empty result must not look healthy");
+    let report: Value = serde_json::from_slice(&report.stdout).expect("JSON");
+    assert!(report["unseen"].as_array().is_some_and(|unseen| unseen.len() == 5), "{report}");
     for section in ["clusters", "purposes", "requests", "providers"] {
-        assert_eq!(told[section], json!({"seen": false, "items": null, "omitted": 0}), "{section}");
+        assert_eq!(report[section], json!({"seen": false, "items": null, "omitted": 0}), "{section}");
     }
-    check(&as_few(&["simulate", "-n", "team", "-p", "mcp"]), 1, &["cannot list namespaces", "allot help simulate"]);
-    let explained = as_few(&["explain", "request", "--dry-run", "-n", "team", "-p", "mcp"]);
+    check(
+        &run_restricted(&["simulate", "-n", "team", "-p", "mcp"]),
+        1,
+        &["cannot list namespaces", "allot help simulate"],
+    );
+    let explained = run_restricted(&["explain", "request", "--dry-run", "-n", "team", "-p", "mcp"]);
     check(&explained, 0, &["would create a Cluster from local/local"]);
-    check(&as_few(&["explain", "request", "--dry-run", "-n", "default", "-p", "mcp"]), 1, &["cannot create resource"]);
-    check(&as_few(&["explain", "request", "r", "-n", "team"]), 0, &["Granted"]);
-    check(&as_few(&["explain", "request", "r", "-n", "default"]), 1, &["cannot get resource"]);
-    check(&as_few(&["access", "a", "-n", "team"]), 1, &["cannot get resource"]);
-    check(&as_few(&["access", "a", "-n", "default"]), 1, &["cannot get resource"]);
-    check(&as_few(&["request", "r", "-n", "default", "-p", "mcp"]), 1, &["cannot create resource"]);
+    check(
+        &run_restricted(&["explain", "request", "--dry-run", "-n", "default", "-p", "mcp"]),
+        1,
+        &["cannot create resource"],
+    );
+    check(&run_restricted(&["explain", "request", "r", "-n", "team"]), 0, &["Granted"]);
+    check(&run_restricted(&["explain", "request", "r", "-n", "default"]), 1, &["cannot get resource"]);
+    check(&run_restricted(&["access", "a", "-n", "team"]), 1, &["cannot get resource"]);
+    check(&run_restricted(&["access", "a", "-n", "default"]), 1, &["cannot get resource"]);
+    check(&run_restricted(&["request", "r", "-n", "default", "-p", "mcp"]), 1, &["cannot create resource"]);
 
-    // One right after another goes: what is left is shown still.
+    // As permissions are removed, the remaining objects are still shown.
     let roles = Api::<Role>::namespaced(admin.clone(), "team");
     let rules = |resources: &[&str]| json!({"rules": [{"apiGroups": ["cluster.openmcp.cloud"], "verbs": ["get", "list"], "resources": resources}]});
     let narrowed = rules(&["clusterrequests"]);
-    roles.patch("few", &PatchParams::default(), &Patch::Merge(&narrowed)).await.expect("an admin may");
-    let says = async |arguments: &[&str], says: &[&str]| {
-        let begin = tokio::time::Instant::now();
+    roles.patch("few", &PatchParams::default(), &Patch::Merge(&narrowed)).await.expect("the write succeeds");
+    let wait_for_output = async |arguments: &[&str], parts: &[&str]| {
+        let started = tokio::time::Instant::now();
         loop {
-            let output = as_few(arguments);
-            if says.iter().all(|part| said(&output).contains(part)) {
-                return check(&output, 0, says);
+            let output = run_restricted(arguments);
+            if parts.iter().all(|part| output_text(&output).contains(part)) {
+                return check(&output, 0, parts);
             }
-            assert!(begin.elapsed() < LIMIT, "{arguments:?}: {}", said(&output));
+            assert!(started.elapsed() < TIMEOUT, "{arguments:?}: {}", output_text(&output));
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     let not_shown = "not shown: cannot list accessrequests in namespace team";
-    says(&["tree", "-n", "team"], &["ClusterRequest team/r Granted", not_shown]).await;
+    wait_for_output(&["tree", "-n", "team"], &["ClusterRequest team/r Granted", not_shown]).await;
     let unseen = "not shown: ClusterRequestGrant team/r: ";
-    says(&["explain", "request", "r", "-n", "team"], &[unseen, "status     Granted (Success)", "cluster    team/mcp-"])
-        .await;
-    let told = as_few(&["explain", "request", "r", "-n", "team", "-o", "json"]);
-    let told: Value = serde_json::from_slice(&told.stdout).expect("JSON");
+    wait_for_output(
+        &["explain", "request", "r", "-n", "team"],
+        &[unseen, "status     Granted (Success)", "cluster    team/mcp-"],
+    )
+    .await;
+    let report = run_restricted(&["explain", "request", "r", "-n", "team", "-o", "json"]);
+    let report: Value = serde_json::from_slice(&report.stdout).expect("JSON");
     assert_eq!(
-        (&told["grantSeen"], &told["prefix"], &told["status"]),
+        (&report["grantSeen"], &report["prefix"], &report["status"]),
         (&json!(false), &Value::Null, &json!("Granted"))
     );
     let narrowed = rules(&["accesspolicies"]);
-    roles.patch("few", &PatchParams::default(), &Patch::Merge(&narrowed)).await.expect("an admin may");
-    says(&["tree", "-n", "team"], &["nothing that may be seen in namespace team", "cannot list clusterrequests"]).await;
+    roles.patch("few", &PatchParams::default(), &Patch::Merge(&narrowed)).await.expect("the write succeeds");
+    wait_for_output(&["tree", "-n", "team"], &["nothing visible in namespace team", "cannot list clusterrequests"])
+        .await;
 }
 
-/// The commands that ask the platform.
-const ASKING: [&[&str]; 9] = [
+/// The commands that connect to the platform.
+const CLIENT_COMMANDS: [&[&str]; 9] = [
     &["request", "r", "-n", "n", "-p", "mcp"],
     &["access", "a", "-n", "n"],
     &["credential", "a", "-n", "n"],
@@ -118,69 +134,72 @@ const ASKING: [&[&str]; 9] = [
 ];
 
 #[tokio::test]
-async fn every_command_says_why_it_cannot_ask_and_what_to_do() {
-    let folder = Folder::new();
-    let nobody = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
+async fn connection_errors_name_cause_and_fix() {
+    let env = TestEnv::new();
+    let closed_port = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
         "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:1"}}],
         "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}], "users": [{"name": "c", "user": {}}]});
-    let unreachable = folder.0.join("unreachable");
-    std::fs::write(&unreachable, nobody.to_string()).expect("a file");
-    let broken = folder.0.join("broken");
+    let unreachable = env.0.join("unreachable");
+    std::fs::write(&unreachable, closed_port.to_string()).expect("a file");
+    let broken = env.0.join("broken");
     std::fs::write(&broken, "clusters: [").expect("a file");
-    let absent = folder.0.join("absent");
-    for arguments in ASKING {
-        for (kubeconfig, says) in [
+    let absent = env.0.join("absent");
+    for arguments in CLIENT_COMMANDS {
+        for (kubeconfig, parts) in [
             (&unreachable, ["cannot reach https://127.0.0.1:1", "allot up"]),
             (&broken, ["cannot read the kubeconfig", "broken"]),
             (&absent, ["cannot read the kubeconfig", "absent"]),
         ] {
-            let output = allot(&folder).args(arguments).arg("--kubeconfig").arg(kubeconfig).output().expect("it runs");
-            check(&output, 1, &says);
+            let output = allot(&env).args(arguments).arg("--kubeconfig").arg(kubeconfig).output().expect("allot runs");
+            check(&output, 1, &parts);
             assert_eq!(String::from_utf8_lossy(&output.stderr).trim_end().lines().count(), 1, "{arguments:?}");
-            assert!(output.stdout.is_empty(), "{arguments:?}: {}", said(&output));
+            assert!(output.stdout.is_empty(), "{arguments:?}: {}", output_text(&output));
         }
-        let output = allot(&folder).args(arguments).output().expect("it runs");
-        check(&output, 1, &["no platform to talk to", "--kubeconfig"]);
-        let output = allot(&folder).args(arguments).env("KUBECONFIG", &absent).output().expect("it runs");
-        check(&output, 1, &["no file of KUBECONFIG=", "absent"]);
+        let output = allot(&env).args(arguments).output().expect("allot runs");
+        check(&output, 1, &["no platform found", "--kubeconfig"]);
+        let output = allot(&env).args(arguments).env("KUBECONFIG", &absent).output().expect("allot runs");
+        check(&output, 1, &["none of the files in KUBECONFIG=", "absent"]);
         let context = [arguments, &["--context", "other"]].concat();
-        let output = allot(&folder).args(context).env("KUBECONFIG", &unreachable).output().expect("it runs");
+        let output = allot(&env).args(context).env("KUBECONFIG", &unreachable).output().expect("allot runs");
         check(&output, 1, &["cannot be used", "other"]);
     }
-    // Whoever nobody knows is told by the server.
-    let _up = Up::start(&folder).await;
-    let text = std::fs::read_to_string(folder.kubeconfig()).expect("the kubeconfig is there");
-    let mut strangers = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
-    for user in &mut strangers.auth_infos {
+    // The server rejects invalid credentials.
+    let _server = Server::start(&env).await;
+    let text = std::fs::read_to_string(env.kubeconfig()).expect("the kubeconfig exists");
+    let mut invalid = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
+    for user in &mut invalid.auth_infos {
         user.auth_info =
             Some(kube::config::AuthInfo { token: Some("nonsense".to_owned().into()), ..Default::default() });
     }
-    let path = folder.0.join("stranger");
-    std::fs::write(&path, serde_json::to_string(&strangers).expect("JSON")).expect("a file");
-    for arguments in ASKING {
-        let output = allot(&folder).args(arguments).arg("--kubeconfig").arg(&path).output().expect("it runs");
+    let path = env.0.join("stranger");
+    std::fs::write(&path, serde_json::to_string(&invalid).expect("JSON")).expect("a file");
+    for arguments in CLIENT_COMMANDS {
+        let output = allot(&env).args(arguments).arg("--kubeconfig").arg(&path).output().expect("allot runs");
         check(&output, 1, &["Unauthorized"]);
     }
 }
 
 #[tokio::test]
-async fn a_role_in_the_platforms_namespace_is_not_enough_to_act() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
+async fn controllers_require_cluster_wide_permissions() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
     let documents = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/controllers/rbac.yaml"));
-    let documents = allotment_machinery::yaml::parse_stream(&documents.expect("the manifest is there")).expect("YAML");
+    let documents = allotment_machinery::yaml::parse_stream(&documents.expect("the file exists")).expect("YAML");
     let role = documents
         .into_iter()
         .map(|document| document.value)
         .find(|value| value.get("kind").and_then(allotment_machinery::json::Value::as_str) == Some("ClusterRole"));
     let role: Value = serde_json::from_str(&role.expect("a ClusterRole").to_string()).expect("JSON");
-    let few = few_rights(&folder, &admin, "allot-system", role["rules"].clone()).await;
-    let data = folder.0.join("other");
-    let arguments = ["controllers", "--listen", "127.0.0.1:0", "--kubeconfig", &few, "--data-dir"];
-    let output = run(&folder, &[&arguments[..], &[data.to_str().expect("a path")]].concat());
-    let everywhere = ["* *.cluster.openmcp.cloud", "get, list, watch, create namespaces", "by a ClusterRoleBinding"];
-    check(&output, 1, &everywhere);
-    let text = said(&output);
-    assert!(!text.contains("leases") && !text.contains("configmaps"), "what it has where it needs it: {text}");
+    let kubeconfig = restricted_kubeconfig(&env, &admin, "allot-system", role["rules"].clone()).await;
+    let data = env.0.join("other");
+    let arguments = ["controllers", "--listen", "127.0.0.1:0", "--kubeconfig", &kubeconfig, "--data-dir"];
+    let output = run(&env, &[&arguments[..], &[data.to_str().expect("a path")]].concat());
+    let missing = ["* *.cluster.openmcp.cloud", "get, list, watch, create namespaces", "with a ClusterRoleBinding"];
+    check(&output, 1, &missing);
+    let text = output_text(&output);
+    assert!(
+        !text.contains("leases") && !text.contains("configmaps"),
+        "namespaced permissions were reported as missing: {text}"
+    );
 }

@@ -1,5 +1,5 @@
-//! The rule of prefixes as Kubernetes' own API server keeps it, by the objects that `core` says for it, is the rule that
-//! logical clusters keep: one table of cases, put to both. Needs kube-apiserver and etcd (`cargo xtask beside`).
+//! Checks that kube-apiserver, given the generated ValidatingAdmissionPolicy, enforces the same name prefix policy as
+//! logical clusters.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ use kube::core::GroupVersionKind;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{Folder, LIMIT, client, code, create, impersonate, make_namespace};
+use crate::harness::{TIMEOUT, TestEnv, client, code, create, create_namespace, impersonate};
 
-/// Who asks: as many kinds of callers as the rule tells apart.
+/// One user for each class of caller that the policy distinguishes.
 const CALLERS: [&str; 14] = [
     "system:serviceaccount:allot-access:access-u-mine",
     "system:serviceaccount:allot-access:access-u-other",
@@ -33,15 +33,15 @@ const CALLERS: [&str; 14] = [
     "system:serviceaccount:foo:default",
     "system:serviceaccount:kube-system:x",
     "system:serviceaccount:fooo-app:default",
-    // Of a tenant whose prefix nobody has looked for, and of what bears it.
+    // A tenant whose prefix has not been scanned for conflicts, and an existing namespace with that prefix.
     "system:serviceaccount:allot-access:access-u-early",
     "system:serviceaccount:cert-manager:it",
-    "somebody",
+    "alice",
 ];
-/// What they ask about.
+/// The object names to test.
 const NAMES: [&str; 5] = ["foo-app", "bar-app", "foo", "food", "kube-public"];
 
-/// Asks for a certificate of user `somebody`; whose key it is does not matter.
+/// A certificate signing request for an arbitrary user and key.
 const CERTIFICATE_REQUEST: &str = "\
     LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlITk1IVUNBUUF3RXpFUk1BOEdBMVVFQXd3SWMyOXRaV0p2Wkhr\
     d1dUQVRCZ2NxaGtqT1BRSUJCZ2dxaGtqTwpQUU1CQndOQ0FBVHozc0YzNG96WUs0dmZMNklTQk9qQnRaTDVlbnh5ZFNuUDJmZDMy\
@@ -49,16 +49,16 @@ const CERTIFICATE_REQUEST: &str = "\
     aEFNZ2sKRjRERzFyYWMrWEt4NnNHeDRMazlFdTJYOExxK1FrSjM4RGZSZUlDQUFpQk5mT3cyU0l3K0F5K2RHSnZlTy9pUwpIck1U\
     a2JlbTN1aytHYjcycXRDVVJ3PT0KLS0tLS1FTkQgQ0VSVElGSUNBVEUgUkVRVUVTVC0tLS0tCg==";
 
-fn read<T: serde::de::DeserializeOwned>(object: Value) -> Arc<T> {
-    Arc::new(serde_json::from_value(object).expect("an object of ours"))
+fn decode<T: serde::de::DeserializeOwned>(object: Value) -> Arc<T> {
+    Arc::new(serde_json::from_value(object).expect("a valid object"))
 }
 
-/// A shared Cluster with a tenant of each kind.
+/// Builds a snapshot with a shared Cluster that has a tenant in each state.
 fn snapshot() -> Snapshot {
     let mut snapshot = Snapshot::new();
     let tenant = |name: &str, prefix: &str, released: bool| json!({"requestUID": format!("u-r-{name}"), "namespace": "team", "name": name, "prefix": prefix, "released": released});
     let version = "cluster.openmcp.cloud/v1alpha1";
-    snapshot.apply(Object::Cluster(read::<Cluster>(
+    snapshot.apply(Object::Cluster(decode::<Cluster>(
         json!({"apiVersion": version, "kind": "Cluster", "metadata": {"name": "c", "namespace": "n", "uid": "here"},
         "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {}, "purposes": [], "dedicated": false,
             "tenants": [tenant("a", "foo-", false), tenant("b", "baz-", false), tenant("gone", "bar-", true),
@@ -66,7 +66,7 @@ fn snapshot() -> Snapshot {
                 {"requestUID": "u-r-new", "namespace": "team", "name": "new", "prefix": "cert-", "unseen": true}]}}),
     )));
     for name in ["a", "b", "new"] {
-        snapshot.apply(Object::Request(read::<ClusterRequest>(json!({"apiVersion": version, "kind": "ClusterRequest",
+        snapshot.apply(Object::Request(decode::<ClusterRequest>(json!({"apiVersion": version, "kind": "ClusterRequest",
             "metadata": {"name": name, "namespace": "team", "uid": format!("u-r-{name}")}, "spec": {"purposes": ["w"]}}))));
     }
     for (name, reference) in [
@@ -78,17 +78,17 @@ fn snapshot() -> Snapshot {
     ] {
         let mut spec = json!({"permissions": []});
         spec.as_object_mut().expect("an object").extend(reference.as_object().expect("an object").clone());
-        let noted = json!({"cluster.openmcp.cloud/live-in": "here", "cluster.openmcp.cloud/live-in-name": "n/c"});
-        snapshot.apply(Object::Access(read::<AccessRequest>(json!({"apiVersion": version, "kind": "AccessRequest",
-            "metadata": {"name": name, "namespace": "team", "uid": format!("u-{name}"), "annotations": noted},
+        let annotated = json!({"cluster.openmcp.cloud/live-in": "here", "cluster.openmcp.cloud/live-in-name": "n/c"});
+        snapshot.apply(Object::Access(decode::<AccessRequest>(json!({"apiVersion": version, "kind": "AccessRequest",
+            "metadata": {"name": name, "namespace": "team", "uid": format!("u-{name}"), "annotations": annotated},
             "spec": spec}))));
     }
     snapshot
 }
 
-/// Puts an object there.
-async fn put(admin: &Client, object: &Value) -> DynamicObject {
-    let text = |member: &str| object[member].as_str().expect("it says what it is");
+/// Applies an object.
+async fn apply(admin: &Client, object: &Value) -> DynamicObject {
+    let text = |field: &str| object[field].as_str().expect("a string field");
     let (group, version) = text("apiVersion").split_once('/').unwrap_or(("", text("apiVersion")));
     let mut kind = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, text("kind")));
     if kind.kind.ends_with("Policy") {
@@ -99,68 +99,71 @@ async fn put(admin: &Client, object: &Value) -> DynamicObject {
         None => Api::all_with(admin.clone(), &kind),
     };
     let name = object["metadata"]["name"].as_str().expect("a name");
-    api.patch(name, &PatchParams::apply("test").force(), &Patch::Apply(object)).await.expect("it is accepted")
+    api.patch(name, &PatchParams::apply("test").force(), &Patch::Apply(object)).await.expect("the write succeeds")
 }
 
-/// Waits until the server says that it judges by the policy with that stamp.
-async fn until_in_force(admin: &Client, stamp: &str) {
+/// Waits until the API server enforces the policy version `stamp`.
+async fn wait_for_enforcement(admin: &Client, stamp: &str) {
     let probe: Namespace = serde_json::from_value(probe()).expect("a namespace");
     let params = PostParams { dry_run: true, ..PostParams::default() };
-    let begin = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     loop {
-        let answer = Api::<Namespace>::all(admin.clone()).create(&params, &probe).await;
-        let said = match answer {
+        let response = Api::<Namespace>::all(admin.clone()).create(&params, &probe).await;
+        let message = match response {
             Err(kube::Error::Api(status)) => status.message,
             other => format!("{other:?}"),
         };
-        if in_force(&said) == Some(stamp) {
+        if in_force(&message) == Some(stamp) {
             return;
         }
-        assert!(begin.elapsed() < LIMIT, "it is not in force: {said}");
+        assert!(started.elapsed() < TIMEOUT, "the policy is not enforced: {message}");
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
 }
 
-/// An object of RBAC that a tenant with prefix `foo-` writes under a name of its own.
-pub(crate) struct Given {
-    what: &'static str,
+/// A test case: a cluster-scoped RBAC object, and whether the tenant with prefix `foo-` may write it.
+pub(crate) struct RbacCase {
+    case: &'static str,
     object: Value,
     allowed: bool,
 }
 
-/// Rights that are given outside namespaces, and whether a tenant with prefix `foo-` may.
-pub(crate) fn given() -> Vec<Given> {
+pub(crate) fn rbac_cases() -> Vec<RbacCase> {
     let account = |namespace: &str| json!({"kind": "ServiceAccount", "name": "x", "namespace": namespace});
     let named = |kind: &str, name: &str| json!({"kind": kind, "apiGroup": "rbac.authorization.k8s.io", "name": name});
-    let binding = |what, subjects: Value, allowed| Given {
-        what,
+    let binding = |case, subjects: Value, allowed| RbacCase {
+        case,
         object: json!({"metadata": {"name": "foo-given"}, "subjects": subjects,
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "foo-role"}}),
         allowed,
     };
-    let role = |label: &'static str, allowed| Given {
-        what: label,
+    let role = |label: &'static str, allowed| RbacCase {
+        case: label,
         object: json!({"metadata": {"name": "foo-given", "labels": {label: "true"}}, "rules": []}),
         allowed,
     };
     vec![
-        binding("to nobody", json!([]), true),
+        binding("no subjects", json!([]), true),
         binding("to an account", json!([account("foo-app")]), true),
         binding("to two", json!([account("foo-app"), account("foo-")]), true),
         binding("to the accounts of a namespace", json!([named("Group", "system:serviceaccounts:foo-app")]), true),
         binding("to anonymous", json!([named("User", "system:anonymous")]), false),
-        binding("to somebody", json!([named("User", "somebody")]), false),
+        binding("to a user", json!([named("User", "alice")]), false),
         binding("to an account by its user name", json!([named("User", "system:serviceaccount:foo-app:x")]), false),
         binding("to a group", json!([named("Group", "system:unauthenticated")]), false),
         binding("to a group by that prefix", json!([named("Group", "foo-people")]), false),
         binding("to all accounts", json!([named("Group", "system:serviceaccounts")]), false),
         binding("to accounts of others", json!([named("Group", "system:serviceaccounts:bar-app")]), false),
-        binding("to accounts of a like namespace", json!([named("Group", "system:serviceaccounts:foo")]), false),
+        binding(
+            "to accounts of a similarly named namespace",
+            json!([named("Group", "system:serviceaccounts:foo")]),
+            false,
+        ),
         binding("to an account of a neighbour", json!([account("bar-app")]), false),
-        binding("to an account of nobody", json!([account("default")]), false),
-        binding("to one of a like namespace", json!([account("fooo-app")]), false),
+        binding("to an account outside all prefixes", json!([account("default")]), false),
+        binding("to one of a similarly named namespace", json!([account("fooo-app")]), false),
         binding("to an identity of the platform", json!([account("allot-access")]), false),
-        binding("to a stranger too", json!([account("foo-app"), named("User", "somebody")]), false),
+        binding("to an account and a user", json!([account("foo-app"), named("User", "alice")]), false),
         role("x", true),
         role("rbac.authorization.k8s.io/other", true),
         role("rbac.authorization.k8s.io/aggregate-to-foo-view", true),
@@ -171,9 +174,9 @@ pub(crate) fn given() -> Vec<Given> {
     ]
 }
 
-/// Gives rights by those objects: made, and put in place of one that is right. Nothing but the rule refuses.
-pub(crate) async fn give(caller: &Client, admin: &Client, prefix: Option<&str>) {
-    for Given { what, object, allowed } in given() {
+/// Creates and patches each RBAC test case as `caller`, and checks the prefix policy's decision.
+pub(crate) async fn check_rbac_cases(caller: &Client, admin: &Client, prefix: Option<&str>) {
+    for RbacCase { case, object, allowed } in rbac_cases() {
         let expect = match prefix {
             None => 200,
             Some("foo-") if allowed => 200,
@@ -181,108 +184,121 @@ pub(crate) async fn give(caller: &Client, admin: &Client, prefix: Option<&str>) 
         };
         if object.get("roleRef").is_some() {
             let object = serde_json::from_value(object).expect("a binding");
-            put_in_place::<ClusterRoleBinding>((caller, admin), object, |object| object.subjects = None, what, expect)
-                .await;
+            check_create_and_patch::<ClusterRoleBinding>(
+                (caller, admin),
+                object,
+                |object| object.subjects = None,
+                case,
+                expect,
+            )
+            .await;
         } else {
             let object = serde_json::from_value(object).expect("a role");
-            let plain = |object: &mut ClusterRole| object.metadata.labels = None;
-            put_in_place::<ClusterRole>((caller, admin), object, plain, what, expect).await;
+            let make_harmless = |object: &mut ClusterRole| object.metadata.labels = None;
+            check_create_and_patch::<ClusterRole>((caller, admin), object, make_harmless, case, expect).await;
         }
     }
 }
 
-/// Makes the object, and changes a plain one to it.
-async fn put_in_place<K>((caller, admin): (&Client, &Client), object: K, plain: fn(&mut K), what: &str, expect: u16)
-where
+/// Checks the status code for creating `object`, and for patching a harmless version into it.
+async fn check_create_and_patch<K>(
+    (caller, admin): (&Client, &Client),
+    object: K,
+    make_harmless: fn(&mut K),
+    case: &str,
+    expect: u16,
+) where
     K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::Serialize + serde::de::DeserializeOwned,
 {
-    let (params, gone) = (PostParams::default(), DeleteParams::default());
-    let (theirs, all) = (Api::<K>::all(caller.clone()), Api::<K>::all(admin.clone()));
+    let (params, delete_params) = (PostParams::default(), DeleteParams::default());
+    let (caller_api, all) = (Api::<K>::all(caller.clone()), Api::<K>::all(admin.clone()));
     let name = object.meta().name.clone().expect("a name");
-    let made = theirs.create(&params, &object).await;
-    if let Err(kube::Error::Api(status)) = &made {
-        assert!(status.message.contains("this cluster is shared"), "{what}: {status:?}");
+    let created = caller_api.create(&params, &object).await;
+    if let Err(kube::Error::Api(status)) = &created {
+        assert!(status.message.contains("this cluster is shared"), "{case}: {status:?}");
     }
-    assert_eq!(code(made), expect, "{what}: create");
+    assert_eq!(code(created), expect, "{case}: create");
     let mut before = object.clone();
-    plain(&mut before);
+    make_harmless(&mut before);
     if expect == 200 {
-        all.delete(&name, &gone).await.expect("it can be deleted");
+        all.delete(&name, &delete_params).await.expect("delete succeeds");
     }
-    all.create(&params, &before).await.expect("an administrator may");
+    all.create(&params, &before).await.expect("the write succeeds");
     let change = Patch::Merge(serde_json::to_value(&object).expect("JSON"));
-    assert_eq!(code(theirs.patch(&name, &PatchParams::default(), &change).await), expect, "{what}: patch");
-    all.delete(&name, &gone).await.expect("it can be deleted");
+    assert_eq!(code(caller_api.patch(&name, &PatchParams::default(), &change).await), expect, "{case}: patch");
+    all.delete(&name, &delete_params).await.expect("delete succeeds");
 }
 
-/// Everything that is tried with a name: what it is called, and the code of the answer.
-async fn tries(caller: &Client, name: &str) -> Vec<(&'static str, u16)> {
+/// Dry-runs every kind of write with `name`. Returns each operation's label and status code.
+async fn try_writes(caller: &Client, name: &str) -> Vec<(&'static str, u16)> {
     let (dry, change) = (PostParams { dry_run: true, ..PostParams::default() }, PatchParams::default().dry_run());
-    let gone = DeleteParams { dry_run: true, ..DeleteParams::default() };
+    let delete_params = DeleteParams { dry_run: true, ..DeleteParams::default() };
     let labels = Patch::Merge(json!({"metadata": {"labels": {"x": "y"}}}));
     let status = Patch::Merge(json!({"status": {"phase": "Active"}}));
-    let namespace = |metadata: Value| serde_json::from_value::<Namespace>(json!({"metadata": metadata})).expect("one");
-    let role = |metadata: Value| serde_json::from_value::<ClusterRole>(json!({"metadata": metadata})).expect("one");
+    let namespace =
+        |metadata: Value| serde_json::from_value::<Namespace>(json!({"metadata": metadata})).expect("a valid object");
+    let role =
+        |metadata: Value| serde_json::from_value::<ClusterRole>(json!({"metadata": metadata})).expect("a valid object");
     let (namespaces, roles) = (Api::<Namespace>::all(caller.clone()), Api::<ClusterRole>::all(caller.clone()));
-    // The group is a part of a definition's name, and its end.
-    let definition: CustomResourceDefinition = serde_json::from_value(json!({
+    // A CRD's name ends with its group.
+    let crd: CustomResourceDefinition = serde_json::from_value(json!({
         "metadata": {"name": format!("{name}.example.com")}, "spec": {"group": "example.com", "scope": "Cluster",
             "names": {"plural": name, "kind": "Widget"}, "versions": [{"name": "v1", "served": true, "storage": true,
                 "schema": {"openAPIV3Schema": {"type": "object"}}}]}}))
-    .expect("a definition");
-    let definitions = Api::<CustomResourceDefinition>::all(caller.clone());
-    let whole = namespaces.get(name).await.expect("it is there");
-    let finalize = http::Request::put(format!("/api/v1/namespaces/{name}/finalize?dryRun=All"))
+    .expect("a CRD");
+    let crds = Api::<CustomResourceDefinition>::all(caller.clone());
+    let current = namespaces.get(name).await.expect("the object exists");
+    let finalize = http::Request::apply(format!("/api/v1/namespaces/{name}/finalize?dryRun=All"))
         .header("content-type", "application/json")
-        .body(serde_json::to_vec(&whole).expect("JSON"))
+        .body(serde_json::to_vec(&current).expect("JSON"))
         .expect("a request");
-    let own = ListParams::default().labels(&format!("name={name}"));
+    let selector = ListParams::default().labels(&format!("name={name}"));
     vec![
         ("create", code(roles.create(&dry, &role(json!({"name": format!("{name}-1")}))).await)),
         ("generate", code(namespaces.create(&dry, &namespace(json!({"generateName": format!("{name}-")}))).await)),
-        ("define", code(definitions.create(&dry, &definition).await)),
+        ("define", code(crds.create(&dry, &crd).await)),
         ("patch", code(namespaces.patch(name, &change, &labels).await)),
         ("apply", code(roles.patch(&format!("{name}-2"), &PatchParams::apply("t").dry_run(), &Patch::Apply(json!({
             "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": format!("{name}-2")}})))
             .await)),
         ("status", code(namespaces.patch_status(name, &change, &status).await)),
         ("finalize", code(caller.request::<Value>(finalize).await)),
-        ("delete", code(roles.delete(name, &gone).await)),
-        ("delete collection", code(roles.delete_collection(&gone, &own).await)),
+        ("delete", code(roles.delete(name, &delete_params).await)),
+        ("delete collection", code(roles.delete_collection(&delete_params, &selector).await)),
     ]
 }
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn kube_apiserver_keeps_the_rule_of_prefixes_as_logical_clusters_do() {
-    let folder = Folder::new();
-    folder.kubernetes().await;
-    let admin = client(&folder.kubeconfig()).await;
-    // Everybody may do everything, so that nothing but the rule refuses.
+async fn kube_apiserver_enforces_the_same_prefix_policy() {
+    let env = TestEnv::new();
+    env.kubernetes().await;
+    let admin = client(&env.kubeconfig()).await;
+    // Grant all permissions to all users, so that only the prefix policy can deny a request.
     let all = json!({"metadata": {"name": "all"},
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"},
         "subjects": [{"kind": "Group", "apiGroup": "rbac.authorization.k8s.io", "name": "system:authenticated"}]});
     create(&Api::<ClusterRoleBinding>::all(admin.clone()), all).await;
-    make_namespace(&admin, "allot-access").await;
+    create_namespace(&admin, "allot-access").await;
     for name in NAMES {
         let labels = json!({"metadata": {"name": name, "labels": {"name": name}}});
         create(&Api::<ClusterRole>::all(admin.clone()), labels).await;
         if name != "kube-public" {
-            make_namespace(&admin, name).await;
+            create_namespace(&admin, name).await;
         }
     }
     let (snapshot, key) = (snapshot(), ObjectKey::new("n", "c"));
-    let table = table(&snapshot, &key, "here").table().expect("it is shared");
+    let table = table(&snapshot, &key, "here").table().expect("the Cluster is shared");
     for object in (Policy { table: &table, stamp: "first", holder: "test" }).objects() {
-        let stored = put(&admin, &object).await;
-        // Else each look would write it again.
-        assert_eq!(stored.data["spec"], object["spec"], "the server adds something of its own");
+        let stored = apply(&admin, &object).await;
+        // Any server-side default would cause a rewrite on every reconcile.
+        assert_eq!(stored.data["spec"], object["spec"], "the server defaulted a field");
     }
-    until_in_force(&admin, "first").await;
+    wait_for_enforcement(&admin, "first").await;
 
-    let own = std::fs::read_to_string(folder.kubeconfig()).expect("a kubeconfig");
+    let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
     for user in CALLERS {
-        let caller = impersonate(&own, user).await;
+        let caller = impersonate(&kubeconfig, user).await;
         let allowed = names_allowed(&snapshot, &key, "here", user);
         for name in NAMES {
             let expect = match &allowed {
@@ -290,42 +306,49 @@ async fn kube_apiserver_keeps_the_rule_of_prefixes_as_logical_clusters_do() {
                 NamesAllowed::Prefix { prefix, .. } if owns(prefix, name) => 200,
                 NamesAllowed::Prefix { .. } | NamesAllowed::Unknown => 403,
             };
-            for (what, code) in tries(&caller, name).await {
-                // A generated name, and one with an addition, may begin with a prefix that the name alone does not.
+            for (case, code) in try_writes(&caller, name).await {
+                // These operations append `-`, so `foo` then matches the prefix `foo-`.
                 let begins = |prefix: &str| owns(prefix, &format!("{name}-"));
                 let longer = matches!(&allowed, NamesAllowed::Prefix { prefix, .. } if begins(prefix));
-                let expect = if longer && matches!(what, "create" | "generate" | "apply") { 200 } else { expect };
-                assert_eq!(code, expect, "{user}: {what} {name}");
+                let expect = if longer && matches!(case, "create" | "generate" | "apply") { 200 } else { expect };
+                assert_eq!(code, expect, "{user}: {case} {name}");
             }
         }
         let review: SelfSubjectAccessReview =
             serde_json::from_value(json!({"spec": {"resourceAttributes": {"verb": "get", "resource": "pods"}}}))
-                .expect("one");
+                .expect("a valid object");
         let reviews = Api::<SelfSubjectAccessReview>::all(caller);
-        assert_eq!(code(reviews.create(&PostParams::default(), &review).await), 200, "{user} may ask");
+        assert_eq!(
+            code(reviews.create(&PostParams::default(), &review).await),
+            200,
+            "{user} must be able to create access reviews"
+        );
     }
     for user in [CALLERS[0], CALLERS[5], CALLERS[2], CALLERS[9], CALLERS[13]] {
         let prefix = match names_allowed(&snapshot, &key, "here", user) {
             NamesAllowed::Prefix { prefix, .. } => Some(prefix),
             _ => None,
         };
-        give(&impersonate(&own, user).await, &admin, prefix.as_deref()).await;
+        check_rbac_cases(&impersonate(&kubeconfig, user).await, &admin, prefix.as_deref()).await;
     }
     let request = json!({"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest",
         "metadata": {"name": "foo-user"}, "spec": {"signerName": "kubernetes.io/kube-apiserver-client",
             "usages": ["client auth"], "request": CERTIFICATE_REQUEST}});
     let approval = json!({"status": {"conditions": [{"type": "Approved", "status": "True", "reason": "Own"}]}});
     for (user, expect) in [(CALLERS[0], 403), (CALLERS[2], 200)] {
-        let requests = Api::<CertificateSigningRequest>::all(impersonate(&own, user).await);
+        let requests = Api::<CertificateSigningRequest>::all(impersonate(&kubeconfig, user).await);
         create(&requests, request.clone()).await;
         let approved =
             requests.patch_subresource("approval", "foo-user", &PatchParams::default(), &Patch::Merge(&approval)).await;
         assert_eq!(code(approved), expect, "{user} approves");
-        requests.delete("foo-user", &DeleteParams::default()).await.expect("its own");
+        requests.delete("foo-user", &DeleteParams::default()).await.expect("the caller owns the object");
     }
-    let caller = impersonate(&own, CALLERS[0]).await;
+    let caller = impersonate(&kubeconfig, CALLERS[0]).await;
     let named = serde_json::from_value(json!({"metadata": {"name": "mine"}})).expect("a namespace");
-    let refused = Api::<Namespace>::all(caller).create(&PostParams::default(), &named).await.expect_err("refused");
-    let words = refused.to_string();
-    assert!(words.contains("have to begin with \"foo-\", the prefix of ClusterRequest team/a"), "{words}");
+    let rejected = Api::<Namespace>::all(caller)
+        .create(&PostParams::default(), &named)
+        .await
+        .expect_err("the request is rejected");
+    let message = rejected.to_string();
+    assert!(message.contains("have to begin with \"foo-\", the prefix of ClusterRequest team/a"), "{message}");
 }

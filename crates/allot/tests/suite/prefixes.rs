@@ -1,4 +1,4 @@
-//! Tenants of a shared Cluster keep to their prefixes, and a prefix is free again once nothing bears it.
+//! Name prefixes on shared logical clusters: enforcement, quarantine and conflicts.
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
@@ -9,12 +9,14 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::access::is_granted;
-use crate::harness::{Folder, Up, client, client_of, code, create, make_namespace, until, until_gone};
-use crate::policy::give;
+use crate::harness::{
+    Server, TestEnv, client, client_from, code, create, create_namespace, wait_for, wait_for_deletion,
+};
+use crate::policy::check_rbac_cases;
 use crate::requests::is_ready;
 
-/// A request for a place on a shared Cluster; gives its Grant once it is ready.
-async fn place(admin: &Client, name: &str, prefix: &str) -> ClusterRequestGrant {
+/// Requests a shared Cluster, and returns the Grant once it is ready.
+async fn request_shared(admin: &Client, name: &str, prefix: &str) -> ClusterRequestGrant {
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
     create(
         &requests,
@@ -22,20 +24,20 @@ async fn place(admin: &Client, name: &str, prefix: &str) -> ClusterRequestGrant 
         "metadata": {"name": name}, "spec": {"purposes": ["workload"], "prefix": prefix}}),
     )
     .await;
-    until(&requests, name, is_ready).await;
+    wait_for(&requests, name, is_ready).await;
     Api::<ClusterRequestGrant>::namespaced(admin.clone(), "team").get(name).await.expect("a Grant")
 }
 
-/// A client with access to namespaces and definitions, by this reference.
-async fn enter(admin: &Client, namespace: &str, name: &str, reference: &Value) -> Client {
+/// Returns a client that can manage namespaces and CRDs in the referenced cluster.
+async fn grant_access(admin: &Client, namespace: &str, name: &str, reference: &Value) -> Client {
     let rule = json!({"apiGroups": ["", "apiextensions.k8s.io"],
         "resources": ["namespaces", "customresourcedefinitions"],
         "verbs": ["get", "list", "create", "update", "patch", "delete"]});
-    enter_with(admin, namespace, name, reference, &rule).await
+    grant_rule(admin, namespace, name, reference, &rule).await
 }
 
-/// A client with that access, by this reference.
-async fn enter_with(admin: &Client, namespace: &str, name: &str, reference: &Value, rule: &Value) -> Client {
+/// Returns a client with the permissions of `rule` in the referenced cluster.
+async fn grant_rule(admin: &Client, namespace: &str, name: &str, reference: &Value, rule: &Value) -> Client {
     let access = Api::<AccessRequest>::namespaced(admin.clone(), namespace);
     let mut spec = json!({"permissions": [{"rules": [rule]}]});
     spec.as_object_mut().expect("an object").extend(reference.as_object().expect("an object").clone());
@@ -45,36 +47,36 @@ async fn enter_with(admin: &Client, namespace: &str, name: &str, reference: &Val
         "metadata": {"name": name}, "spec": spec}),
     )
     .await;
-    let request = until(&access, name, is_granted).await;
+    let request = wait_for(&access, name, is_granted).await;
     let secret = request.status.and_then(|status| status.access).expect("access").secret_ref.name;
     let secret = Api::<Secret>::namespaced(admin.clone(), namespace).get(&secret).await.expect("the Secret");
-    client_of(std::str::from_utf8(&secret.data.expect("data")["kubeconfig"].0).expect("text")).await
+    client_from(std::str::from_utf8(&secret.data.expect("data")["kubeconfig"].0).expect("text")).await
 }
 
 fn namespace(metadata: Value) -> Namespace {
     serde_json::from_value(json!({"metadata": metadata})).expect("a namespace")
 }
 
-fn definition(plural: &str) -> CustomResourceDefinition {
+fn crd(plural: &str) -> CustomResourceDefinition {
     serde_json::from_value(json!({"metadata": {"name": format!("{plural}.example.com")}, "spec": {
         "group": "example.com", "scope": "Cluster", "names": {"plural": plural, "kind": "Widget"},
         "versions": [{"name": "v1", "served": true, "storage": true,
             "schema": {"openAPIV3Schema": {"type": "object"}}}]}}))
-    .expect("a definition")
+    .expect("a CRD")
 }
 
 #[tokio::test]
-async fn a_tenant_of_a_shared_cluster_makes_changes_and_deletes_nothing_outside_its_prefix() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
-    let (one, other) = (place(&admin, "one", "foo-").await, place(&admin, "other", "bar-").await);
-    assert_eq!(one.spec.cluster_ref, other.spec.cluster_ref, "the Cluster is shared");
-    let inside = enter(&admin, "team", "one", &json!({"requestRef": {"name": "one"}})).await;
-    let neighbour = enter(&admin, "team", "other", &json!({"requestRef": {"name": "other"}})).await;
+async fn tenant_cannot_write_outside_its_prefix() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let (first, other) = (request_shared(&admin, "one", "foo-").await, request_shared(&admin, "other", "bar-").await);
+    assert_eq!(first.spec.cluster_ref, other.spec.cluster_ref, "the Cluster is shared");
+    let target = grant_access(&admin, "team", "one", &json!({"requestRef": {"name": "one"}})).await;
+    let neighbour = grant_access(&admin, "team", "other", &json!({"requestRef": {"name": "other"}})).await;
 
-    let (namespaces, params) = (Api::<Namespace>::all(inside.clone()), PostParams::default());
+    let (namespaces, params) = (Api::<Namespace>::all(target.clone()), PostParams::default());
     for (metadata, expect) in [
         (json!({"name": "foo-app"}), 200),
         (json!({"generateName": "foo-"}), 200),
@@ -85,124 +87,139 @@ async fn a_tenant_of_a_shared_cluster_makes_changes_and_deletes_nothing_outside_
     ] {
         assert_eq!(code(namespaces.create(&params, &namespace(metadata.clone())).await), expect, "{metadata}");
     }
-    let refused = namespaces.create(&params, &namespace(json!({"name": "app"}))).await.expect_err("refused");
-    let words = refused.to_string();
-    assert!(words.contains("have to begin with \"foo-\"") && words.contains("team/one"), "{words}");
+    let rejected =
+        namespaces.create(&params, &namespace(json!({"name": "app"}))).await.expect_err("the request is rejected");
+    let message = rejected.to_string();
+    assert!(message.contains("have to begin with \"foo-\"") && message.contains("team/one"), "{message}");
 
     let label = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
-    let theirs = Api::<Namespace>::all(neighbour);
-    theirs.create(&params, &namespace(json!({"name": "bar-app"}))).await.expect("it is the neighbour's");
+    let neighbour_namespaces = Api::<Namespace>::all(neighbour);
+    neighbour_namespaces.create(&params, &namespace(json!({"name": "bar-app"}))).await.expect("create succeeds");
     assert_eq!(code(namespaces.patch("bar-app", &PatchParams::default(), &label).await), 403);
     assert_eq!(code(namespaces.delete("bar-app", &DeleteParams::default()).await), 403);
     assert_eq!(code(namespaces.delete("default", &DeleteParams::default()).await), 403);
     assert_eq!(code(namespaces.patch("foo-app", &PatchParams::default(), &label).await), 200);
-    assert_eq!(code(theirs.delete("foo-app", &DeleteParams::default()).await), 403);
+    assert_eq!(code(neighbour_namespaces.delete("foo-app", &DeleteParams::default()).await), 403);
 
-    let definitions = Api::<CustomResourceDefinition>::all(inside.clone());
-    assert_eq!(code(definitions.create(&params, &definition("widgets")).await), 403);
-    assert_eq!(code(definitions.create(&params, &definition("foo-widgets")).await), 200);
+    let crds = Api::<CustomResourceDefinition>::all(target.clone());
+    assert_eq!(code(crds.create(&params, &crd("widgets")).await), 403);
+    assert_eq!(code(crds.create(&params, &crd("foo-widgets")).await), 200);
 
-    // Reviews are asked and never stored: they have no names.
+    // Access reviews have no name and are not stored, so the policy allows them.
     let review = json!({"spec": {"resourceAttributes": {"verb": "get", "resource": "namespaces"}}});
     let review: SelfSubjectAccessReview = serde_json::from_value(review).expect("a review");
-    let answer = Api::<SelfSubjectAccessReview>::all(inside).create(&params, &review).await.expect("an answer");
-    assert!(answer.status.expect("an answer").allowed);
+    let response = Api::<SelfSubjectAccessReview>::all(target).create(&params, &review).await.expect("a response");
+    assert!(response.status.expect("a response").allowed);
 }
 
 #[tokio::test]
-async fn a_tenant_gives_no_rights_outside_namespaces_to_those_who_keep_to_no_prefix() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
-    let free = Patch::Merge(json!({"spec": {"permissionCeiling": null}}));
-    Api::<Purpose>::all(admin.clone()).patch("workload", &PatchParams::default(), &free).await.expect("no ceiling");
-    let home = place(&admin, "one", "foo-").await.spec.cluster_ref;
-    // Everybody may do everything, so that nothing but the rule refuses.
+async fn tenant_cannot_bind_cluster_roles_to_unconfined_subjects() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let no_ceiling = Patch::Merge(json!({"spec": {"permissionCeiling": null}}));
+    Api::<Purpose>::all(admin.clone())
+        .patch("workload", &PatchParams::default(), &no_ceiling)
+        .await
+        .expect("no ceiling");
+    let cluster_ref = request_shared(&admin, "one", "foo-").await.spec.cluster_ref;
+    // Grant all permissions, so that only the prefix policy can deny a request.
     let all = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]});
-    let owner = enter_with(&admin, &home.namespace, "owner", &json!({"clusterRef": {"name": home.name}}), &all).await;
-    let tenant = enter_with(&admin, "team", "one", &json!({"requestRef": {"name": "one"}}), &all).await;
-    give(&tenant, &owner, Some("foo-")).await;
-    give(&owner, &owner, None).await;
+    let owner =
+        grant_rule(&admin, &cluster_ref.namespace, "owner", &json!({"clusterRef": {"name": cluster_ref.name}}), &all)
+            .await;
+    let tenant = grant_rule(&admin, "team", "one", &json!({"requestRef": {"name": "one"}}), &all).await;
+    check_rbac_cases(&tenant, &owner, Some("foo-")).await;
+    check_rbac_cases(&owner, &owner, None).await;
 }
 
 #[tokio::test]
-async fn a_released_prefix_is_in_quarantine_until_nothing_bears_it() {
-    let folder = Folder::new();
-    let up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
-    let first = place(&admin, "first", "foo-").await;
-    let home = first.spec.cluster_ref.clone();
-    let inside = enter(&admin, "team", "first", &json!({"requestRef": {"name": "first"}})).await;
+async fn released_prefix_is_quarantined_until_unused() {
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let first = request_shared(&admin, "first", "foo-").await;
+    let cluster_ref = first.spec.cluster_ref.clone();
+    let target = grant_access(&admin, "team", "first", &json!({"requestRef": {"name": "first"}})).await;
     let app = namespace(json!({"name": "foo-app"}));
-    Api::<Namespace>::all(inside).create(&PostParams::default(), &app).await.expect("its own prefix");
-    // Somebody stays, so that the Cluster does.
-    place(&admin, "stays", "bar-").await;
+    Api::<Namespace>::all(target).create(&PostParams::default(), &app).await.expect("create succeeds");
+    // A second tenant keeps the Cluster alive.
+    request_shared(&admin, "stays", "bar-").await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
-    requests.delete("first", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&requests, "first").await;
+    requests.delete("first", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "first").await;
 
-    let second = place(&admin, "second", "foo-").await;
-    assert_eq!(second.spec.cluster_ref, home);
-    assert_ne!(second.spec.prefix, "foo-", "objects of the first tenant begin with it");
-    let status = requests.get("second").await.expect("there").status.expect("a status");
-    let honored = status.conditions.iter().find(|condition| condition.type_ == "PrefixHonored").expect("proposed");
+    let second = request_shared(&admin, "second", "foo-").await;
+    assert_eq!(second.spec.cluster_ref, cluster_ref);
+    assert_ne!(second.spec.prefix, "foo-", "the first tenant's objects still use the prefix");
+    let status = requests.get("second").await.expect("the object exists").status.expect("a status");
+    let honored =
+        status.conditions.iter().find(|condition| condition.type_ == "PrefixHonored").expect("the condition is set");
     assert_eq!((honored.status.as_str(), honored.reason.as_str()), ("False", "Quarantined"));
 
-    let cleaner = enter(&admin, &home.namespace, "cleaner", &json!({"clusterRef": {"name": home.name}})).await;
+    let cleaner =
+        grant_access(&admin, &cluster_ref.namespace, "cleaner", &json!({"clusterRef": {"name": cluster_ref.name}}))
+            .await;
     let namespaces = Api::<Namespace>::all(cleaner);
     namespaces.delete("foo-app", &DeleteParams::default()).await.expect("access by clusterRef has no prefix");
-    until_gone(&namespaces, "foo-app").await;
-    // A process looks when it starts, and then now and then.
-    up.kill();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    let clusters = Api::<Cluster>::namespaced(admin.clone(), &home.namespace);
-    until(&clusters, &home.name, |cluster: &Cluster| cluster.spec.tenants.iter().all(|tenant| !tenant.released)).await;
-    let third = place(&admin, "third", "foo-").await;
-    assert_eq!((third.spec.cluster_ref, third.spec.prefix.as_str()), (home, "foo-"));
+    wait_for_deletion(&namespaces, "foo-app").await;
+    // Prefixes are scanned at startup and then periodically, so restart the server.
+    server.kill();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let clusters = Api::<Cluster>::namespaced(admin.clone(), &cluster_ref.namespace);
+    wait_for(&clusters, &cluster_ref.name, |cluster: &Cluster| {
+        cluster.spec.tenants.iter().all(|tenant| !tenant.released)
+    })
+    .await;
+    let third = request_shared(&admin, "third", "foo-").await;
+    assert_eq!((third.spec.cluster_ref, third.spec.prefix.as_str()), (cluster_ref, "foo-"));
 }
 
 #[tokio::test]
-async fn nobody_is_given_a_prefix_that_names_of_the_cluster_itself_begin_with() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
+async fn reserved_prefixes_are_never_assigned() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
-    for (name, prefix, place) in
+    for (name, prefix, target) in
         [("one", "allot-", "allot-access"), ("two", "kube-", "kube-system"), ("three", "system-", "kube-public")]
     {
-        let grant = self::place(&admin, name, prefix).await;
+        let grant = request_shared(&admin, name, prefix).await;
         assert_ne!(grant.spec.prefix, prefix);
-        let request = Api::<ClusterRequest>::namespaced(admin.clone(), "team").get(name).await.expect("there");
+        let request =
+            Api::<ClusterRequest>::namespaced(admin.clone(), "team").get(name).await.expect("the object exists");
         let conditions = request.status.expect("decided").conditions;
-        let told = conditions.iter().find(|condition| condition.type_ == "PrefixHonored").expect("told");
-        assert_eq!((told.status.as_str(), told.reason.as_str()), ("False", "Taken"));
-        assert!(told.message.starts_with("names of the cluster itself begin with"), "{}", told.message);
+        let honored =
+            conditions.iter().find(|condition| condition.type_ == "PrefixHonored").expect("the condition is set");
+        assert_eq!((honored.status.as_str(), honored.reason.as_str()), ("False", "Taken"));
+        assert!(honored.message.starts_with("names of the cluster itself begin with"), "{}", honored.message);
         create(
             &access,
             json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
-            "metadata": {"name": name}, "spec": {"requestRef": {"name": name}, "permissions": [{"namespace": place,
+            "metadata": {"name": name}, "spec": {"requestRef": {"name": name}, "permissions": [{"namespace": target,
                 "rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}]}}),
         )
         .await;
-        let refused = until(&access, name, |access: &AccessRequest| access.status.is_some()).await;
-        assert_eq!(refused.status.expect("decided").reason, "ExceedsCeiling", "{name}");
+        let rejected = wait_for(&access, name, |access: &AccessRequest| access.status.is_some()).await;
+        assert_eq!(rejected.status.expect("decided").reason, "ExceedsCeiling", "{name}");
     }
 }
 
 #[tokio::test]
-async fn a_prefix_that_somebody_elses_names_begin_with_gives_no_access() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "team").await;
-    let home = place(&admin, "first", "bar-").await.spec.cluster_ref;
-    let owner = enter(&admin, &home.namespace, "owner", &json!({"clusterRef": {"name": home.name}})).await;
-    make_namespace(&owner, "foo-theirs").await;
-    assert_eq!(place(&admin, "second", "foo-").await.spec.prefix, "foo-");
+async fn prefix_of_existing_names_gives_no_access() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let cluster_ref = request_shared(&admin, "first", "bar-").await.spec.cluster_ref;
+    let owner =
+        grant_access(&admin, &cluster_ref.namespace, "owner", &json!({"clusterRef": {"name": cluster_ref.name}})).await;
+    create_namespace(&owner, "foo-theirs").await;
+    assert_eq!(request_shared(&admin, "second", "foo-").await.spec.prefix, "foo-");
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
     create(
         &access,
@@ -211,22 +228,22 @@ async fn a_prefix_that_somebody_elses_names_begin_with_gives_no_access() {
             "rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}]}}),
     )
     .await;
-    let refused = until(&access, "second", |found: &AccessRequest| {
+    let rejected = wait_for(&access, "second", |found: &AccessRequest| {
         found.status.as_ref().is_some_and(|status| status.reason == "PrefixTaken")
     })
     .await;
-    let words = refused.status.expect("a status").message;
-    assert!(words.contains("kind Namespace") && words.contains("ask with another prefix"), "{words}");
+    let message = rejected.status.expect("a status").message;
+    assert!(message.contains("kind Namespace") && message.contains("ask with another prefix"), "{message}");
 
-    // Who does as it says is given another prefix, and access.
+    // A new request gets a different prefix, and access.
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
-    requests.delete("second", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&requests, "second").await;
-    let third = place(&admin, "third", "foo-").await;
-    assert_eq!(third.spec.cluster_ref, home);
-    assert_ne!(third.spec.prefix, "foo-", "names of others begin with it");
-    let inside = enter(&admin, "team", "third", &json!({"requestRef": {"name": "third"}})).await;
+    requests.delete("second", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "second").await;
+    let third = request_shared(&admin, "third", "foo-").await;
+    assert_eq!(third.spec.cluster_ref, cluster_ref);
+    assert_ne!(third.spec.prefix, "foo-", "existing objects use the prefix");
+    let target = grant_access(&admin, "team", "third", &json!({"requestRef": {"name": "third"}})).await;
     let label = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
-    let namespaces = Api::<Namespace>::all(inside);
+    let namespaces = Api::<Namespace>::all(target);
     assert_eq!(code(namespaces.patch("foo-theirs", &PatchParams::default(), &label).await), 403);
 }

@@ -1,4 +1,4 @@
-//! From a ClusterRequest to a Cluster, over the wire.
+//! ClusterRequests from creation to deletion, and the exit codes of the related commands.
 
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
@@ -8,9 +8,9 @@ use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use crate::harness::{Folder, Up, client, code, create, make_namespace, run, until, until_gone};
+use crate::harness::{Server, TestEnv, client, code, create, create_namespace, run, wait_for, wait_for_deletion};
 
-/// The sample of the document that the kinds come from.
+/// Returns the sample request from the API's design proposal.
 fn sample() -> serde_json::Value {
     json!({
         "apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
@@ -29,40 +29,40 @@ pub(crate) fn is_ready(request: &ClusterRequest) -> bool {
 }
 
 #[tokio::test]
-async fn the_sample_request_is_granted_with_its_prefix_and_everything_is_freed_with_it() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "bar").await;
+async fn sample_request_is_granted_and_released() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "bar").await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "bar");
     create(&requests, sample()).await;
-    until(&requests, "foo", is_ready).await;
+    wait_for(&requests, "foo", is_ready).await;
 
     let grants = Api::<ClusterRequestGrant>::namespaced(admin.clone(), "bar");
     let grant = grants.get("foo").await.expect("a grant of the same name");
     assert_eq!(grant.spec.prefix, "foo-");
     let clusters = Api::<Cluster>::namespaced(admin.clone(), &grant.spec.cluster_ref.namespace);
-    let cluster = clusters.get(&grant.spec.cluster_ref.name).await.expect("the cluster it names");
+    let cluster = clusters.get(&grant.spec.cluster_ref.name).await.expect("the assigned Cluster");
     assert_eq!(cluster.uid().as_deref(), Some(grant.spec.cluster_ref.uid.as_str()));
     assert_eq!(cluster.spec.purposes, ["platform", "onboarding"]);
     let version = cluster.status.and_then(|status| status.kubernetes).and_then(|kubernetes| kubernetes.version);
     assert!(version.as_deref().is_some_and(|version| version.starts_with("1.30.")), "{version:?}");
 
-    requests.delete("foo", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&requests, "foo").await;
+    requests.delete("foo", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "foo").await;
     assert_eq!(code(grants.get("foo").await), 404);
-    until(&clusters, &cluster.metadata.name.unwrap_or_default(), |cluster: &Cluster| {
+    wait_for(&clusters, &cluster.metadata.name.unwrap_or_default(), |cluster: &Cluster| {
         cluster.spec.tenants.iter().all(|tenant| tenant.released)
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_cluster_that_nobody_uses_goes_after_its_grace_with_its_keys() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "n").await;
+async fn idle_cluster_and_its_keys_are_deleted_after_grace_period() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "n").await;
     let purposes = Api::<allotment_api::requests::Purpose>::all(admin.clone());
     create(
         &purposes,
@@ -77,29 +77,29 @@ async fn a_cluster_that_nobody_uses_goes_after_its_grace_with_its_keys() {
         "metadata": {"name": "r"}, "spec": {"purposes": ["brief"]}}),
     )
     .await;
-    let granted = until(&requests, "r", is_ready).await;
+    let granted = wait_for(&requests, "r", is_ready).await;
     let cluster = granted.status.and_then(|status| status.cluster_ref).expect("a cluster").name;
-    let planes = Api::<Secret>::namespaced(admin.clone(), "allot-planes");
+    let secrets = Api::<Secret>::namespaced(admin.clone(), "allot-planes");
     let records = ListParams::default().labels("cluster.openmcp.cloud/cluster-uid");
-    assert_eq!(planes.list(&records).await.expect("an admin may list").items.len(), 1);
-    requests.delete("r", &DeleteParams::default()).await.expect("it can be deleted");
-    until_gone(&Api::<Cluster>::namespaced(admin.clone(), "n"), &cluster).await;
-    assert_eq!(planes.list(&records).await.expect("an admin may list").items.len(), 0);
+    assert_eq!(secrets.list(&records).await.expect("list succeeds").items.len(), 1);
+    requests.delete("r", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&Api::<Cluster>::namespaced(admin.clone(), "n"), &cluster).await;
+    assert_eq!(secrets.list(&records).await.expect("list succeeds").items.len(), 0);
 }
 
 #[tokio::test]
-async fn commands_end_with_the_codes_that_are_documented() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let check = |arguments: &[&str], expect: i32, says: &str| {
-        let output = run(&folder, arguments);
+async fn commands_use_documented_exit_codes() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let check = |arguments: &[&str], expect: i32, message: &str| {
+        let output = run(&env, arguments);
         let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         assert_eq!(output.status.code(), Some(expect), "{arguments:?}: {text}");
-        assert!(text.contains(says), "{arguments:?} does not say {says:?}: {text}");
+        assert!(text.contains(message), "{arguments:?}: expected {message:?} in: {text}");
     };
     check(&["request", "a", "-n", "default", "--purpose", "mcp", "--wait"], 0, "Granted");
     check(&["request", "a", "-n", "default", "--purpose", "mcp", "--wait"], 0, "Granted");
-    check(&["request", "a", "-n", "default", "--purpose", "workload"], 1, "asks for something else");
+    check(&["request", "a", "-n", "default", "--purpose", "workload"], 1, "already exists with a different spec");
     check(&["request", "b", "-n", "default", "--purpose", "nope", "--wait"], 2, "UnknownPurpose");
     check(
         &["request", "c", "-n", "default", "--purpose", "mcp", "--version", "1.12", "--wait"],
@@ -120,15 +120,15 @@ async fn commands_end_with_the_codes_that_are_documented() {
     check(&["tree"], 0, "ClusterRequest default/a");
     check(&["request", "d", "-n", "default"], 64, "--purpose");
     check(&["help", "exit-codes"], 0, "the request was denied");
-    assert!(!folder.0.join(".kube").exists(), "something was written to ~/.kube");
+    assert!(!env.0.join(".kube").exists(), "something was written to ~/.kube");
 }
 
 #[tokio::test]
-async fn a_spare_is_ready_before_anybody_asks_and_another_one_takes_its_place() {
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    make_namespace(&admin, "n").await;
+async fn request_takes_a_spare_and_it_is_replaced() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "n").await;
     let purposes = Api::<allotment_api::requests::Purpose>::all(admin.clone());
     create(
         &purposes,
@@ -136,13 +136,13 @@ async fn a_spare_is_ready_before_anybody_asks_and_another_one_takes_its_place() 
         "metadata": {"name": "fast"}, "spec": {"dedicated": true, "warm": 1}}),
     )
     .await;
-    let purpose = until(&purposes, "fast", |purpose| purpose.annotations().contains_key(names::SPARE_NAME)).await;
+    let purpose = wait_for(&purposes, "fast", |purpose| purpose.annotations().contains_key(names::SPARE_NAME)).await;
     let spare = purpose.annotations()[names::SPARE_NAME].split_once('/').expect("namespace/name").1.to_owned();
     let clusters = Api::<Cluster>::namespaced(admin.clone(), names::CLUSTERS_NAMESPACE);
     let ready = |cluster: &Cluster| {
         cluster.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions))
     };
-    until(&clusters, &spare, ready).await;
+    wait_for(&clusters, &spare, ready).await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "n");
     create(
         &requests,
@@ -150,11 +150,11 @@ async fn a_spare_is_ready_before_anybody_asks_and_another_one_takes_its_place() 
         "metadata": {"name": "r"}, "spec": {"purposes": ["fast"]}}),
     )
     .await;
-    let granted = until(&requests, "r", is_ready).await;
+    let granted = wait_for(&requests, "r", is_ready).await;
     assert_eq!(granted.status.and_then(|status| status.cluster_ref).expect("a cluster").name, spare);
-    let taken = clusters.get(&spare).await.expect("there");
-    assert!(!taken.annotations().contains_key(names::SPARE), "it is nobody's spare any more");
-    let next = until(&purposes, "fast", |purpose| !purpose.annotations()[names::SPARE_NAME].ends_with(&spare)).await;
+    let taken = clusters.get(&spare).await.expect("the object exists");
+    assert!(!taken.annotations().contains_key(names::SPARE), "the Cluster is still marked as a spare");
+    let next = wait_for(&purposes, "fast", |purpose| !purpose.annotations()[names::SPARE_NAME].ends_with(&spare)).await;
     let next = next.annotations()[names::SPARE_NAME].split_once('/').expect("namespace/name").1.to_owned();
-    until(&clusters, &next, ready).await;
+    wait_for(&clusters, &next, ready).await;
 }

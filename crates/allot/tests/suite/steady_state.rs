@@ -1,4 +1,4 @@
-//! What a platform does with nothing to do: it writes nothing, and issues its certificates anew in time.
+//! An idle platform writes nothing and renews its certificates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,36 +11,35 @@ use kube::config::Kubeconfig;
 use kube::{Api, Client};
 use serde_json::json;
 
-use crate::access::granted;
-use crate::harness::{Folder, LIMIT, Up, client, create, is_beside};
+use crate::access::setup_access;
+use crate::harness::{Server, TIMEOUT, TestEnv, client, create, is_external};
 
-/// How long nothing may be written: longer than what is looked at every few seconds.
-const SILENCE: Duration = Duration::from_secs(15);
+/// The required time without writes. It is longer than the frequent polling intervals.
+const QUIET_PERIOD: Duration = Duration::from_secs(15);
 
-/// The revision that the store has come to: every write of any tenant makes another one.
+/// Returns the store's revision, which every write in any storage tenant advances.
 async fn revision(admin: &Client) -> String {
-    let list = Api::<ConfigMap>::all(admin.clone()).list(&ListParams::default()).await.expect("an admin may list");
+    let list = Api::<ConfigMap>::all(admin.clone()).list(&ListParams::default()).await.expect("list succeeds");
     list.metadata.resource_version.expect("a revision")
 }
 
 #[tokio::test]
-async fn a_platform_at_rest_writes_nothing() {
-    if is_beside() {
-        // There the API server's own writes move the revision, and the Lease does.
+async fn idle_platform_writes_nothing() {
+    if is_external() {
         return;
     }
-    let folder = Folder::new();
-    let _up = Up::start(&folder).await;
-    let admin = client(&folder.kubeconfig()).await;
-    granted(&admin, "team").await;
-    // Whatever is written where, the revision of this list tells of it.
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    setup_access(&admin, "team").await;
+    // Confirm that a write to another resource changes the list's revision.
     let before = revision(&admin).await;
     create(&Api::<Secret>::namespaced(admin.clone(), "default"), json!({"metadata": {"name": "s"}})).await;
     assert_ne!(revision(&admin).await, before);
-    let begin = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let (mut last, mut since) = (revision(&admin).await, tokio::time::Instant::now());
-    while since.elapsed() < SILENCE {
-        assert!(begin.elapsed() < LIMIT, "it goes on writing: {last}");
+    while since.elapsed() < QUIET_PERIOD {
+        assert!(started.elapsed() < TIMEOUT, "the platform keeps writing: revision {last}");
         tokio::time::sleep(Duration::from_millis(500)).await;
         let now = revision(&admin).await;
         if now != last {
@@ -49,71 +48,75 @@ async fn a_platform_at_rest_writes_nothing() {
     }
 }
 
-/// The certificate with which the platform of a kubeconfig is served, as whoever connects now sees it.
-async fn served(kubeconfig: &Kubeconfig) -> Certificate {
+/// Returns the serving certificate that a new connection receives.
+async fn serving_certificate(kubeconfig: &Kubeconfig) -> Certificate {
     let cluster = kubeconfig.clusters[0].cluster.as_ref().expect("a cluster");
     let ca: k8s_openapi::ByteString =
         serde_json::from_value(json!(cluster.certificate_authority_data)).expect("base64");
     let ca = Certificate::from_pem(std::str::from_utf8(&ca.0).expect("PEM")).expect("a certificate");
     let mut roots = rustls::RootCertStore::empty();
-    roots.add(ca.der().to_vec().into()).expect("an authority");
+    roots.add(ca.der().to_vec().into()).expect("a CA");
     let config = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
     let server = cluster.server.as_deref().and_then(|url| url.strip_prefix("https://")).expect("a server");
-    let stream = tokio::net::TcpStream::connect(server).await.expect("it listens");
+    let stream = tokio::net::TcpStream::connect(server).await.expect("the server accepts connections");
     let name = rustls::pki_types::ServerName::try_from("127.0.0.1").expect("a name");
     let connected =
-        tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream).await.expect("it is trusted");
+        tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream).await.expect("the handshake succeeds");
     let chain = connected.get_ref().1.peer_certificates().expect("certificates");
     Certificate::from_der(&chain[0]).expect("a certificate")
 }
 
-/// The certificate of a kubeconfig's admin.
-fn admins(kubeconfig: &Kubeconfig) -> Certificate {
+/// Returns the kubeconfig's client certificate.
+fn admin_certificate(kubeconfig: &Kubeconfig) -> Certificate {
     let user = kubeconfig.auth_infos[0].auth_info.as_ref().expect("a user");
     let data: k8s_openapi::ByteString = serde_json::from_value(json!(user.client_certificate_data)).expect("base64");
     Certificate::from_pem(std::str::from_utf8(&data.0).expect("PEM")).expect("a certificate")
 }
 
 #[tokio::test]
-async fn certificates_are_issued_anew_in_a_running_process_and_connections_stay() {
-    if is_beside() {
+async fn certificate_renewal_keeps_connections_open() {
+    if is_external() {
         return;
     }
-    let folder = Folder::new();
-    let refused = crate::harness::run(&folder, &["up", "--leaf-lifetime", "59s"]);
-    assert_eq!(refused.status.code(), Some(64), "{refused:?}");
-    let _up = Up::start_with(&folder, &["--leaf-lifetime", "60s"]).await;
-    let read = || Kubeconfig::read_from(folder.kubeconfig()).expect("a kubeconfig");
+    let env = TestEnv::new();
+    let rejected = crate::harness::run(&env, &["up", "--leaf-lifetime", "59s"]);
+    assert_eq!(rejected.status.code(), Some(64), "{rejected:?}");
+    let _server = Server::start_with(&env, &["--leaf-lifetime", "60s"]).await;
+    let read = || Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig");
     let first = read();
-    let (served_first, admin_first) = (served(&first).await, admins(&first));
+    let (served_first, admin_first) = (serving_certificate(&first).await, admin_certificate(&first));
     for certificate in [&served_first, &admin_first] {
         let lifetime = certificate.not_after() - certificate.not_before() - allotment_pki::BACKDATE_SECS;
         assert!((60..=61).contains(&lifetime), "{lifetime}");
     }
-    let admin = client(&folder.kubeconfig()).await;
+    let admin = client(&env.kubeconfig()).await;
     let maps = Api::<ConfigMap>::namespaced(admin, "default");
-    // A watch that is begun before, over a connection that is made before.
+    // Open a watch before the renewal.
     let mut watch = maps.watch(&WatchParams::default().timeout(290), "0").await.expect("a watch").boxed();
 
-    let begin = tokio::time::Instant::now();
-    while admins(&read()).fingerprint() == admin_first.fingerprint() {
-        assert!(begin.elapsed() < LIMIT, "the kubeconfig is not written anew");
+    let started = tokio::time::Instant::now();
+    while admin_certificate(&read()).fingerprint() == admin_first.fingerprint() {
+        assert!(started.elapsed() < TIMEOUT, "the kubeconfig was not rewritten");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let second = read();
-    assert!(admins(&second).not_after() > admin_first.not_after());
-    let served_second = served(&second).await;
+    assert!(admin_certificate(&second).not_after() > admin_first.not_after());
+    let served_second = serving_certificate(&second).await;
     assert_ne!(served_second.fingerprint(), served_first.fingerprint());
-    let newer = Api::<ConfigMap>::namespaced(client(&folder.kubeconfig()).await, "default");
+    let newer = Api::<ConfigMap>::namespaced(client(&env.kubeconfig()).await, "default");
     create(&newer, json!({"metadata": {"name": "after"}})).await;
-    let told = async {
-        while let Some(event) = watch.try_next().await.expect("the watch goes on") {
+    let received = async {
+        while let Some(event) = watch.try_next().await.expect("the watch stays open") {
             if matches!(&event, WatchEvent::Added(map) if map.metadata.name.as_deref() == Some("after")) {
                 return true;
             }
         }
         false
     };
-    assert!(tokio::time::timeout(LIMIT, told).await.expect("it is told"), "the watch ended");
-    assert_eq!(crate::harness::code(maps.get("after").await), 200, "the first certificate holds to its end");
+    assert!(tokio::time::timeout(TIMEOUT, received).await.expect("the event arrives"), "the watch ended");
+    assert_eq!(
+        crate::harness::code(maps.get("after").await),
+        200,
+        "the old certificate must stay valid until it expires"
+    );
 }

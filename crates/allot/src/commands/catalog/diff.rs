@@ -1,4 +1,4 @@
-//! `allot catalog diff`: in what private profiles differ from their parents, of files or of a server.
+//! `allot catalog diff`: compares private profiles, from files or a server, with their parents.
 
 use std::path::PathBuf;
 
@@ -6,18 +6,18 @@ use allotment_core::catalog::{self, Change, Difference, Rendered};
 use anyhow::anyhow;
 use serde_json::{Value, json};
 
-use super::validate::{Aim, Judged};
+use super::validate::{Operation, Validation};
 use crate::cli::{CatalogDiff, ExplainFormat, Target};
 use crate::client::Platform;
 use crate::commands::profiles;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output;
-use crate::platform::seams;
+use crate::platform::system_env;
 
 /// Prints the differences.
 pub(crate) async fn run(target: &Target, arguments: &CatalogDiff) -> Outcome {
-    let done = compare(target, arguments).await;
-    match (done, arguments.exit_code) {
+    let result = compare(target, arguments).await;
+    match (result, arguments.exit_code) {
         (Ok(true), true) => Err(Failure::silent(Code::Failed)),
         (Ok(_), _) => Ok(()),
         (Err(failure), true) => Err(Failure { code: Code::Denied, ..failure }),
@@ -25,14 +25,14 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogDiff) -> Outcome {
     }
 }
 
-/// Prints them, and says whether there are any.
+/// Prints the differences and returns whether there are any.
 async fn compare(target: &Target, arguments: &CatalogDiff) -> Result<bool, Failure> {
     let (compared, failed) = match &arguments.namespace {
-        Some(namespace) => of_server(target, namespace, &arguments.what).await?,
-        None => (of_files(arguments)?, Vec::new()),
+        Some(namespace) => compare_on_server(target, namespace, &arguments.inputs).await?,
+        None => (compare_files(arguments)?, Vec::new()),
     };
     if compared.is_empty() && !failed.is_empty() {
-        return Err(together(&failed).into());
+        return Err(join_errors(&failed).into());
     }
     match arguments.output {
         ExplainFormat::Json => output::data(&output::json(&as_value(&compared))?)?,
@@ -40,47 +40,47 @@ async fn compare(target: &Target, arguments: &CatalogDiff) -> Result<bool, Failu
         ExplainFormat::Text => as_text(&compared)?,
     }
     match failed.as_slice() {
-        [] => Ok(compared.iter().any(|one| !one.is_same())),
-        failed => Err(together(failed).into()),
+        [] => Ok(compared.iter().any(|comparison| !comparison.is_same())),
+        failed => Err(join_errors(failed).into()),
     }
 }
 
-/// What went wrong with several profiles.
-fn together(failed: &[anyhow::Error]) -> anyhow::Error {
+/// Joins the errors for several profiles into one.
+fn join_errors(failed: &[anyhow::Error]) -> anyhow::Error {
     anyhow!("{}", failed.iter().map(|error| format!("{error:#}")).collect::<Vec<_>>().join("; "))
 }
 
-fn of_files(arguments: &CatalogDiff) -> Result<Vec<Compared>, Failure> {
-    let now = arguments.at.unwrap_or_else(|| seams().now());
-    let files: Vec<PathBuf> = arguments.what.iter().map(Into::into).collect();
-    let accepted = Judged::accepted(&files, now, Aim::COMPARE).map_err(|failure| {
+fn compare_files(arguments: &CatalogDiff) -> Result<Vec<Comparison>, Failure> {
+    let now = arguments.at.unwrap_or_else(|| system_env().now());
+    let files: Vec<PathBuf> = arguments.inputs.iter().map(Into::into).collect();
+    let accepted = Validation::accepted(&files, now, Operation::COMPARE).map_err(|failure| {
         let is_file = |file: &PathBuf| file.as_os_str() == "-" || file.exists();
         match files.iter().all(is_file) {
             true => failure,
             false => Failure {
                 error: anyhow!(
-                    "{:#}; for PrivateCloudProfiles of a server name their namespace with -n",
+                    "{:#}; to compare PrivateCloudProfiles on the server, pass their namespace with -n",
                     failure.error
                 ),
                 ..failure
             },
         }
     })?;
-    let compared = accepted.into_iter().map(|over| Compared {
-        differences: catalog::diff(&over.base, &over.rendered.spec),
-        place: (over.namespace, over.name),
-        parent: over.parent,
-        rendered: over.rendered,
+    let compared = accepted.into_iter().map(|profile| Comparison {
+        differences: catalog::diff(&profile.base, &profile.rendered.spec),
+        key: (profile.namespace, profile.name),
+        parent: profile.parent,
+        rendered: profile.rendered,
     });
     Ok(compared.collect())
 }
 
-/// Those that there are, and why it cannot be told of others.
-async fn of_server(
+/// Compares the named profiles on the server. Also returns the errors for profiles that could not be fetched.
+async fn compare_on_server(
     target: &Target,
     namespace: &str,
     names: &[String],
-) -> anyhow::Result<(Vec<Compared>, Vec<anyhow::Error>)> {
+) -> anyhow::Result<(Vec<Comparison>, Vec<anyhow::Error>)> {
     let platform = Platform::connect(target).await?;
     let (mut compared, mut failed) = (Vec::new(), Vec::new());
     for name in names {
@@ -92,8 +92,8 @@ async fn of_server(
             }
         };
         let rendered = catalog::render(&parent, &private.spec);
-        compared.push(Compared {
-            place: (namespace.to_owned(), name.clone()),
+        compared.push(Comparison {
+            key: (namespace.to_owned(), name.clone()),
             parent: parent.name().to_owned(),
             differences: catalog::diff(parent.spec(), &rendered.spec),
             rendered,
@@ -102,22 +102,22 @@ async fn of_server(
     Ok((compared, failed))
 }
 
-/// A private profile, and in what it differs from its parent.
-struct Compared {
+/// The differences between a private profile and its parent.
+struct Comparison {
     /// Namespace and name.
-    place: (String, String),
+    key: (String, String),
     parent: String,
     differences: Vec<Difference>,
     rendered: Rendered,
 }
 
-impl Compared {
+impl Comparison {
     fn is_same(&self) -> bool {
         self.differences.is_empty() && self.rendered.conflicts.is_empty() && self.rendered.faults.is_empty()
     }
 
     fn title(&self) -> String {
-        let (namespace, name) = &self.place;
+        let (namespace, name) = &self.key;
         let slash = if namespace.is_empty() { "" } else { "/" };
         format!("PrivateCloudProfile {namespace}{slash}{name}")
     }
@@ -127,10 +127,10 @@ impl Compared {
         lines.extend(self.differences.iter().map(line));
         lines.extend(self.rendered.conflicts.iter().map(|conflict| {
             let (path, reason) = (&conflict.path, &conflict.reason);
-            let (parent, own) = (&conflict.parent_value, &conflict.child_value);
-            format!("! {path}: parent value {parent} holds, child value {own}: {reason}")
+            let (parent, child) = (&conflict.parent_value, &conflict.child_value);
+            format!("! {path}: parent value {parent} overrides child value {child}: {reason}")
         }));
-        lines.extend(self.rendered.faults.iter().map(|fault| format!("! {}: left out: {}", fault.path, fault.body())));
+        lines.extend(self.rendered.faults.iter().map(|fault| format!("! {}: ignored: {}", fault.path, fault.body())));
         lines
     }
 }
@@ -140,20 +140,20 @@ fn line(difference: &Difference) -> String {
     match &difference.change {
         Change::Added { value } => format!("+ {path}{}", scalar(value)),
         Change::Removed { value } => format!("- {path}{}", scalar(value)),
-        Change::Changed { before, after } => format!("~ {path}: {} -> {}", shown(before), shown(after)),
+        Change::Changed { before, after } => format!("~ {path}: {} -> {}", format_value(before), format_value(after)),
     }
 }
 
-/// A single value behind its path; entries are told by their keys.
+/// Formats a scalar to follow its path. Objects and lists are identified by the path alone.
 fn scalar(value: &Value) -> String {
     match value {
         Value::Object(_) | Value::Array(_) => String::new(),
-        single => format!(": {}", shown(single)),
+        single => format!(": {}", format_value(single)),
     }
 }
 
-/// A value on a line: texts without quotes, certificates by their number.
-fn shown(value: &Value) -> String {
+/// Formats a value on one line. Strings lose their quotes, and PEM bundles become a certificate count.
+fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) if text.contains("-----BEGIN ") => {
             output::counted(text.matches("-----BEGIN ").count(), "certificate")
@@ -163,25 +163,26 @@ fn shown(value: &Value) -> String {
     }
 }
 
-fn as_text(compared: &[Compared]) -> Outcome {
-    let (same, different): (Vec<&Compared>, Vec<&Compared>) = compared.iter().partition(|one| one.is_same());
-    for one in same {
-        output::note(&format!("{} says nothing that CloudProfile {} does not say", one.title(), one.parent));
+fn as_text(compared: &[Comparison]) -> Outcome {
+    let (same, different): (Vec<&Comparison>, Vec<&Comparison>) =
+        compared.iter().partition(|comparison| comparison.is_same());
+    for comparison in same {
+        output::note(&format!("{} does not differ from CloudProfile {}", comparison.title(), comparison.parent));
     }
-    let lines: Vec<String> = different.into_iter().flat_map(Compared::lines).collect();
+    let lines: Vec<String> = different.into_iter().flat_map(Comparison::lines).collect();
     if lines.is_empty() { Ok(()) } else { output::data(&output::lines(&lines)) }
 }
 
-fn as_value(compared: &[Compared]) -> Value {
-    let profile = |one: &Compared| {
+fn as_value(compared: &[Comparison]) -> Value {
+    let profile = |comparison: &Comparison| {
         let fault = |fault: &allotment_machinery::field::FieldError| json!({"path": fault.path.to_string(), "message": fault.body()});
         json!({
-            "namespace": one.place.0,
-            "name": one.place.1,
-            "parent": one.parent,
-            "differences": one.differences,
-            "conflicts": one.rendered.conflicts,
-            "faults": one.rendered.faults.iter().map(fault).collect::<Vec<Value>>(),
+            "namespace": comparison.key.0,
+            "name": comparison.key.1,
+            "parent": comparison.parent,
+            "differences": comparison.differences,
+            "conflicts": comparison.rendered.conflicts,
+            "faults": comparison.rendered.faults.iter().map(fault).collect::<Vec<Value>>(),
         })
     };
     json!({"profiles": compared.iter().map(profile).collect::<Vec<Value>>()})

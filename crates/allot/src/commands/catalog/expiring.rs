@@ -1,4 +1,4 @@
-//! `allot catalog expiring`: which versions expire, in which profiles, and whom that concerns; of files or of a server.
+//! `allot catalog expiring`: lists expiring versions with the profiles and Shoots that they affect.
 
 use std::path::PathBuf;
 
@@ -11,66 +11,66 @@ use serde_json::json;
 use crate::cli::{CatalogExpiring, ExplainFormat, Target};
 use crate::client::Platform;
 use crate::commands::manifests::{self, Kind};
-use crate::commands::profiles::Landscape;
+use crate::commands::profiles::CatalogView;
 use crate::commands::versions;
 use crate::exit::Outcome;
 use crate::output;
-use crate::platform::seams;
+use crate::platform::system_env;
 
-/// Prints what expires.
+/// Prints the versions that expire before the end of the period.
 pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome {
-    let now = arguments.at.unwrap_or_else(|| seams().now());
-    let until = now.checked_add(arguments.within).map_err(|_| anyhow!("--within reaches past the end of time"))?;
+    let now = arguments.at.unwrap_or_else(|| system_env().now());
+    let until = now.checked_add(arguments.within).map_err(|_| anyhow!("--within is too large"))?;
     let namespace = arguments.namespace.as_deref();
-    let there = match arguments.files.as_slice() {
-        [] => Landscape::read(&Platform::connect(target).await?, namespace).await?,
-        files => of_files(files)?,
+    let view = match arguments.files.as_slice() {
+        [] => CatalogView::read(&Platform::connect(target).await?, namespace).await?,
+        files => load_files(files)?,
     };
-    there.tell(namespace);
-    let profiles = there.cloud_profiles.iter().filter_map(|name| there.catalog.profile(name));
+    view.print_warnings(namespace);
+    let profiles = view.cloud_profiles.iter().filter_map(|name| view.catalog.profile(name));
     let mut rows: Vec<Expiring> =
-        profiles.flat_map(|offer| catalog::expiring(&there.catalog, &offer.parent, now, until)).collect();
+        profiles.flat_map(|profile| catalog::expiring(&view.catalog, &profile.parent, now, until)).collect();
     rows.sort_by_key(|row| row.expires.as_ref().and_then(Date::at));
     let value = || {
         json!({
-            "at": time::format(now), "until": time::format(until), "versions": rows, "unseen": there.unseen, "unread": there.unread,
+            "at": time::format(now), "until": time::format(until), "versions": rows, "unseen": view.omissions, "unread": view.decode_errors,
         })
     };
     match arguments.output {
         ExplainFormat::Json => output::data(&output::json(&value())?),
         ExplainFormat::Yaml => output::data(&output::yaml(&value())?),
         ExplainFormat::Text if rows.is_empty() => {
-            let seen = if there.unseen.is_empty() && there.unread.is_empty() { "" } else { " that may be seen" };
-            output::note(&format!("nothing{seen} expires until {}", time::format(until)));
+            let qualifier = if view.omissions.is_empty() && view.decode_errors.is_empty() { "" } else { " visible" };
+            output::note(&format!("no{qualifier} versions expire before {}", time::format(until)));
             Ok(())
         }
         ExplainFormat::Text => output::data(&versions::table(&rows, now)),
     }
 }
 
-fn of_files(files: &[PathBuf]) -> anyhow::Result<Landscape> {
-    let mut there = Landscape::default().whole();
+fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
+    let mut view = CatalogView::default().with_all_private_profiles();
     for document in manifests::read(files, &Kind::ALL)? {
-        document.tell();
-        let wrong = |why: String| anyhow!("{}: {why}", document.place());
-        let object = document.metadata().map_err(wrong)?;
+        document.print_warnings();
+        let invalid = |cause: String| anyhow!("{}: {cause}", document.location());
+        let object = document.metadata().map_err(invalid)?;
         match document.kind {
             Kind::Public => {
-                let profile = CloudProfile { metadata: object, spec: document.spec().map_err(wrong)?, status: None };
-                there.add_profile(Offer::new(profile));
+                let profile = CloudProfile { metadata: object, spec: document.spec().map_err(invalid)?, status: None };
+                view.add_profile(Offer::new(profile));
             }
             Kind::Private | Kind::Namespaced => {
-                let spec = document.spec().map_err(wrong)?;
-                there.add_private(KeptProfile { metadata: object, spec, ..KeptProfile::default() });
+                let spec = document.spec().map_err(invalid)?;
+                view.add_private(KeptProfile { metadata: object, spec, ..KeptProfile::default() });
             }
             Kind::Shoot => {
-                document.named().map_err(wrong)?;
-                there.add_shoot(KeptShoot::read(&document.shoot().map_err(wrong)?));
+                document.require_name().map_err(invalid)?;
+                view.add_shoot(KeptShoot::read(&document.shoot().map_err(invalid)?));
             }
         }
     }
-    if there.cloud_profiles.is_empty() {
-        bail!("there is no CloudProfile in the files, so there is no version that could expire; add its file");
+    if view.cloud_profiles.is_empty() {
+        bail!("the files contain no CloudProfile; add the file that defines it");
     }
-    Ok(there)
+    Ok(view)
 }

@@ -1,4 +1,4 @@
-//! What may stand in an object, as its definition says: what an API server refuses before anybody is asked for admission.
+//! Validates profiles against their CRD schemas, as an API server does before validating admission.
 
 use allotment_api::catalog_crds;
 use allotment_machinery::field::{FieldError, FieldErrorKind, Path};
@@ -8,21 +8,23 @@ use anyhow::anyhow;
 
 use crate::commands::manifests::{Document, Kind};
 
-/// The definitions of profiles.
-pub(super) struct Bounds {
+/// The schemas of CloudProfile and PrivateCloudProfile.
+pub(super) struct Schemas {
     public: Schema,
     private: Schema,
 }
 
-impl Bounds {
-    /// Those of this program.
+impl Schemas {
+    /// Parses the schemas of the built-in CRDs.
     pub(super) fn new() -> anyhow::Result<Self> {
-        Ok(Bounds { public: schema("CloudProfile")?, private: schema("PrivateCloudProfile")? })
+        Ok(Schemas { public: schema("CloudProfile")?, private: schema("PrivateCloudProfile")? })
     }
 
-    /// In what a profile is not as they say, taken as kubectl sends it and an API server takes it: `5.0` is `5`, unknown
-    /// fields and the status are left out. A kind of another system is held to how much may stand in it alone.
-    pub(super) fn faults(&self, document: &Document) -> Vec<FieldError> {
+    /// Returns a profile's schema violations.
+    ///
+    /// Like kubectl and the API server, this first turns `5.0` into `5` and drops unknown fields and the status. A
+    /// NamespacedCloudProfile is checked only against the size limits.
+    pub(super) fn violations(&self, document: &Document) -> Vec<FieldError> {
         let schema = match document.kind {
             Kind::Public => &self.public,
             Kind::Private | Kind::Namespaced => &self.private,
@@ -33,9 +35,10 @@ impl Bounds {
         normalise_numbers(&mut object);
         prune(schema, &mut object);
         apply_defaults(schema, &mut object);
-        let is_bound = |error: &FieldError| matches!(error.kind, FieldErrorKind::TooLong | FieldErrorKind::TooMany(_));
-        let is_told = |error: &FieldError| document.kind != Kind::Namespaced || is_bound(error);
-        validate(schema, &object).into_iter().filter(is_told).collect()
+        let is_size_limit =
+            |error: &FieldError| matches!(error.kind, FieldErrorKind::TooLong | FieldErrorKind::TooMany(_));
+        let is_reported = |error: &FieldError| document.kind != Kind::Namespaced || is_size_limit(error);
+        validate(schema, &object).into_iter().filter(is_reported).collect()
     }
 }
 
@@ -46,7 +49,7 @@ fn schema(kind: &str) -> anyhow::Result<Schema> {
     let written = json::parse(&serde_json::to_vec(&version.and_then(|schema| schema.open_api_v3_schema.as_ref()))?)?;
     parse_structural(&written, &Path::new("schema")).map_err(|errors| {
         anyhow!(
-            "the definition of {kind} cannot be read: {}",
+            "the CRD schema of {kind} is invalid: {}",
             errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
         )
     })

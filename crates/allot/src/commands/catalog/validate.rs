@@ -1,5 +1,4 @@
-//! Judges the profiles of files as the API would: what is refused, what is warned of, and what the private ones that are
-//! right come to.
+//! Validates profile files with the same rules as the API server, and renders the valid private profiles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,83 +14,78 @@ use allotment_machinery::names::dns1123_subdomain;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-use super::schema::Bounds;
+use super::schema::Schemas;
 use crate::commands::manifests::{self, Document, Kind};
 use crate::exit::{Code, Failure};
 use crate::output;
 
-/// What profiles are judged for, in words.
+/// The operation that needs the profiles, as worded in error messages.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Aim {
-    /// `render`.
-    what: &'static str,
-    /// `rendered`.
-    done: &'static str,
+pub(super) struct Operation {
+    verb: &'static str,
+    participle: &'static str,
 }
 
-impl Aim {
-    /// To print what they come to.
-    pub(super) const RENDER: Aim = Aim { what: "render", done: "rendered" };
-    /// To print in what they differ.
-    pub(super) const COMPARE: Aim = Aim { what: "compare", done: "compared" };
+impl Operation {
+    pub(super) const RENDER: Operation = Operation { verb: "render", participle: "rendered" };
+    pub(super) const COMPARE: Operation = Operation { verb: "compare", participle: "compared" };
 }
 
-/// How bad something is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
-    /// The API takes it, and says so.
+    /// The API server accepts the profile with a warning.
     Warning,
-    /// The API refuses it; rendering puts it right.
-    Slip,
-    /// The API refuses it.
+    /// The API server rejects the profile, but the CLI can correct the formatting error.
+    Correctable,
+    /// The API server rejects the profile.
     Error,
 }
 
-/// Something about one profile.
+/// An error or warning about one profile.
 #[derive(Debug)]
 pub(super) struct Finding {
     pub(super) level: Level,
     /// File, kind and name.
-    place: String,
+    location: String,
     text: String,
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.place, self.text)
+        write!(f, "{}: {}", self.location, self.text)
     }
 }
 
-/// Profiles of some files, and what comes of them.
+/// The result of validating a set of profiles.
 #[derive(Debug, Default)]
-pub(super) struct Judged {
-    /// In the order of files and documents.
+pub(super) struct Validation {
+    /// The findings, in file and document order.
     pub(super) findings: Vec<Finding>,
-    /// The private ones that are right, in that order.
-    pub(super) rendered: Vec<Over>,
+    /// The valid private profiles, in the same order.
+    pub(super) rendered: Vec<MergedProfile>,
 }
 
-/// A private profile over its parent.
+/// A private profile merged with its parent.
 #[derive(Debug)]
-pub(super) struct Over {
+pub(super) struct MergedProfile {
     pub(super) namespace: String,
     pub(super) name: String,
     /// The parent's name.
     pub(super) parent: String,
-    /// What the parent offers itself.
+    /// The parent's spec.
     pub(super) base: CloudProfileSpec,
-    /// What the two come to.
     pub(super) rendered: Rendered,
-    /// The parent's `providerConfig` to the letter.
+    /// The parent's `providerConfig`, with its number text preserved.
     config: Option<Value>,
 }
 
-impl Over {
-    /// The rendered profile as an object of its own.
+impl MergedProfile {
+    /// Converts the rendered profile to a standalone CloudProfile object.
     pub(super) fn object(self) -> anyhow::Result<Value> {
         let profile = RenderedProfile::new(self.name, self.rendered.spec);
         let mut value = json::parse(&serde_json::to_vec(&profile)?)?;
-        // The typed value has no other words for a number than its own.
+        // The typed spec loses the original number text, so restore it.
         if let (Some(spec), Some(config)) = (value.get_mut("spec").and_then(Value::as_object_mut), self.config) {
             spec.insert("providerConfig", config);
         }
@@ -99,139 +93,154 @@ impl Over {
     }
 }
 
-/// A CloudProfile, and its providerConfig to the letter.
-pub(super) type Known = (Parent, Option<Value>);
+/// A CloudProfile and its `providerConfig`, with the number text preserved.
+pub(super) type ParentProfile = (Parent, Option<Value>);
 
-/// CloudProfiles by name; of those that nothing can be rendered over, why.
-pub(super) type Parents = BTreeMap<String, Result<Known, String>>;
+/// CloudProfiles by name. An error explains why a profile cannot be used as a parent.
+pub(super) type Parents = BTreeMap<String, Result<ParentProfile, String>>;
 
-/// Of a parent among the files that is wrong itself.
-const REFUSED: &str = "would be refused, see there";
+/// The message for a parent in the files that failed validation.
+const INVALID_PARENT: &str = "is invalid: fix its errors first";
 
-/// What private profiles are judged with.
-struct Given<'a> {
+/// The inputs for validating private profiles.
+struct Context<'a> {
     parents: &'a Parents,
-    bounds: &'a Bounds,
-    /// What to say of a parent that is not there.
+    schemas: &'a Schemas,
+    /// The message for a missing parent.
     missing: &'static str,
 }
 
-/// The parents that are not among the profiles themselves.
-pub(super) fn lacking(documents: &[Document]) -> BTreeSet<String> {
-    let is_there = |name: &String| documents.iter().any(|one| one.kind == Kind::Public && one.name == *name);
+/// Returns the names of parents that `documents` refer to but do not contain.
+pub(super) fn missing_parents(documents: &[Document]) -> BTreeSet<String> {
+    let is_present =
+        |name: &String| documents.iter().any(|document| document.kind == Kind::Public && document.name == *name);
     let private = documents.iter().filter(|document| document.kind != Kind::Public);
     let named = private.filter_map(|document| Some(document.spec::<PrivateCloudProfileSpec>().ok()?.parent.name));
-    // What no object can be called is not asked for: it is told of by itself.
-    named.filter(|name| dns1123_subdomain(name).is_empty() && !is_there(name)).collect()
+    // Skip invalid names. Validation reports them separately.
+    named.filter(|name| dns1123_subdomain(name).is_empty() && !is_present(name)).collect()
 }
 
-impl Judged {
-    /// What is right of some files, its warnings told; nothing of it where the API would refuse anything.
-    pub(super) fn accepted(files: &[PathBuf], now: Timestamp, aim: Aim) -> Result<Vec<Over>, Failure> {
-        let judged = Judged::of(files, now)?;
-        for warning in judged.findings.iter().filter(|finding| finding.level != Level::Error) {
-            output::note(&output::on_a_line(&format!("warning: {warning}")));
+impl Validation {
+    /// Validates the files, prints the findings and returns the rendered profiles. Fails if there is any error.
+    pub(super) fn accepted(
+        files: &[PathBuf],
+        now: Timestamp,
+        operation: Operation,
+    ) -> Result<Vec<MergedProfile>, Failure> {
+        let validation = Validation::from_files(files, now)?;
+        for warning in validation.findings.iter().filter(|finding| finding.level != Level::Error) {
+            output::note(&output::sanitize(&format!("warning: {warning}")));
         }
-        let errors: Vec<&Finding> = judged.findings.iter().filter(|finding| finding.level == Level::Error).collect();
+        let errors: Vec<&Finding> =
+            validation.findings.iter().filter(|finding| finding.level == Level::Error).collect();
         if !errors.is_empty() {
-            errors.iter().for_each(|error| output::note(&output::on_a_line(&format!("error: {error}"))));
+            errors.iter().for_each(|error| output::note(&output::sanitize(&format!("error: {error}"))));
             let count = output::counted(errors.len(), "error");
-            let done = aim.done;
-            return Err(Failure::new(Code::Failed, format!("nothing is {done}: {count} in the profiles")));
+            let participle = operation.participle;
+            return Err(Failure::new(Code::Failed, format!("nothing was {participle}: {count} in the profiles")));
         }
-        if judged.rendered.is_empty() {
-            let what = aim.what;
-            let message =
-                format!("there is no PrivateCloudProfile in the files, so there is nothing to {what}; add its file");
+        if validation.rendered.is_empty() {
+            let verb = operation.verb;
+            let message = format!("nothing to {verb}: the files contain no PrivateCloudProfile");
             return Err(Failure::new(Code::Failed, message));
         }
-        Ok(judged.rendered)
+        Ok(validation.rendered)
     }
 
-    fn of(files: &[PathBuf], now: Timestamp) -> Result<Judged, Failure> {
-        Judged::over(&manifests::read(files, &Kind::PROFILES)?, None, now)
+    fn from_files(files: &[PathBuf], now: Timestamp) -> Result<Validation, Failure> {
+        Validation::from_documents(&manifests::read(files, &Kind::PROFILES)?, None, now)
     }
 
-    /// The same of what was read, over the parents among it and those of a server, if that was asked.
-    pub(super) fn over(documents: &[Document], given: Option<Parents>, now: Timestamp) -> Result<Judged, Failure> {
-        let missing = match given {
-            Some(_) => "is neither in the files nor on the server: make it, or add its file",
+    /// Validates `documents`. Parents come from the documents and, if given, from `server_parents`.
+    pub(super) fn from_documents(
+        documents: &[Document],
+        server_parents: Option<Parents>,
+        now: Timestamp,
+    ) -> Result<Validation, Failure> {
+        let missing = match server_parents {
+            Some(_) => "is neither in the files nor on the server: create it, or add its file",
             None => "is in none of the files: add its file",
         };
-        let mut parents = given.unwrap_or_default();
-        let bounds = Bounds::new()?;
-        let mut judged = Judged::default();
+        let mut parents = server_parents.unwrap_or_default();
+        let schemas = Schemas::new()?;
+        let mut validation = Validation::default();
         for document in documents.iter().filter(|document| document.kind == Kind::Public) {
-            judged.slips(document);
-            let known = judged.cloud_profile(document, &bounds, now).ok_or_else(|| REFUSED.to_owned());
-            if parents.insert(document.name.clone(), known).is_some() {
-                judged.error(document, "stands in the files more than once: take one out");
+            validation.add_parse_findings(document);
+            let profile = validation.cloud_profile(document, &schemas, now).ok_or_else(|| INVALID_PARENT.to_owned());
+            if parents.insert(document.name.clone(), profile).is_some() {
+                validation.error(document, "is defined more than once: remove the duplicate");
             }
         }
         let private: Vec<&Document> = documents.iter().filter(|document| document.kind != Kind::Public).collect();
         let all: BTreeSet<(&str, &str)> = private.iter().map(|document| document.id()).collect();
-        let mut before = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for document in &private {
-            judged.slips(document);
-            if !before.insert(document.id()) {
-                judged.error(document, "stands in the files more than once: take one out");
+            validation.add_parse_findings(document);
+            if !seen.insert(document.id()) {
+                validation.error(document, "is defined more than once: remove the duplicate");
                 continue;
             }
             let is_private = |name: &str| name != document.name && all.contains(&(document.namespace.as_str(), name));
-            judged.private_profile(document, &Given { parents: &parents, bounds: &bounds, missing }, &is_private, now);
+            validation.private_profile(
+                document,
+                &Context { parents: &parents, schemas: &schemas, missing },
+                &is_private,
+                now,
+            );
         }
-        Ok(judged)
+        Ok(validation)
     }
 
-    fn find(&mut self, document: &Document, level: Level, text: impl Into<String>) {
-        self.findings.push(Finding { level, place: document.place(), text: text.into() });
+    fn add(&mut self, document: &Document, level: Level, text: impl Into<String>) {
+        self.findings.push(Finding { level, location: document.location(), text: text.into() });
     }
 
     fn error(&mut self, document: &Document, text: impl Into<String>) {
-        self.find(document, Level::Error, text);
+        self.add(document, Level::Error, text);
     }
 
-    fn slips(&mut self, document: &Document) {
-        for text in &document.slips {
-            self.find(document, Level::Slip, text);
+    fn add_parse_findings(&mut self, document: &Document) {
+        for text in &document.corrections {
+            self.add(document, Level::Correctable, text);
         }
         for text in &document.warnings {
-            self.find(document, Level::Warning, text);
+            self.add(document, Level::Warning, text);
         }
         for text in &document.errors {
             self.error(document, text);
         }
     }
 
-    fn found(&mut self, document: &Document, found: Found) -> bool {
-        let is_right = found.errors.is_empty();
-        found.warnings.into_iter().for_each(|text| self.find(document, Level::Warning, text));
+    fn add_findings(&mut self, document: &Document, found: Found) -> bool {
+        let is_valid = found.errors.is_empty();
+        found.warnings.into_iter().for_each(|text| self.add(document, Level::Warning, text));
         if found.unkept > 0 {
-            self.find(document, Level::Warning, format!("and {} more warnings", found.unkept));
+            self.add(document, Level::Warning, format!("and {} more warnings", found.unkept));
         }
         found.errors.into_iter().for_each(|error| self.error(document, error.to_string()));
-        is_right
+        is_valid
     }
 
-    /// The typed spec; told where it cannot be read, or is not as its definition says: then no server looks further.
-    fn spec<T: DeserializeOwned>(&mut self, document: &Document, bounds: &Bounds) -> Option<T> {
-        let wrong = match document.spec() {
+    /// Decodes the spec and checks it against the schema. On failure, records the errors and returns `None`, because
+    /// the API server would also stop there.
+    fn spec<T: DeserializeOwned>(&mut self, document: &Document, schemas: &Schemas) -> Option<T> {
+        let errors = match document.spec() {
             Ok(spec) => {
-                let faults = bounds.faults(document);
-                if faults.is_empty() {
+                let violations = schemas.violations(document);
+                if violations.is_empty() {
                     return Some(spec);
                 }
-                faults.iter().map(ToString::to_string).collect()
+                violations.iter().map(ToString::to_string).collect()
             }
-            Err(why) => vec![why],
+            Err(cause) => vec![cause],
         };
-        wrong.into_iter().for_each(|why| self.error(document, why));
+        errors.into_iter().for_each(|cause| self.error(document, cause));
         None
     }
 
-    fn cloud_profile(&mut self, document: &Document, bounds: &Bounds, now: Timestamp) -> Option<Known> {
-        let spec: CloudProfileSpec = self.spec(document, bounds)?;
-        if !self.found(document, validate_cloud_profile(&spec, None, now)) {
+    fn cloud_profile(&mut self, document: &Document, schemas: &Schemas, now: Timestamp) -> Option<ParentProfile> {
+        let spec: CloudProfileSpec = self.spec(document, schemas)?;
+        if !self.add_findings(document, validate_cloud_profile(&spec, None, now)) {
             return None;
         }
         let config = document.value.at(&["spec", "providerConfig"]).cloned();
@@ -241,30 +250,32 @@ impl Judged {
     fn private_profile(
         &mut self,
         document: &Document,
-        given: &Given<'_>,
+        context: &Context<'_>,
         is_private: &dyn Fn(&str) -> bool,
         now: Timestamp,
     ) {
-        let Some(spec) = self.spec::<PrivateCloudProfileSpec>(document, given.bounds) else { return };
-        let wanted = &spec.parent.name;
-        let (parent, config) = match given.parents.get(wanted) {
-            Some(Ok(known)) => known,
-            Some(Err(why)) => return self.error(document, format!("spec.parent: CloudProfile {wanted:?} {why}")),
+        let Some(spec) = self.spec::<PrivateCloudProfileSpec>(document, context.schemas) else { return };
+        let parent_name = &spec.parent.name;
+        let (parent, config) = match context.parents.get(parent_name) {
+            Some(Ok(profile)) => profile,
+            Some(Err(cause)) => {
+                return self.error(document, format!("spec.parent: CloudProfile {parent_name:?} {cause}"));
+            }
             None => {
-                let missing = format!("CloudProfile {wanted:?} {}", given.missing);
-                let there = match is_private(wanted) {
+                let missing = format!("CloudProfile {parent_name:?} {}", context.missing);
+                let problem = match is_private(parent_name) {
                     true => NoParent::Private(&document.namespace),
                     false => NoParent::Missing(&missing),
                 };
-                return self.error(document, why_no_parent(&spec.parent, None, there).to_string());
+                return self.error(document, why_no_parent(&spec.parent, None, problem).to_string());
             }
         };
         let write = PrivateWrite { parent, old: None, removed: &[], in_use: &|_, _| false, now };
         let spec = settled(&spec, &write).unwrap_or(spec);
-        if !self.found(document, validate_private_profile(&spec, &write)) {
+        if !self.add_findings(document, validate_private_profile(&spec, &write)) {
             return;
         }
-        self.rendered.push(Over {
+        self.rendered.push(MergedProfile {
             namespace: document.namespace.clone(),
             name: document.name.clone(),
             parent: parent.name().to_owned(),

@@ -1,4 +1,4 @@
-//! What the files of `allot explain shoot` hold: the Shoot that is asked about, and profiles that stand for those of the server.
+//! Loads the files of `allot explain shoot`: one Shoot, and profiles that override those on the server.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,86 +11,85 @@ use kube::ResourceExt;
 
 use crate::commands::manifests::{self, Document, Kind};
 
-/// All that some files hold.
+/// The objects in the input files.
 #[derive(Debug)]
 pub(super) struct Files {
-    /// The Shoot.
     pub(super) shoot: Shoot,
     cloud: Vec<Offer>,
     private: Vec<KeptProfile>,
 }
 
-/// Profiles that count, whatever the server has of their names.
+/// Profiles from files, which take precedence over server objects with the same name.
 #[derive(Default)]
-pub(super) struct Given {
+pub(super) struct Overrides {
     /// CloudProfiles by name.
     pub(super) cloud: BTreeMap<String, Offer>,
-    /// Private profiles of one namespace, by name.
+    /// The private profiles in the Shoot's namespace, by name.
     pub(super) private: BTreeMap<String, KeptProfile>,
 }
 
 impl Files {
-    /// Reads them, and tells what is put right; there has to be one Shoot in them all.
+    /// Reads the files and prints their warnings. They must contain exactly one Shoot.
     pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
         let documents = manifests::read_any(paths, &Kind::ALL)?;
-        documents.iter().for_each(Document::tell_all);
-        Files::of(&documents, &manifests::all_shown(paths))
+        documents.iter().for_each(Document::print_all_warnings);
+        Files::from_documents(&documents, &manifests::display_names(paths))
     }
 
-    fn of(documents: &[Document], files: &str) -> anyhow::Result<Files> {
+    fn from_documents(documents: &[Document], files: &str) -> anyhow::Result<Files> {
         let (mut shoots, mut cloud, mut private) = (Vec::new(), Vec::new(), Vec::new());
         for document in documents {
-            let wrong = |why: String| anyhow!("{}: {why}", document.place());
+            let invalid = |cause: String| anyhow!("{}: {cause}", document.location());
             match document.kind {
                 Kind::Public => {
-                    let spec = document.spec().map_err(wrong)?;
-                    cloud.push(Offer::new(CloudProfile { metadata: called_so(document), spec, status: None }));
+                    let spec = document.spec().map_err(invalid)?;
+                    cloud.push(Offer::new(CloudProfile { metadata: identity(document), spec, status: None }));
                 }
                 Kind::Private | Kind::Namespaced => {
-                    let (metadata, spec) = (called_so(document), document.spec().map_err(wrong)?);
+                    let (metadata, spec) = (identity(document), document.spec().map_err(invalid)?);
                     private.push(KeptProfile { metadata, spec, ..KeptProfile::default() });
                 }
-                Kind::Shoot => shoots.push(document.shoot().map_err(wrong)?),
+                Kind::Shoot => shoots.push(document.shoot().map_err(invalid)?),
             }
         }
         match (shoots.pop(), shoots.len()) {
             (Some(mut shoot), 0) => {
-                // It has the name that it says, and none by `generateName`.
+                // Prevent `name_any` from falling back to `generateName`.
                 shoot.metadata.name.get_or_insert_default();
                 Ok(Files { shoot, cloud, private })
             }
-            (None, _) => bail!("{files} holds no Shoot"),
-            (Some(_), more) => bail!("{files} holds {} Shoots; one is asked about at a time", more + 1),
+            (None, _) => bail!("{files} contains no Shoot"),
+            (Some(_), more) => bail!("{files} contains {} Shoots; pass only one", more + 1),
         }
     }
 
-    /// The Shoot, and what a Shoot of that namespace may use. A private profile that names no namespace is of that one.
-    pub(super) fn within(self, namespace: &str) -> anyhow::Result<(Shoot, Given)> {
-        let mut given = Given::default();
-        for offer in self.cloud {
-            let name = offer.parent.name().to_owned();
-            if given.cloud.insert(name.clone(), offer).is_some() {
-                bail!("CloudProfile {name} stands in the files more than once: take one out");
+    /// Returns the Shoot and the profiles available in `namespace`, which is also the default for private profiles.
+    pub(super) fn within(self, namespace: &str) -> anyhow::Result<(Shoot, Overrides)> {
+        let mut overrides = Overrides::default();
+        for profile in self.cloud {
+            let name = profile.parent.name().to_owned();
+            if overrides.cloud.insert(name.clone(), profile).is_some() {
+                bail!("CloudProfile {name} is defined more than once: remove the duplicate");
             }
         }
         for mut private in self.private {
-            let own = private.metadata.namespace.get_or_insert_with(|| namespace.to_owned());
-            if own != namespace {
+            let current = private.metadata.namespace.get_or_insert_with(|| namespace.to_owned());
+            if current != namespace {
                 continue;
             }
             let name = private.name_any();
-            if given.private.insert(name.clone(), private).is_some() {
-                bail!("PrivateCloudProfile {namespace}/{name} stands in the files more than once: take one out");
+            if overrides.private.insert(name.clone(), private).is_some() {
+                bail!("PrivateCloudProfile {namespace}/{name} is defined more than once: remove the duplicate");
             }
         }
-        Ok((self.shoot, given))
+        Ok((self.shoot, overrides))
     }
 }
 
-/// Of a profile's metadata what it would be made with: what a server noted on the one that the file was printed from is none of it.
-fn called_so(document: &Document) -> ObjectMeta {
-    let said = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    ObjectMeta { name: said(&document.name), namespace: said(&document.namespace), ..ObjectMeta::default() }
+/// Returns only the name and namespace, dropping any server-set metadata in an exported file.
+fn identity(document: &Document) -> ObjectMeta {
+    let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    ObjectMeta { name: non_empty(&document.name), namespace: non_empty(&document.namespace), ..ObjectMeta::default() }
 }
 
 #[cfg(test)]
@@ -120,9 +119,9 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
 ";
 
     #[test]
-    fn slips_are_put_right_and_namespaced_profiles_are_private_ones() {
-        let documents = manifests::of_text("all.yaml", FILE, &Kind::ALL).expect("YAML");
-        let told: Vec<String> = documents.iter().flat_map(Document::told).collect();
+    fn corrects_formatting_and_converts_namespaced_profiles() {
+        let documents = manifests::parse_file("all.yaml", FILE, &Kind::ALL).expect("YAML");
+        let warnings: Vec<String> = documents.iter().flat_map(Document::all_warnings).collect();
         let expect = [
             "all.yaml: CloudProfile central: spec.kubernetes.versions[1.30.2].expirationDate: \"2025-06-1T00:00:00Z\": not a time",
             "all.yaml: CloudProfile central: spec.machineImages[linux].versions[15.10].version: 15.10: a version is a text",
@@ -131,30 +130,32 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
             "all.yaml: Shoot team/: spec.cloudProfile.kind: NamespacedCloudProfile is read as PrivateCloudProfile",
         ];
         assert!(
-            told.len() == expect.len() && told.iter().zip(expect).all(|(told, expect)| told.starts_with(expect)),
-            "{told:#?}"
+            warnings.len() == expect.len()
+                && warnings.iter().zip(expect).all(|(warnings, expect)| warnings.starts_with(expect)),
+            "{warnings:#?}"
         );
 
-        let (shoot, given) = Files::of(&documents, "all.yaml").and_then(|files| files.within("team")).expect("a Shoot");
+        let (shoot, overrides) =
+            Files::from_documents(&documents, "all.yaml").and_then(|files| files.within("team")).expect("a Shoot");
         assert_eq!(reference(&shoot.spec, None), Ok(Reference::private("own")));
-        assert_eq!(given.private["own"].metadata.uid, None);
-        let parent: &Parent = &given.cloud["central"].parent;
-        let date = parent.spec().kubernetes.as_ref().and_then(|own| own.versions[1].expiration_date.clone());
+        assert_eq!(overrides.private["own"].metadata.uid, None);
+        let parent: &Parent = &overrides.cloud["central"].parent;
+        let date = parent.spec().kubernetes.as_ref().and_then(|current| current.versions[1].expiration_date.clone());
         assert_eq!(date.map(|date| date.to_string()).as_deref(), Some("2025-06-01T00:00:00Z"));
         assert_eq!(parent.spec().machine_images[0].versions[0].version, "15.10");
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
+    fn errors_name_the_invalid_document() {
         let check = |from: &str, to: &str, expect: &str| {
-            let documents = manifests::of_text("all.yaml", &FILE.replace(from, to), &Kind::ALL).expect("YAML");
-            assert_eq!(Files::of(&documents, "all.yaml").expect_err(to).to_string(), expect);
+            let documents = manifests::parse_file("all.yaml", &FILE.replace(from, to), &Kind::ALL).expect("YAML");
+            assert_eq!(Files::from_documents(&documents, "all.yaml").expect_err(to).to_string(), expect);
         };
-        check("kind: Shoot", "kind: Seed", "all.yaml holds no Shoot");
+        check("kind: Shoot", "kind: Seed", "all.yaml contains no Shoot");
         check(
             "{name: own, namespace",
             "{namespace",
-            "all.yaml: NamespacedCloudProfile team/: metadata.name: Required value: name the NamespacedCloudProfile",
+            "all.yaml: NamespacedCloudProfile team/: metadata.name: Required value: the NamespacedCloudProfile needs a name",
         );
         check(
             "kubernetes: {version: 1.30.2}",

@@ -1,5 +1,4 @@
-//! `allot explain shoot`: which profile a Shoot means, what that comes to, how each thing stands that the Shoot uses, and which
-//! other profiles it could change to.
+//! `allot explain shoot`: checks a Shoot against its rendered profile, and lists the profiles it can switch to.
 
 use allotment_api::catalog::{CloudProfile, KeptProfile, Shoot, Stored};
 use allotment_core::catalog::{
@@ -10,13 +9,13 @@ use jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use super::input::{Files, Given};
+use super::input::{Files, Overrides};
 use crate::cli::{ExplainFormat, ExplainShoot, Target};
 use crate::client::Platform;
-use crate::commands::profiles::{self, Landscape};
+use crate::commands::profiles::{self, CatalogView};
 use crate::exit::Outcome;
 use crate::output;
-use crate::platform::seams;
+use crate::platform::system_env;
 
 /// Explains one Shoot.
 pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
@@ -25,83 +24,88 @@ pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
     let named = arguments.namespace.clone().or_else(|| files.as_ref().and_then(|files| files.shoot.namespace()));
     let namespace = named.unwrap_or_else(|| platform.namespace.clone());
     let is_stored = files.is_none();
-    let (shoot, given) = match files {
+    let (shoot, overrides) = match files {
         Some(files) => files.within(&namespace)?,
         None => {
             let name = arguments.name.unwrap_or_default();
             let shoots = Api::<Stored<Shoot>>::namespaced(platform.client.clone(), &namespace);
             let shoot = profiles::get(&shoots, "Shoot", &format!("{namespace}/{name}"), &name).await?;
-            (shoot, Given::default())
+            (shoot, Overrides::default())
         }
     };
-    let told = Told::of(&platform, &namespace, shoot, is_stored, given).await?;
+    let report = ShootReport::load(&platform, &namespace, shoot, is_stored, overrides).await?;
     match arguments.output {
-        ExplainFormat::Json => output::data(&output::json(&told.as_value())?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&told.as_value())?),
-        ExplainFormat::Text => output::data(&told.as_text()),
+        ExplainFormat::Json => output::data(&output::json(&report.as_value())?),
+        ExplainFormat::Yaml => output::data(&output::yaml(&report.as_value())?),
+        ExplainFormat::Text => output::data(&report.as_text()),
     }
 }
 
-/// All that is told of a Shoot.
-struct Told {
+/// The explanation of a Shoot.
+struct ShootReport {
     namespace: String,
     shoot: Shoot,
     is_stored: bool,
     now: Timestamp,
-    /// The profile that it means, or why it means none.
+    /// The Shoot's profile reference, or the reason that it is invalid.
     profile: Result<Reference, String>,
-    /// What the profile comes to; nothing where it cannot be had, which `unseen` tells.
+    /// The underlying CloudProfile. If it is unavailable, `omissions` has the reason.
     root: Option<Offer>,
-    /// Whether the deletion of the profile, or of what it is made from, has begun.
-    going: Option<Going>,
+    /// Set if the profile or its parent is terminating.
+    terminating: Option<Going>,
     conflicts: usize,
     used: Vec<Used>,
     candidates: Vec<Candidate>,
-    unseen: Vec<String>,
-    /// Which of the profile and its parent is not there.
+    omissions: Vec<String>,
+    /// The profile or parent that does not exist.
     absent: Vec<String>,
 }
 
-impl Told {
-    async fn of(
+impl ShootReport {
+    async fn load(
         platform: &Platform,
         namespace: &str,
         shoot: Shoot,
         is_stored: bool,
-        given: Given,
+        overrides: Overrides,
     ) -> anyhow::Result<Self> {
         let profile = reference(&shoot.spec, None).map_err(|error| error.to_string());
-        let mut told = Told {
+        let mut report = ShootReport {
             namespace: namespace.to_owned(),
             shoot,
             is_stored,
-            now: seams().now(),
+            now: system_env().now(),
             profile,
             root: None,
-            going: None,
+            terminating: None,
             conflicts: 0,
             used: Vec::new(),
             candidates: Vec::new(),
-            unseen: Vec::new(),
+            omissions: Vec::new(),
             absent: Vec::new(),
         };
-        if let Ok(profile) = told.profile.clone() {
-            told.look(platform, &profile, given).await?;
+        if let Ok(profile) = report.profile.clone() {
+            report.load_profile(platform, &profile, overrides).await?;
         }
-        told.unseen.iter().for_each(|why| output::note(&format!("not shown: {why}")));
-        Ok(told)
+        report.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}")));
+        Ok(report)
     }
 
-    /// Looks at the profile, as a file has it or else the server.
-    async fn look(&mut self, platform: &Platform, profile: &Reference, mut given: Given) -> anyhow::Result<()> {
-        let mut there = Landscape::default();
-        let private = match (profile.kind, given.private.get(&profile.name)) {
+    /// Loads the profile, preferring files over the server, and evaluates the Shoot against it.
+    async fn load_profile(
+        &mut self,
+        platform: &Platform,
+        profile: &Reference,
+        mut overrides: Overrides,
+    ) -> anyhow::Result<()> {
+        let mut view = CatalogView::default();
+        let private = match (profile.kind, overrides.private.get(&profile.name)) {
             (ProfileKind::CloudProfile, _) => None,
             (ProfileKind::PrivateCloudProfile, Some(private)) => Some(private.clone()),
             (ProfileKind::PrivateCloudProfile, None) => {
-                let own = Api::<Stored<KeptProfile>>::namespaced(platform.client.clone(), &self.namespace);
-                let place = format!("PrivateCloudProfile {}/{}", self.namespace, profile.name);
-                there.one(&own, &profile.name, &place).await?
+                let api = Api::<Stored<KeptProfile>>::namespaced(platform.client.clone(), &self.namespace);
+                let label = format!("PrivateCloudProfile {}/{}", self.namespace, profile.name);
+                view.get_optional(&api, &profile.name, &label).await?
             }
         };
         let root = match (profile.kind, &private) {
@@ -112,71 +116,91 @@ impl Told {
         };
         if let Some(root) = root {
             let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
-            let offer = match given.cloud.remove(&root) {
-                Some(offer) => Some(offer),
-                None => there.one(&all, &root, &format!("CloudProfile {root}")).await?.map(Offer::new),
+            let indexed = match overrides.cloud.remove(&root) {
+                Some(indexed) => Some(indexed),
+                None => view.get_optional(&all, &root, &format!("CloudProfile {root}")).await?.map(Offer::new),
             };
-            if let Some(offer) = offer {
-                // It was read by itself, whatever the list lacks.
-                let read: Vec<KeptProfile> = private.iter().cloned().chain(given.private.into_values()).collect();
-                self.judge(platform, profile, private, offer, read, &mut there).await?;
+            if let Some(indexed) = indexed {
+                // Include the fetched profile even if the user cannot list private profiles.
+                let preloaded: Vec<KeptProfile> =
+                    private.iter().cloned().chain(overrides.private.into_values()).collect();
+                self.evaluate(platform, profile, private, indexed, preloaded, &mut view).await?;
             }
         }
-        self.unseen = there.unseen;
-        self.absent = there.absent;
+        self.omissions = view.omissions;
+        self.absent = view.absent;
         Ok(())
     }
 
-    /// With the profile at hand: how everything stands with it, and with others. What was `read` counts instead of what is listed.
-    async fn judge(
+    /// Evaluates the Shoot against its profile and the alternatives. The `preloaded` profiles override listed ones.
+    async fn evaluate(
         &mut self,
         platform: &Platform,
         profile: &Reference,
         private: Option<KeptProfile>,
-        offer: Offer,
-        read: Vec<KeptProfile>,
-        there: &mut Landscape,
+        indexed: Offer,
+        preloaded: Vec<KeptProfile>,
+        view: &mut CatalogView,
     ) -> anyhow::Result<()> {
-        let rendered = private.as_ref().map(|private| render(&offer.parent, &private.spec));
-        self.going = Going::of(profile, private.as_ref().map(|private| &private.metadata), &offer);
+        let rendered = private.as_ref().map(|private| render(&indexed.parent, &private.spec));
+        self.terminating = Going::of(profile, private.as_ref().map(|private| &private.metadata), &indexed);
         self.conflicts = rendered.as_ref().map_or(0, |rendered| rendered.conflicts.len());
         let offered = Offered {
             name: profile,
-            parent: &offer.parent,
+            parent: &indexed.parent,
             private: private.as_ref().map(|private| &private.spec),
-            rendered: rendered.as_ref().map_or(offer.parent.spec(), |rendered| &rendered.spec),
+            rendered: rendered.as_ref().map_or(indexed.parent.spec(), |rendered| &rendered.spec),
         };
         self.used = explain_usage(&self.shoot.spec, &offered, self.now);
-        there.private_profiles(platform, Some(&self.namespace)).await?;
-        read.into_iter().for_each(|private| there.add_private(private));
-        there.add_profile(offer.clone());
-        self.candidates = candidates(&there.catalog, &self.namespace, &self.shoot.spec, profile, self.now);
-        self.root = Some(offer);
+        view.private_profiles(platform, Some(&self.namespace)).await?;
+        preloaded.into_iter().for_each(|private| view.add_private(private));
+        view.add_profile(indexed.clone());
+        self.candidates = candidates(&view.catalog, &self.namespace, &self.shoot.spec, profile, self.now);
+        self.root = Some(indexed);
         Ok(())
     }
 
-    fn refused(&self) -> usize {
+    fn rejected(&self) -> usize {
         self.used.iter().filter(|used| used.verdict != Verdict::Ok).count()
     }
 
-    /// What all of it comes to, in a sentence.
-    fn sums_up(&self) -> String {
-        if let (Some(going), false) = (&self.going, self.is_stored) {
-            return format!("it would be refused: {going}: name another profile");
+    /// Returns the verdict line of the text output.
+    fn verdict(&self) -> String {
+        if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
+            return format!("would be rejected: {terminating}: choose another profile");
         }
-        let refused = output::counted(self.refused(), "thing");
-        match (&self.profile, &self.root, self.refused(), self.is_stored) {
-            (Err(why), ..) => why.clone(),
+        let problem = match (&self.profile, &self.root, self.rejected()) {
+            (Err(error), ..) => return error.clone(),
+            (Ok(_), None, _) if self.absent.is_empty() => return "unknown: cannot read the profile".to_owned(),
+            (Ok(_), None, _) => format!("{} does not exist", self.absent.join(", ")),
+            (Ok(_), Some(_), 0) => return "the profile supports all settings".to_owned(),
+            (Ok(_), Some(_), count) => format!("the profile does not support {}", output::counted(count, "setting")),
+        };
+        if self.is_stored {
+            format!("{problem}; the Shoot keeps its current settings")
+        } else {
+            format!("would be rejected: {problem}")
+        }
+    }
+
+    /// Returns the `summary` value of the JSON and YAML output. Scripts may compare it, so its wording is fixed.
+    fn stable_summary(&self) -> String {
+        if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
+            return format!("it would be refused: {terminating}: name another profile");
+        }
+        let rejected = output::counted(self.rejected(), "thing");
+        match (&self.profile, &self.root, self.rejected(), self.is_stored) {
+            (Err(error), ..) => error.clone(),
             (Ok(_), None, ..) if self.absent.is_empty() => "unknown: its profile may not be seen".to_owned(),
             (Ok(_), None, _, true) => format!("{} is not there; what it uses already it keeps", self.absent.join(", ")),
             (Ok(_), None, _, false) => format!("it would be refused: {} is not there", self.absent.join(", ")),
             (Ok(_), Some(_), 0, true) => "all that it uses is given".to_owned(),
             (Ok(_), Some(_), 0, false) => "all that it asks for is given".to_owned(),
             (Ok(_), Some(_), _, true) => {
-                format!("{refused} that it uses would not be given any more; what it uses already it keeps")
+                format!("{rejected} that it uses would not be given any more; what it uses already it keeps")
             }
-            (Ok(_), Some(_), 1, false) => format!("it would be refused: {refused} that it asks for is not given"),
-            (Ok(_), Some(_), _, false) => format!("it would be refused: {refused} that it asks for are not given"),
+            (Ok(_), Some(_), 1, false) => format!("it would be refused: {rejected} that it asks for is not given"),
+            (Ok(_), Some(_), _, false) => format!("it would be refused: {rejected} that it asks for are not given"),
         }
     }
 
@@ -187,13 +211,13 @@ impl Told {
             "name": self.shoot.name_any(),
             "stored": self.is_stored,
             "profile": profile.map(|profile| json!({"kind": profile.kind.as_str(), "name": profile.name})),
-            "profileDeleting": self.going.is_some(),
+            "profileDeleting": self.terminating.is_some(),
             "cloudProfile": self.root.as_ref().map(|root| root.parent.name()),
             "conflicts": self.conflicts,
-            "summary": self.sums_up(),
+            "summary": self.stable_summary(),
             "uses": self.used,
             "couldChangeTo": self.candidates,
-            "unseen": self.unseen,
+            "unseen": self.omissions,
         })
     }
 
@@ -201,7 +225,7 @@ impl Told {
         let name = Some(self.shoot.name_any()).filter(|name| !name.is_empty());
         let mut lines = vec![match name {
             Some(name) => format!("Shoot {}/{name}", self.namespace),
-            None => format!("A Shoot without a name, in namespace {}", self.namespace),
+            None => format!("Unnamed Shoot in namespace {}", self.namespace),
         }];
         if let Ok(profile) = &self.profile {
             lines.push(format!("  profile    {} {}", profile.kind.as_str(), profile.name));
@@ -209,19 +233,25 @@ impl Told {
                 lines.push(format!("  parent     CloudProfile {}", root.parent.name()));
             }
         }
-        if let Some(going) = &self.going {
-            let what = match going {
+        if let Some(terminating) = &self.terminating {
+            let subject = match terminating {
                 Going::Itself(_) => "its profile",
-                Going::Parent { .. } => "the CloudProfile that its profile is made from",
+                Going::Parent { .. } => "its profile's parent",
             };
-            let waits = if self.is_stored { ", and waits for this Shoot: change over, or delete it" } else { "" };
-            lines.push(format!("  deletion   {what} is being deleted{waits}"));
+            let hint = if self.is_stored {
+                " and is waiting for this Shoot: switch profiles, or delete the Shoot"
+            } else {
+                ""
+            };
+            lines.push(format!("  deletion   {subject} is being deleted{hint}"));
         }
         if self.conflicts > 0 {
             let count = output::counted(self.conflicts, "conflict");
-            lines.push(format!("  conflicts  {count} with the parent, which holds: see `allot catalog diff`"));
+            lines.push(format!(
+                "  conflicts  {count} with the parent, which takes precedence: see `allot catalog diff`"
+            ));
         }
-        lines.push(format!("  verdict    {}", self.sums_up()));
+        lines.push(format!("  verdict    {}", self.verdict()));
         let mut text = output::lines(&lines);
         if !self.used.is_empty() {
             let rows: Vec<Vec<String>> = self.used.iter().map(|used| self.row(used)).collect();
@@ -244,7 +274,7 @@ impl Told {
             (Verdict::Unknown, _) => "unknown".to_owned(),
             (Verdict::Unusable, _) => "unusable".to_owned(),
             (Verdict::Unavailable, _) => "unavailable".to_owned(),
-            (Verdict::Mismatch, _) => "does not go".to_owned(),
+            (Verdict::Mismatch, _) => "incompatible".to_owned(),
         };
         let mut detail = used.why.clone();
         detail.extend(used.dates.as_ref().and_then(origin));
@@ -252,17 +282,19 @@ impl Told {
     }
 }
 
-/// Where two profiles give dates: both.
+/// Describes both expiration dates if the parent and the private profile each set one.
 fn origin(dates: &Dates) -> Option<String> {
     let (parent, private) = (dates.parent.as_ref()?, dates.private.as_ref()?);
-    Some(format!("the CloudProfile says {parent}, the private profile {private}"))
+    Some(format!("CloudProfile: {parent}, private profile: {private}"))
 }
 
 fn candidate(candidate: &Candidate) -> Vec<String> {
     let name = format!("{} {}", candidate.kind, candidate.name);
     let detail = match (candidate.lacks.as_slice(), candidate.refused.as_slice()) {
-        ([], []) => "all that it uses is given there".to_owned(),
-        ([], refused) => format!("it keeps what it has; to a new Shoot is not given: {}", refused.join("; ")),
+        ([], []) => "supports everything that the Shoot uses".to_owned(),
+        ([], refused) => {
+            format!("this Shoot keeps its settings, but a new Shoot could not use: {}", refused.join("; "))
+        }
         (lacks, _) => lacks.join("; "),
     };
     vec![name, if candidate.allowed { "yes" } else { "no" }.to_owned(), detail]

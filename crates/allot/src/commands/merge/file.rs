@@ -1,5 +1,4 @@
-//! The file that a kubeconfig lies in: which of several names it has, its lock, and how it is replaced. What stands in it is
-//! the business of `merge`.
+//! File handling for `--merge`: symlink resolution, kubectl's lock file and atomic replacement.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,31 +11,32 @@ use anyhow::{Context as _, bail};
 
 use crate::platform::write_private;
 
-/// A lock that is held is tried again after this, so often: for a second.
-const LOCK_AGAIN: Duration = Duration::from_millis(20);
-const LOCK_TRIES: usize = 50;
-/// How many links behind each other are followed, as systems do.
-const MOST_LINKS: usize = 40;
+/// The delay between lock attempts. All attempts together take one second.
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_LOCK_ATTEMPTS: usize = 50;
+/// The maximum length of a symlink chain, as on Linux.
+const MAX_SYMLINKS: usize = 40;
 
-/// Without those that are named before: profiles of shells put the same file in again and again.
+/// Removes duplicate paths. Shell profiles often append the same file to `KUBECONFIG` repeatedly.
 pub(super) fn distinct(paths: Vec<PathBuf>) -> Vec<PathBuf> {
     let mut known = BTreeSet::new();
-    let place = |path: &PathBuf| fs::canonicalize(path).or_else(|_| std::path::absolute(path)).unwrap_or(path.clone());
-    paths.into_iter().filter(|path| known.insert(place(path))).collect()
+    let canonical =
+        |path: &PathBuf| fs::canonicalize(path).or_else(|_| std::path::absolute(path)).unwrap_or(path.clone());
+    paths.into_iter().filter(|path| known.insert(canonical(path))).collect()
 }
 
-/// Where a link leads in the end, also if nothing is there yet.
-fn behind(path: &Path) -> PathBuf {
+/// Follows symlinks, even if the final target does not exist.
+fn resolve_symlinks(path: &Path) -> PathBuf {
     let mut path = path.to_owned();
-    for _ in 0..MOST_LINKS {
+    for _ in 0..MAX_SYMLINKS {
         let Ok(target) = fs::read_link(&path) else { break };
         path = path.parent().unwrap_or(Path::new("")).join(target);
     }
     path
 }
 
-/// What stands in a file; nothing where there is none.
-pub(super) fn text_of(path: &Path) -> anyhow::Result<Option<String>> {
+/// Reads a file, or returns `None` if it does not exist.
+pub(super) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -44,48 +44,49 @@ pub(super) fn text_of(path: &Path) -> anyhow::Result<Option<String>> {
     }
 }
 
-/// Replaces the file under kubectl's lock, if it says what it said; says whether it did. A link to it stays one.
+/// Replaces the file under kubectl's lock, preserving symlinks. Returns `false`, without writing, if its content
+/// differs from `before`.
 ///
 /// # Errors
-/// It is locked, or cannot be read or written.
-pub(super) fn replace(named: &Path, before: Option<&str>, text: &str) -> anyhow::Result<bool> {
-    let path = behind(named);
-    // kubectl locks by the name that it was given, whoever names the file itself by that.
+/// Fails if the file is locked, unreadable or unwritable.
+pub(super) fn replace(given_path: &Path, before: Option<&str>, text: &str) -> anyhow::Result<bool> {
+    let path = resolve_symlinks(given_path);
+    // kubectl locks the path that it was given, so lock both the symlink and its target.
     let mut locks = Vec::new();
-    for path in [named, &path] {
-        if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-            made.with_context(|| format!("cannot make the folder {}", folder.display()))?;
+    for path in [given_path, &path] {
+        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+            let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+            created.with_context(|| format!("cannot create directory {}", dir.display()))?;
         }
-        if locks.is_empty() || path != named {
-            locks.push(Lock::take(path)?);
+        if locks.is_empty() || path != given_path {
+            locks.push(Lock::acquire(path)?);
         }
     }
-    if text_of(&path)?.as_deref() != before {
+    if read_optional(&path)?.as_deref() != before {
         return Ok(false);
     }
     write_private(&path, text.as_bytes()).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(true)
 }
 
-/// The file that kubectl keeps others off a kubeconfig by.
+/// The `.lock` file that kubectl creates while it modifies a kubeconfig.
 struct Lock(PathBuf);
 
 impl Lock {
-    fn take(path: &Path) -> anyhow::Result<Self> {
+    fn acquire(path: &Path) -> anyhow::Result<Self> {
         let mut name = path.as_os_str().to_owned();
         name.push(".lock");
         let lock = PathBuf::from(name);
-        // It is held for some milliseconds, but by who died over it.
-        for _ in 0..LOCK_TRIES {
+        // A lock is held for only milliseconds, unless its owner crashed.
+        for _ in 0..MAX_LOCK_ATTEMPTS {
             match fs::OpenOptions::new().write(true).create_new(true).open(&lock) {
                 Ok(_) => return Ok(Lock(lock)),
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => std::thread::sleep(LOCK_AGAIN),
-                Err(error) => return Err(error).with_context(|| format!("cannot make {}", lock.display())),
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => std::thread::sleep(LOCK_RETRY_INTERVAL),
+                Err(error) => return Err(error).with_context(|| format!("cannot create {}", lock.display())),
             }
         }
         bail!(
-            "{} is being changed by another command, or one died over it; try again, or remove {}",
+            "{} is locked by another command; try again, or remove {} if that command crashed",
             path.display(),
             lock.display()
         )
@@ -94,7 +95,7 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Who comes next is told its name.
+        // If this fails, the next attempt reports which file to remove.
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -108,9 +109,9 @@ pub(super) mod tests {
 
     impl Place {
         pub(crate) fn new(name: &str) -> Self {
-            let folder = std::env::temp_dir().join(format!("allot-merge-{}-{name}", std::process::id()));
-            fs::create_dir_all(&folder).unwrap();
-            Place(folder)
+            let dir = std::env::temp_dir().join(format!("allot-merge-{}-{name}", std::process::id()));
+            fs::create_dir_all(&dir).unwrap();
+            Place(dir)
         }
     }
 
@@ -121,34 +122,34 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_link_stays_one_and_is_locked_by_its_own_name_as_kubectl_does() {
+    fn preserves_symlink_and_locks_both_paths() {
         let place = Place::new("link");
-        let (link, far) = (place.0.join("config"), place.0.join("dotfiles/kubeconfig"));
+        let (link, target) = (place.0.join("config"), place.0.join("dotfiles/kubeconfig"));
         std::os::unix::fs::symlink("dotfiles/kubeconfig", &link).unwrap();
         let is_link = || fs::symlink_metadata(&link).unwrap().is_symlink();
-        // It leads nowhere yet.
+        // The symlink is still dangling.
         assert!(replace(&link, None, "one").unwrap());
-        assert_eq!((text_of(&far).unwrap().as_deref(), is_link()), (Some("one"), true));
+        assert_eq!((read_optional(&target).unwrap().as_deref(), is_link()), (Some("one"), true));
         for lock in ["config.lock", "dotfiles/kubeconfig.lock"] {
             let lock = place.0.join(lock);
             fs::write(&lock, "").unwrap();
-            let refused = replace(&link, Some("one"), "two").unwrap_err();
-            assert!(refused.to_string().contains("changed by another command"), "{refused:#}");
-            assert_eq!(text_of(&far).unwrap().as_deref(), Some("one"));
+            let error = replace(&link, Some("one"), "two").unwrap_err();
+            assert!(error.to_string().contains("locked by another command"), "{error:#}");
+            assert_eq!(read_optional(&target).unwrap().as_deref(), Some("one"));
             fs::remove_file(&lock).unwrap();
         }
-        assert!(!replace(&link, Some("another"), "two").unwrap(), "it is not as it was");
+        assert!(!replace(&link, Some("another"), "two").unwrap(), "the content has changed");
         assert!(replace(&link, Some("one"), "two").unwrap());
-        assert_eq!((text_of(&far).unwrap().as_deref(), is_link()), (Some("two"), true));
-        assert_eq!(fs::read_dir(&place.0).unwrap().count(), 2, "a lock is left");
+        assert_eq!((read_optional(&target).unwrap().as_deref(), is_link()), (Some("two"), true));
+        assert_eq!(fs::read_dir(&place.0).unwrap().count(), 2, "a lock file was left behind");
     }
 
     #[test]
-    fn who_comes_while_others_write_waits_its_turn_and_no_line_is_lost() {
+    fn concurrent_writers_lose_no_updates() {
         let place = Place::new("turns");
         let path = place.0.join("config");
         let add = |line: &str| loop {
-            let before = text_of(&path).unwrap();
+            let before = read_optional(&path).unwrap();
             let after = format!("{}{line}\n", before.as_deref().unwrap_or_default());
             if replace(&path, before.as_deref(), &after).unwrap() {
                 break;
@@ -160,14 +161,14 @@ pub(super) mod tests {
                 scope.spawn(|| add(line));
             }
         });
-        let text = text_of(&path).unwrap().unwrap();
+        let text = read_optional(&path).unwrap().unwrap();
         let mut found: Vec<&str> = text.lines().collect();
         found.sort_unstable();
         assert_eq!(found, lines);
     }
 
     #[test]
-    fn a_file_that_is_named_twice_is_one() {
+    fn deduplicates_paths() {
         let place = Place::new("twice");
         let path = |name: &str| place.0.join(name);
         fs::write(path("a"), "").unwrap();

@@ -1,62 +1,62 @@
-//! What `allot top` has seen, as tables and as JSON: what is counted, what comes first, and what each column says.
+//! Sorts and formats an `allot top` snapshot as tables or JSON.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::snapshot::{ClusterSeen, ProviderSeen, PurposeSeen, RequestSeen, RequestsSeen, Seen};
+use super::snapshot::{ClusterSummary, ProviderSummary, PurposeSummary, RequestSummary, Requests, Snapshot};
 use crate::cli::{Section, SortBy, Top};
 use crate::output;
 
-/// Prefixes and profiles that stand in a row for people.
-const MOST_NAMED: usize = 3;
+/// Maximum number of prefixes or profiles in a table cell.
+const MAX_NAMES: usize = 3;
 
-/// One table.
-pub(super) struct Shown {
-    /// In JSON.
+/// One section of the output.
+pub(super) struct Table {
+    /// The section's key in JSON output.
     field: &'static str,
-    /// For people, before the table.
+    /// The summary line above the table.
     title: String,
-    /// Whether such may be seen at all; else there are neither rows nor totals.
-    seen: bool,
+    /// Whether the user can list the resource. If not, there are no rows or totals.
+    visible: bool,
     heading: &'static [&'static str],
-    /// The columns that only `-o wide` has, which stand at the end.
+    /// The number of trailing columns that only `-o wide` shows.
     wide: usize,
     rows: Vec<Row>,
-    /// How many rows there are beyond these.
-    more: usize,
-    /// Totals, for programs.
+    /// The number of rows dropped by `--limit`.
+    omitted: usize,
+    /// The totals in JSON output.
     totals: Value,
 }
 
-/// One row, for people and for programs.
+/// One row, as table cells and as JSON.
 struct Row {
     cells: Vec<String>,
     value: Value,
 }
 
-/// The sections that were asked for, sorted and cut.
-pub(super) fn sections(seen: &Seen, arguments: &Top, now: Timestamp) -> Vec<Shown> {
-    let wanted = |section| arguments.section.is_none_or(|only| only == section);
-    let mut shown = Vec::new();
-    if wanted(Section::Clusters) {
-        shown.push(clusters(seen, arguments, now));
+/// Builds the selected sections, sorted and truncated.
+pub(super) fn sections(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Vec<Table> {
+    let is_selected = |section| arguments.section.is_none_or(|only| only == section);
+    let mut tables = Vec::new();
+    if is_selected(Section::Clusters) {
+        tables.push(clusters(snapshot, arguments, now));
     }
-    if wanted(Section::Purposes) {
-        shown.push(purposes(seen, arguments, now));
+    if is_selected(Section::Purposes) {
+        tables.push(purposes(snapshot, arguments, now));
     }
-    if wanted(Section::Requests) {
-        shown.push(requests(seen, arguments, now));
+    if is_selected(Section::Requests) {
+        tables.push(requests(snapshot, arguments, now));
     }
-    if wanted(Section::Providers) {
-        shown.push(providers(seen, arguments, now));
+    if is_selected(Section::Providers) {
+        tables.push(providers(snapshot, arguments, now));
     }
-    shown
+    tables
 }
 
-/// As text, an empty line between sections.
-pub(super) fn as_text(sections: &[Shown], wide: bool) -> String {
+/// Formats the sections as tables separated by blank lines.
+pub(super) fn as_text(sections: &[Table], wide: bool) -> String {
     let mut parts = Vec::new();
     for section in sections {
         let columns = section.heading.len() - if wide { 0 } else { section.wide };
@@ -66,107 +66,108 @@ pub(super) fn as_text(sections: &[Shown], wide: bool) -> String {
         if !rows.is_empty() {
             text = format!("{text}\n{}", output::table(&section.heading[..columns], &rows));
         }
-        if section.more > 0 {
-            text = format!("{text}\nand {} more; --limit 0 shows all", section.more);
+        if section.omitted > 0 {
+            text = format!("{text}\nand {} more; --limit 0 shows all", section.omitted);
         }
         parts.push(text);
     }
     parts.join("\n\n")
 }
 
-/// As JSON, one field a section.
-pub(super) fn as_value(sections: &[Shown], unseen: &[String]) -> Value {
-    let mut value = json!({ "unseen": unseen });
+/// Formats the sections as a JSON object.
+pub(super) fn as_value(sections: &[Table], omissions: &[String]) -> Value {
+    let mut value = json!({ "unseen": omissions });
     for section in sections {
         let items: Vec<&Value> = section.rows.iter().map(|row| &row.value).collect();
-        let mut of_it = section.totals.clone();
-        of_it["seen"] = json!(section.seen);
-        of_it["items"] = if section.seen { json!(items) } else { Value::Null };
-        of_it["omitted"] = json!(section.more);
-        value[section.field] = of_it;
+        let mut object = section.totals.clone();
+        object["seen"] = json!(section.visible);
+        object["items"] = if section.visible { json!(items) } else { Value::Null };
+        object["omitted"] = json!(section.omitted);
+        value[section.field] = object;
     }
     value
 }
 
-/// A section of what may not be seen: a dash in place of numbers, and why stands beside all sections.
-fn unseen(field: &'static str, what: &str) -> Shown {
-    Shown {
+/// Builds the placeholder for a section that the user cannot list. The reason is printed separately.
+fn forbidden(field: &'static str, resource: &str) -> Table {
+    Table {
         field,
-        title: format!("- {what}: they may not be listed"),
-        seen: false,
+        title: format!("- {resource}: no permission to list"),
+        visible: false,
         heading: &[],
         wide: 0,
         rows: Vec::new(),
-        more: 0,
+        omitted: 0,
         totals: json!({}),
     }
 }
 
-/// A number for people; a dash where it may not be seen.
-fn shown(count: Option<usize>) -> String {
+/// Formats a count, or a dash if it is unknown.
+fn count_or_dash(count: Option<usize>) -> String {
     count.map_or("-".to_owned(), |count| count.to_string())
 }
 
-/// Sorts by `by`, then the name, and cuts.
-fn cut<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&T) -> K) -> (Vec<&T>, usize) {
+/// Sorts by the key `by` and keeps `limit` items. Also returns the number of dropped items.
+fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&T) -> K) -> (Vec<&T>, usize) {
     let mut sorted: Vec<&T> = items.iter().collect();
     sorted.sort_by_cached_key(|item| by(item));
     let kept = if limit == 0 { sorted.len() } else { limit.min(sorted.len()) };
-    let more = sorted.len() - kept;
+    let omitted = sorted.len() - kept;
     sorted.truncate(kept);
-    (sorted, more)
+    (sorted, omitted)
 }
 
-/// How many tenants have room on a Cluster: the least of what its Purposes allow.
-fn room(cluster: &ClusterSeen, most: &BTreeMap<&str, usize>) -> Option<usize> {
+/// Returns a Cluster's tenant capacity, which is the lowest limit among its Purposes.
+fn capacity(cluster: &ClusterSummary, limits: &BTreeMap<&str, usize>) -> Option<usize> {
     match cluster.dedicated {
         true => Some(1),
-        false => cluster.purposes.iter().filter_map(|purpose| most.get(purpose.as_str()).copied()).min(),
+        false => cluster.purposes.iter().filter_map(|purpose| limits.get(purpose.as_str()).copied()).min(),
     }
 }
 
-fn clusters(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
-    let Some(there) = &seen.clusters else { return unseen("clusters", "Clusters") };
-    let purposes = seen.purposes.iter().flatten();
-    let most: BTreeMap<&str, usize> =
+fn clusters(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+    let Some(items) = &snapshot.clusters else { return forbidden("clusters", "Clusters") };
+    let purposes = snapshot.purposes.iter().flatten();
+    let limits: BTreeMap<&str, usize> =
         purposes.filter_map(|purpose| Some((purpose.name.as_str(), purpose.max_tenants?))).collect();
-    let access =
-        |cluster: &ClusterSeen| seen.access.as_ref().map(|access| access.get(&cluster.uid).copied().unwrap_or(0));
-    let fullness = |cluster: &ClusterSeen| {
-        // In parts of a thousand; without a bound it is never full.
-        room(cluster, &most).map_or(0, |room| cluster.tenants * 1000 / room.max(1))
+    let access = |cluster: &ClusterSummary| {
+        snapshot.access.as_ref().map(|access| access.get(&cluster.uid).copied().unwrap_or(0))
     };
-    let (sorted, more) = cut(there, arguments.limit, |cluster| {
+    let utilization = |cluster: &ClusterSummary| {
+        // Utilization in thousandths. A Cluster without a limit counts as empty.
+        capacity(cluster, &limits).map_or(0, |capacity| cluster.tenants * 1000 / capacity.max(1))
+    };
+    let (sorted, omitted) = sort_and_limit(items, arguments.limit, |cluster| {
         let first = match arguments.sort {
             SortBy::Name => (0, 0),
-            SortBy::Health => (unwell(cluster), 0),
+            SortBy::Health => (health_rank(cluster), 0),
             SortBy::Age => (seconds(cluster.created), 0),
-            SortBy::Tenants => (-number(fullness(cluster)), -number(cluster.tenants)),
+            SortBy::Tenants => (-number(utilization(cluster)), -number(cluster.tenants)),
             SortBy::Access => (-number(access(cluster).unwrap_or(0)), 0),
             SortBy::Idle => (cluster.idle_since.map_or(i64::MAX, Timestamp::as_second), 0),
         };
         (first, cluster.name.clone())
     });
     let rows = sorted.into_iter().map(|cluster| {
-        let room = room(cluster, &most);
-        let tenants = format!("{}/{}", cluster.tenants, shown(room));
+        let capacity = capacity(cluster, &limits);
+        let tenants = format!("{}/{}", cluster.tenants, count_or_dash(capacity));
         let health = if cluster.spare { format!("{}, spare", cluster.health) } else { cluster.health.to_owned() };
         Row {
             cells: vec![
                 cluster.name.clone(),
                 cluster.purposes.join(","),
                 tenants,
-                shown(access(cluster)),
+                count_or_dash(access(cluster)),
                 health,
                 age(cluster.created, now),
                 cluster.idle_since.map_or("-".to_owned(), |since| age(Some(since), now)),
-                named(&cluster.prefixes),
+                abbreviate(&cluster.prefixes),
                 format!("{}/{}", cluster.provider, cluster.profile),
                 cluster.version.clone(),
                 cluster.released.to_string(),
             ],
             value: json!({
-                "cluster": cluster.name, "purposes": cluster.purposes, "tenants": cluster.tenants, "room": room,
+                "cluster": cluster.name, "purposes": cluster.purposes, "tenants": cluster.tenants, "room": capacity,
                 "dedicated": cluster.dedicated, "spare": cluster.spare, "access": access(cluster),
                 "health": cluster.health, "created": cluster.created, "idleSince": cluster.idle_since,
                 "prefixes": cluster.prefixes, "releasedTenants": cluster.released, "provider": cluster.provider,
@@ -174,26 +175,26 @@ fn clusters(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
             }),
         }
     });
-    let count = |health: &str| there.iter().filter(|cluster| cluster.health == health).count();
-    let (total, ready) = (there.len(), count("Ready"));
-    let idle = there.iter().filter(|cluster| cluster.idle_since.is_some()).count();
-    Shown {
+    let count = |health: &str| items.iter().filter(|cluster| cluster.health == health).count();
+    let (total, ready) = (items.len(), count("Ready"));
+    let idle = items.iter().filter(|cluster| cluster.idle_since.is_some()).count();
+    Table {
         field: "clusters",
         title: format!("{}, {ready} ready, {idle} idle", output::counted(total, "Cluster")),
-        seen: true,
+        visible: true,
         heading: &[
             "CLUSTER", "PURPOSES", "TENANTS", "ACCESS", "HEALTH", "AGE", "IDLE", "PREFIXES", "PROFILE", "VERSION",
             "RELEASED",
         ],
         wide: 3,
         rows: rows.collect(),
-        more,
+        omitted,
         totals: json!({"total": total, "ready": ready, "idle": idle}),
     }
 }
 
-/// What is unwell comes first, the worst of it first.
-fn unwell(cluster: &ClusterSeen) -> i64 {
+/// Ranks Clusters by health, worst first.
+fn health_rank(cluster: &ClusterSummary) -> i64 {
     match cluster.health {
         "Unhealthy" => 0,
         "DeletionBlocked" => 1,
@@ -205,39 +206,39 @@ fn unwell(cluster: &ClusterSeen) -> i64 {
     }
 }
 
-/// What a Purpose has beside what is known of it as a whole, counted over the Clusters and requests that are shown.
+/// A Purpose's usage, counted over the visible Clusters and requests.
 #[derive(Default)]
-struct Use {
+struct Usage {
     tenants: usize,
     waiting: usize,
 }
 
-fn purposes(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
-    let Some(there) = &seen.purposes else { return unseen("purposes", "Purposes") };
-    let mut uses: BTreeMap<&str, Use> = BTreeMap::new();
-    for cluster in seen.clusters.iter().flatten() {
+fn purposes(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+    let Some(items) = &snapshot.purposes else { return forbidden("purposes", "Purposes") };
+    let mut uses: BTreeMap<&str, Usage> = BTreeMap::new();
+    for cluster in snapshot.clusters.iter().flatten() {
         for purpose in &cluster.purposes {
             uses.entry(purpose).or_default().tenants += cluster.tenants;
         }
     }
-    let open = seen.requests.iter().flat_map(|requests| &requests.open);
-    for purpose in open.flat_map(|request| &request.purposes) {
+    let not_granted = snapshot.requests.iter().flat_map(|requests| &requests.not_granted);
+    for purpose in not_granted.flat_map(|request| &request.purposes) {
         uses.entry(purpose).or_default().waiting += 1;
     }
-    let none = Use::default();
-    let used = |purpose: &PurposeSeen| uses.get(purpose.name.as_str()).unwrap_or(&none);
-    let tenants = |purpose: &PurposeSeen| seen.clusters.is_some().then(|| used(purpose).tenants);
-    let waiting = |purpose: &PurposeSeen| seen.requests.is_some().then(|| used(purpose).waiting);
-    let full = |purpose: &PurposeSeen| match (purpose.max_clusters, purpose.clusters) {
+    let none = Usage::default();
+    let used = |purpose: &PurposeSummary| uses.get(purpose.name.as_str()).unwrap_or(&none);
+    let tenants = |purpose: &PurposeSummary| snapshot.clusters.is_some().then(|| used(purpose).tenants);
+    let waiting = |purpose: &PurposeSummary| snapshot.requests.is_some().then(|| used(purpose).waiting);
+    let full = |purpose: &PurposeSummary| match (purpose.max_clusters, purpose.clusters) {
         (None, _) => Some(false),
-        (Some(most), clusters) => clusters.map(|clusters| clusters >= most),
+        (Some(limit), clusters) => clusters.map(|clusters| clusters >= limit),
     };
-    let (sorted, more) = cut(there, arguments.limit, |purpose| {
+    let (sorted, omitted) = sort_and_limit(items, arguments.limit, |purpose| {
         let first = match arguments.sort {
             SortBy::Name => 0,
             SortBy::Health => {
-                let lacks = used(purpose).waiting > 0 || purpose.spares.is_some_and(|spares| spares < purpose.warm);
-                if lacks { 0 } else { 1 + i64::from(full(purpose) != Some(true)) }
+                let is_short = used(purpose).waiting > 0 || purpose.spares.is_some_and(|spares| spares < purpose.warm);
+                if is_short { 0 } else { 1 + i64::from(full(purpose) != Some(true)) }
             }
             SortBy::Age => seconds(purpose.created),
             SortBy::Tenants | SortBy::Access => -number(purpose.clusters.unwrap_or(0)),
@@ -249,12 +250,12 @@ fn purposes(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
         cells: vec![
             purpose.name.clone(),
             if purpose.dedicated { "dedicated".to_owned() } else { "shared".to_owned() },
-            format!("{}/{}", shown(purpose.clusters), shown(purpose.max_clusters)),
-            format!("{}/{}", shown(purpose.spares), purpose.warm),
-            shown(tenants(purpose)),
-            shown(waiting(purpose)),
+            format!("{}/{}", count_or_dash(purpose.clusters), count_or_dash(purpose.max_clusters)),
+            format!("{}/{}", count_or_dash(purpose.spares), purpose.warm),
+            count_or_dash(tenants(purpose)),
+            count_or_dash(waiting(purpose)),
             age(purpose.created, now),
-            shown(purpose.max_tenants),
+            count_or_dash(purpose.max_tenants),
         ],
         value: json!({
             "purpose": purpose.name, "dedicated": purpose.dedicated, "clusters": purpose.clusters,
@@ -263,23 +264,25 @@ fn purposes(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
             "waiting": waiting(purpose), "created": purpose.created,
         }),
     });
-    let partly = if seen.partly { "; tenants and what waits as far as shown here" } else { "" };
-    Shown {
+    let partial = if snapshot.partial { "; TENANTS and WAITING count only the objects shown" } else { "" };
+    Table {
         field: "purposes",
-        title: format!("{}{partly}", output::counted(there.len(), "Purpose")),
-        seen: true,
+        title: format!("{}{partial}", output::counted(items.len(), "Purpose")),
+        visible: true,
         heading: &["PURPOSE", "KIND", "CLUSTERS", "SPARES", "TENANTS", "WAITING", "AGE", "MAX-TENANTS"],
         wide: 1,
         rows: rows.collect(),
-        more,
-        totals: json!({"total": there.len(), "partly": seen.partly}),
+        omitted,
+        totals: json!({"total": items.len(), "partly": snapshot.partial}),
     }
 }
 
-fn requests(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
-    let Some(RequestsSeen { granted, open }) = &seen.requests else { return unseen("requests", "ClusterRequests") };
-    let (sorted, more) = cut(open, arguments.limit, |request: &RequestSeen| {
-        // Those that wait longest first, whatever Clusters are sorted by: there is nothing else to tell them by.
+fn requests(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+    let Some(Requests { granted, not_granted }) = &snapshot.requests else {
+        return forbidden("requests", "ClusterRequests");
+    };
+    let (sorted, omitted) = sort_and_limit(not_granted, arguments.limit, |request: &RequestSummary| {
+        // The other sort orders do not apply to requests, so they fall back to age.
         let first = if arguments.sort == SortBy::Name { 0 } else { seconds(request.created) };
         (first, request.name.clone())
     });
@@ -298,29 +301,29 @@ fn requests(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
         }),
     });
     let mut reasons: BTreeMap<&str, usize> = BTreeMap::new();
-    for request in open {
+    for request in not_granted {
         *reasons.entry(&request.reason).or_default() += 1;
     }
     let texts: Vec<String> = reasons.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
-    let told = if texts.is_empty() { String::new() } else { format!(": {}", texts.join(", ")) };
-    Shown {
+    let breakdown = if texts.is_empty() { String::new() } else { format!(": {}", texts.join(", ")) };
+    Table {
         field: "requests",
-        title: format!("{} granted, {} not{told}", output::counted(*granted, "request"), open.len()),
-        seen: true,
+        title: format!("{} granted, {} not{breakdown}", output::counted(*granted, "request"), not_granted.len()),
+        visible: true,
         heading: &["REQUEST", "STATUS", "REASON", "SINCE", "PURPOSES", "MESSAGE"],
         wide: 1,
         rows: rows.collect(),
-        more,
-        totals: json!({"granted": granted, "notGranted": open.len(), "reasons": reasons}),
+        omitted,
+        totals: json!({"granted": granted, "notGranted": not_granted.len(), "reasons": reasons}),
     }
 }
 
-fn providers(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
-    let Some(there) = &seen.providers else { return unseen("providers", "ClusterProviders") };
-    let count = |provider: &ProviderSeen| {
-        seen.of_provider.as_ref().map(|counts| counts.get(&provider.name).copied().unwrap_or(0))
+fn providers(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+    let Some(items) = &snapshot.providers else { return forbidden("providers", "ClusterProviders") };
+    let count = |provider: &ProviderSummary| {
+        snapshot.clusters_by_provider.as_ref().map(|counts| counts.get(&provider.name).copied().unwrap_or(0))
     };
-    let (sorted, more) = cut(there, arguments.limit, |provider| {
+    let (sorted, omitted) = sort_and_limit(items, arguments.limit, |provider| {
         let first = match arguments.sort {
             SortBy::Name => 0,
             SortBy::Health => i64::from(provider.ready),
@@ -335,8 +338,8 @@ fn providers(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
             provider.name.clone(),
             if provider.ready { "Ready".to_owned() } else { "NotReady".to_owned() },
             provider.reason.clone(),
-            shown(count(provider)),
-            named(&provider.profiles),
+            count_or_dash(count(provider)),
+            abbreviate(&provider.profiles),
             age(provider.created, now),
             provider.package.clone(),
             provider.message.clone(),
@@ -347,16 +350,16 @@ fn providers(seen: &Seen, arguments: &Top, now: Timestamp) -> Shown {
             "package": provider.package, "created": provider.created,
         }),
     });
-    let ready = there.iter().filter(|provider| provider.ready).count();
-    Shown {
+    let ready = items.iter().filter(|provider| provider.ready).count();
+    Table {
         field: "providers",
-        title: format!("{}, {ready} ready", output::counted(there.len(), "ClusterProvider")),
-        seen: true,
+        title: format!("{}, {ready} ready", output::counted(items.len(), "ClusterProvider")),
+        visible: true,
         heading: &["PROVIDER", "HEALTH", "REASON", "CLUSTERS", "PROFILES", "AGE", "PACKAGE", "MESSAGE"],
         wide: 2,
         rows: rows.collect(),
-        more,
-        totals: json!({"total": there.len(), "ready": ready}),
+        omitted,
+        totals: json!({"total": items.len(), "ready": ready}),
     }
 }
 
@@ -368,16 +371,16 @@ fn seconds(time: Option<Timestamp>) -> i64 {
     time.map_or(i64::MAX, Timestamp::as_second)
 }
 
-/// The first few, and how many more.
-fn named(names: &[String]) -> String {
+/// Joins the first few names and counts the rest.
+fn abbreviate(names: &[String]) -> String {
     match names.len() {
         0 => "-".to_owned(),
-        count if count > MOST_NAMED => format!("{} +{}", names[..MOST_NAMED].join(","), count - MOST_NAMED),
+        count if count > MAX_NAMES => format!("{} +{}", names[..MAX_NAMES].join(","), count - MAX_NAMES),
         _ => names.join(","),
     }
 }
 
-/// How long ago, in the two greatest units that kubectl would show.
+/// Formats an age in a single unit, such as `90s` or `4d`.
 fn age(since: Option<Timestamp>, now: Timestamp) -> String {
     let Some(since) = since else { return "-".to_owned() };
     let secs = now.as_second().saturating_sub(since.as_second()).max(0);
@@ -396,8 +399,8 @@ mod tests {
     use super::*;
     use crate::cli::{Cli, Command};
 
-    fn cluster(name: &str, tenants: usize, health: &'static str) -> ClusterSeen {
-        ClusterSeen {
+    fn cluster(name: &str, tenants: usize, health: &'static str) -> ClusterSummary {
+        ClusterSummary {
             name: name.to_owned(),
             uid: format!("uid-{name}"),
             purposes: vec!["w".to_owned()],
@@ -406,7 +409,7 @@ mod tests {
             version: "1.36.3".to_owned(),
             dedicated: false,
             spare: tenants == 0,
-            by_hand: false,
+            manual: false,
             tenants,
             released: 0,
             prefixes: (0..tenants).map(|index| format!("p{index}-")).collect(),
@@ -420,14 +423,14 @@ mod tests {
         Timestamp::from_second(1_800_000_000 + seconds).expect("a time")
     }
 
-    fn seen() -> Seen {
-        Seen {
+    fn snapshot() -> Snapshot {
+        Snapshot {
             clusters: Some(vec![
                 cluster("n/a", 5, "Ready"),
                 cluster("n/b", 0, "Ready"),
                 cluster("n/c", 1, "Unhealthy"),
             ]),
-            purposes: Some(vec![PurposeSeen {
+            purposes: Some(vec![PurposeSummary {
                 name: "w".to_owned(),
                 dedicated: false,
                 max_tenants: Some(5),
@@ -437,9 +440,9 @@ mod tests {
                 spares: Some(1),
                 created: Some(at(-400_000)),
             }]),
-            requests: Some(RequestsSeen {
+            requests: Some(Requests {
                 granted: 6,
-                open: vec![RequestSeen {
+                not_granted: vec![RequestSummary {
                     name: "t/r".to_owned(),
                     status: "Pending",
                     reason: "MaxClustersReached".to_owned(),
@@ -448,7 +451,7 @@ mod tests {
                     created: Some(at(-60)),
                 }],
             }),
-            providers: Some(vec![ProviderSeen {
+            providers: Some(vec![ProviderSummary {
                 name: "p".to_owned(),
                 ready: true,
                 reason: "AllGood".to_owned(),
@@ -458,9 +461,9 @@ mod tests {
                 created: None,
             }]),
             access: Some([("uid-n/a".to_owned(), 2)].into()),
-            of_provider: Some([("p".to_owned(), 3)].into()),
-            partly: false,
-            unseen: Vec::new(),
+            clusters_by_provider: Some([("p".to_owned(), 3)].into()),
+            partial: false,
+            omissions: Vec::new(),
         }
     }
 
@@ -472,8 +475,8 @@ mod tests {
     }
 
     #[test]
-    fn everything_an_operator_asks_first_stands_in_four_tables() {
-        let text = as_text(&sections(&seen(), &arguments(&[]), at(0)), false);
+    fn renders_all_four_sections() {
+        let text = as_text(&sections(&snapshot(), &arguments(&[]), at(0)), false);
         let expect = "\
 3 Clusters, 2 ready, 1 idle
 CLUSTER   PURPOSES   TENANTS   ACCESS   HEALTH         AGE   IDLE   PREFIXES
@@ -496,32 +499,33 @@ p          Ready    AllGood   3          q          -";
     }
 
     #[test]
-    fn what_may_not_be_seen_has_a_dash_and_no_number() {
-        let mut seen = seen();
-        let check = |seen: &Seen, words: &[&str], expect: &str| {
-            assert_eq!(as_text(&sections(seen, &arguments(words), at(0)), false), expect, "{words:?}");
+    fn shows_dashes_for_forbidden_resources() {
+        let mut snapshot = snapshot();
+        let check = |snapshot: &Snapshot, words: &[&str], expect: &str| {
+            assert_eq!(as_text(&sections(snapshot, &arguments(words), at(0)), false), expect, "{words:?}");
         };
-        seen.access = None;
+        snapshot.access = None;
         let clusters = "3 Clusters, 2 ready, 1 idle\n\
             CLUSTER   PURPOSES   TENANTS   ACCESS   HEALTH      AGE   IDLE   PREFIXES\n\
             n/c       w          1/5       -        Unhealthy   2h    -      p0-\nand 2 more; --limit 0 shows all";
-        check(&seen, &["clusters", "--limit", "1"], clusters);
-        // The Purpose itself says how many Clusters it has.
-        (seen.clusters, seen.of_provider, seen.requests, seen.partly) = (None, None, None, true);
-        let purposes = "1 Purpose; tenants and what waits as far as shown here\n\
+        check(&snapshot, &["clusters", "--limit", "1"], clusters);
+        // The Cluster count then comes from the Purpose's status.
+        (snapshot.clusters, snapshot.clusters_by_provider, snapshot.requests, snapshot.partial) =
+            (None, None, None, true);
+        let purposes = "1 Purpose; TENANTS and WAITING count only the objects shown\n\
             PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   WAITING   AGE\n\
             w         shared   3/3        1/2      -         -         4d";
-        check(&seen, &["purposes"], purposes);
+        check(&snapshot, &["purposes"], purposes);
         let providers = "1 ClusterProvider, 1 ready\n\
             PROVIDER   HEALTH   REASON    CLUSTERS   PROFILES   AGE\n\
             p          Ready    AllGood   -          q          -";
-        check(&seen, &["providers"], providers);
-        check(&seen, &["clusters"], "- Clusters: they may not be listed");
-        check(&seen, &["requests"], "- ClusterRequests: they may not be listed");
-        for purpose in seen.purposes.iter_mut().flatten() {
+        check(&snapshot, &["providers"], providers);
+        check(&snapshot, &["clusters"], "- Clusters: no permission to list");
+        check(&snapshot, &["requests"], "- ClusterRequests: no permission to list");
+        for purpose in snapshot.purposes.iter_mut().flatten() {
             (purpose.clusters, purpose.spares) = (None, None);
         }
-        let value = as_value(&sections(&seen, &arguments(&[]), at(0)), &["why".to_owned()]);
+        let value = as_value(&sections(&snapshot, &arguments(&[]), at(0)), &["why".to_owned()]);
         let purpose = &value["purposes"]["items"][0];
         assert_eq!(
             [&purpose["clusters"], &purpose["full"], &purpose["tenants"], &purpose["waiting"]],
@@ -529,22 +533,22 @@ p          Ready    AllGood   3          q          -";
         );
         assert_eq!(value["clusters"], json!({"seen": false, "items": null, "omitted": 0}));
         assert_eq!(value["unseen"], json!(["why"]));
-        seen = Seen::default();
+        snapshot = Snapshot::default();
         let nothing = ["Clusters", "Purposes", "ClusterRequests", "ClusterProviders"];
-        check(&seen, &[], &nothing.map(|what| format!("- {what}: they may not be listed")).join("\n\n"));
+        check(&snapshot, &[], &nothing.map(|resource| format!("- {resource}: no permission to list")).join("\n\n"));
     }
 
     #[test]
-    fn programs_are_told_times_and_no_ages() {
-        let at = |seconds| as_value(&sections(&seen(), &arguments(&[]), at(seconds)), &[]);
+    fn json_does_not_depend_on_the_current_time() {
+        let at = |seconds| as_value(&sections(&snapshot(), &arguments(&[]), at(seconds)), &[]);
         assert_eq!(at(0), at(4711));
     }
 
     #[test]
-    fn rows_are_sorted_and_cut_and_what_is_cut_is_counted() {
+    fn sorts_and_truncates_rows() {
         let first = |words: &[&str]| {
-            let shown = sections(&seen(), &arguments(words), at(0));
-            let value = as_value(&shown, &[]);
+            let tables = sections(&snapshot(), &arguments(words), at(0));
+            let value = as_value(&tables, &[]);
             let items = value["clusters"]["items"].as_array().expect("items").clone();
             let names: Vec<String> =
                 items.iter().map(|item| item["cluster"].as_str().expect("a name").to_owned()).collect();
@@ -558,8 +562,8 @@ p          Ready    AllGood   3          q          -";
         check(&["--sort", "access", "--limit", "1"], "n/a", 2);
         check(&["--sort", "idle", "--limit", "1"], "n/b", 2);
         check(&["--limit", "0"], "n/c n/a n/b", 0);
-        let shown = sections(&seen(), &arguments(&["clusters", "--limit", "2", "-o", "wide"]), at(0));
-        let text = as_text(&shown, true);
+        let tables = sections(&snapshot(), &arguments(&["clusters", "--limit", "2", "-o", "wide"]), at(0));
+        let text = as_text(&tables, true);
         assert!(
             text.ends_with("and 1 more; --limit 0 shows all") && text.contains("p/q") && !text.contains("Purposes")
         );

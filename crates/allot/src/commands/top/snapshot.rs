@@ -1,4 +1,4 @@
-//! What `allot top` has seen: of each object only what its row needs.
+//! Collects the data for `allot top`, keeping only the fields that it displays.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 
 use crate::client::Platform;
-use crate::commands::listing::{self, Listed, Part, Unread};
+use crate::commands::listing::{self, ListError, ListItem, ListScope};
 
-/// Prefixes of a Cluster that are kept to be shown.
-const MOST_PREFIXES: usize = 32;
+/// Maximum number of prefixes to keep per Cluster.
+const MAX_PREFIXES: usize = 32;
 
-/// A Cluster.
+/// The displayed fields of a Cluster.
 #[derive(Clone, Debug)]
-pub(super) struct ClusterSeen {
+pub(super) struct ClusterSummary {
     pub(super) name: String,
     pub(super) uid: String,
     pub(super) purposes: Vec<String>,
@@ -28,35 +28,35 @@ pub(super) struct ClusterSeen {
     pub(super) version: String,
     pub(super) dedicated: bool,
     pub(super) spare: bool,
-    /// Whether somebody wrote it, not the platform.
-    pub(super) by_hand: bool,
+    /// Whether a user, rather than the scheduler, created the Cluster.
+    pub(super) manual: bool,
     pub(super) tenants: usize,
     pub(super) released: usize,
     pub(super) prefixes: Vec<String>,
-    /// What is unwell, or `Ready`.
+    /// The most important problem, or `Ready`.
     pub(super) health: &'static str,
     pub(super) created: Option<Timestamp>,
     pub(super) idle_since: Option<Timestamp>,
 }
 
-/// A Purpose.
+/// The displayed fields of a Purpose.
 #[derive(Clone, Debug)]
-pub(super) struct PurposeSeen {
+pub(super) struct PurposeSummary {
     pub(super) name: String,
     pub(super) dedicated: bool,
     pub(super) max_tenants: Option<usize>,
     pub(super) max_clusters: Option<usize>,
     pub(super) warm: usize,
-    /// Clusters that count against `max_clusters`: counted where all could be, else as its status says.
+    /// The Clusters that count against `max_clusters`. Taken from the status if the user cannot list them all.
     pub(super) clusters: Option<usize>,
-    /// Spares that its next request may get: as its status says, else as they were counted.
+    /// The available spares. Counted from the Clusters if the status has no value.
     pub(super) spares: Option<usize>,
     pub(super) created: Option<Timestamp>,
 }
 
-/// A ClusterRequest that is not granted.
+/// The displayed fields of a pending or denied ClusterRequest.
 #[derive(Clone, Debug)]
-pub(super) struct RequestSeen {
+pub(super) struct RequestSummary {
     pub(super) name: String,
     pub(super) status: &'static str,
     pub(super) reason: String,
@@ -65,9 +65,9 @@ pub(super) struct RequestSeen {
     pub(super) created: Option<Timestamp>,
 }
 
-/// A ClusterProvider.
+/// The displayed fields of a ClusterProvider.
 #[derive(Clone, Debug)]
-pub(super) struct ProviderSeen {
+pub(super) struct ProviderSummary {
     pub(super) name: String,
     pub(super) ready: bool,
     pub(super) reason: String,
@@ -77,127 +77,124 @@ pub(super) struct ProviderSeen {
     pub(super) created: Option<Timestamp>,
 }
 
-/// All that was seen. What may not be listed at all is `None`, which is another thing than there being none.
+/// The data for one refresh. `None` means that the user cannot list a resource, which differs from an empty list.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
-    pub(super) clusters: Option<Vec<ClusterSeen>>,
-    pub(super) purposes: Option<Vec<PurposeSeen>>,
-    pub(super) requests: Option<RequestsSeen>,
-    pub(super) providers: Option<Vec<ProviderSeen>>,
-    /// By the UID of a Cluster: how many AccessRequests live in it.
+pub(super) struct Snapshot {
+    pub(super) clusters: Option<Vec<ClusterSummary>>,
+    pub(super) purposes: Option<Vec<PurposeSummary>>,
+    pub(super) requests: Option<Requests>,
+    pub(super) providers: Option<Vec<ProviderSummary>>,
+    /// The number of active AccessRequests, by Cluster UID.
     pub(super) access: Option<BTreeMap<String, usize>>,
-    /// By provider: how many Clusters it has; `None` where not all could be counted.
-    pub(super) of_provider: Option<BTreeMap<String, usize>>,
-    /// Whether the Clusters and requests shown are only a part of those that there are.
-    pub(super) partly: bool,
-    /// What could not be seen, and why.
-    pub(super) unseen: Vec<String>,
+    /// The number of Clusters per provider, if the user can list all Clusters.
+    pub(super) clusters_by_provider: Option<BTreeMap<String, usize>>,
+    /// Whether the Clusters and requests are only a subset.
+    pub(super) partial: bool,
+    /// Messages about forbidden lists. They are values in the JSON output, so their wording is fixed.
+    pub(super) omissions: Vec<String>,
 }
 
-/// The ClusterRequests that were seen.
+/// The visible ClusterRequests.
 #[derive(Debug, Default)]
-pub(super) struct RequestsSeen {
-    /// How many are granted.
+pub(super) struct Requests {
     pub(super) granted: usize,
-    /// The others.
-    pub(super) open: Vec<RequestSeen>,
+    /// The pending and denied requests.
+    pub(super) not_granted: Vec<RequestSummary>,
 }
 
-impl Seen {
-    /// Whether none of what it shows may be seen.
-    pub(super) fn is_nothing(&self) -> bool {
+impl Snapshot {
+    /// Returns whether every section is forbidden.
+    pub(super) fn is_all_forbidden(&self) -> bool {
         let none = self.clusters.is_none() && self.purposes.is_none() && self.requests.is_none();
-        none && self.providers.is_none() && !self.unseen.is_empty()
+        none && self.providers.is_none() && !self.omissions.is_empty()
     }
 
-    /// Lists each kind once. What may not be listed everywhere is looked for in one namespace: the one asked for, or
-    /// that of the context.
+    /// Lists each kind once. If a cluster-wide list is forbidden, falls back to `namespace` or the context's namespace.
     pub(super) async fn read(platform: &Platform, namespace: Option<&str>) -> anyhow::Result<Self> {
-        let own = namespace.unwrap_or(&platform.namespace);
-        let mut look = Look { platform, unseen: Vec::new() };
+        let fallback = namespace.unwrap_or(&platform.namespace);
+        let mut lister = Lister { platform, omissions: Vec::new() };
         let live_in = |access: PartialObjectMeta<AccessRequest>| access.annotations().get(names::LIVE_IN).cloned();
-        let access = look.at::<AccessRequest, _, _>(namespace, own, live_in).await?;
+        let access = lister.list::<AccessRequest, _, _>(namespace, fallback, live_in).await?;
         let access = access.map(|(uids, _)| {
             let mut count: BTreeMap<String, usize> = BTreeMap::new();
             uids.into_iter().flatten().for_each(|uid| *count.entry(uid).or_default() += 1);
             count
         });
-        let concerns = |cluster: &Cluster| {
-            let lives = |namespace: &str| {
+        let is_relevant = |cluster: &Cluster| {
+            let is_used_by = |namespace: &str| {
                 let mut tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
                 let uid = cluster.metadata.uid.as_ref();
                 cluster.metadata.namespace.as_deref() == Some(namespace)
                     || tenants.any(|tenant| tenant.namespace == namespace)
                     || uid.zip(access.as_ref()).is_some_and(|(uid, access)| access.contains_key(uid))
             };
-            namespace.is_none_or(lives)
+            namespace.is_none_or(is_used_by)
         };
-        let row = |cluster: Cluster| (concerns(&cluster), ClusterSeen::of(&cluster));
-        let clusters = look.at::<Cluster, _, _>(None, own, row).await?;
-        let all = clusters.as_ref().filter(|(_, reach)| *reach == Reach::Asked);
-        let counted = all.map(|(rows, _)| Counted::of(rows.iter().map(|(_, cluster)| cluster)));
-        let purposes = look.at::<Purpose, _, _>(None, "", |purpose: Purpose| purpose).await?;
+        let row = |cluster: Cluster| (is_relevant(&cluster), ClusterSummary::new(&cluster));
+        let clusters = lister.list::<Cluster, _, _>(None, fallback, row).await?;
+        let all = clusters.as_ref().filter(|(_, coverage)| *coverage == Coverage::Requested);
+        let counted = all.map(|(rows, _)| ClusterCounts::new(rows.iter().map(|(_, cluster)| cluster)));
+        let purposes = lister.list::<Purpose, _, _>(None, "", |purpose: Purpose| purpose).await?;
         let purposes = match purposes {
             Some((purposes, _)) => {
                 let counts = match &counted {
-                    Some(counted) => look.count(&purposes, counted).await?,
+                    Some(counted) => lister.count(&purposes, counted).await?,
                     None => None,
                 };
-                Some(purposes.into_iter().map(|purpose| PurposeSeen::of(&purpose, counts.as_ref())).collect())
+                Some(purposes.into_iter().map(|purpose| PurposeSummary::new(&purpose, counts.as_ref())).collect())
             }
             None => None,
         };
-        let providers = look.at::<ClusterProvider, _, _>(None, "", ProviderSeen::of).await?;
-        let requests = look.at::<ClusterRequest, _, _>(namespace, own, RequestSeen::of).await?;
-        let partly = [&clusters.as_ref().map(|seen| seen.1), &requests.as_ref().map(|seen| seen.1)]
+        let providers = lister.list::<ClusterProvider, _, _>(None, "", ProviderSummary::new).await?;
+        let requests = lister.list::<ClusterRequest, _, _>(namespace, fallback, RequestSummary::new).await?;
+        let partial = [&clusters.as_ref().map(|listed| listed.1), &requests.as_ref().map(|listed| listed.1)]
             .into_iter()
-            .any(|reach| *reach == Some(Reach::Fallback));
-        Ok(Seen {
-            partly: partly || namespace.is_some(),
+            .any(|coverage| *coverage == Some(Coverage::Fallback));
+        Ok(Snapshot {
+            partial: partial || namespace.is_some(),
             clusters: clusters.map(|(rows, _)| {
-                rows.into_iter().filter(|(concerns, _)| *concerns).map(|(_, cluster)| cluster).collect()
+                rows.into_iter().filter(|(is_relevant, _)| *is_relevant).map(|(_, cluster)| cluster).collect()
             }),
             purposes,
-            requests: requests.map(|(rows, _)| RequestsSeen {
+            requests: requests.map(|(rows, _)| Requests {
                 granted: rows.iter().filter(|row| row.is_none()).count(),
-                open: rows.into_iter().flatten().collect(),
+                not_granted: rows.into_iter().flatten().collect(),
             }),
             providers: providers.map(|(rows, _)| rows),
             access,
-            of_provider: counted.map(|counted| counted.of_provider),
-            unseen: look.unseen,
+            clusters_by_provider: counted.map(|counted| counted.clusters_by_provider),
+            omissions: lister.omissions,
         })
     }
 }
 
-/// How many Clusters there are.
+/// Cluster counts by provider and by Purpose.
 #[derive(Default)]
-struct Counted {
-    of_provider: BTreeMap<String, usize>,
-    /// By Purpose.
-    purposes: BTreeMap<String, OfPurpose>,
+struct ClusterCounts {
+    clusters_by_provider: BTreeMap<String, usize>,
+    purposes: BTreeMap<String, PurposeCounts>,
 }
 
-/// The Clusters that list a Purpose.
+/// Counts of the Clusters that have one Purpose.
 #[derive(Default)]
-struct OfPurpose {
-    made: usize,
+struct PurposeCounts {
+    scheduled: usize,
     spares: usize,
-    /// Those written by hand, by namespace.
-    by_hand: BTreeMap<String, usize>,
+    /// The manually created Clusters, by namespace.
+    manual: BTreeMap<String, usize>,
 }
 
-impl Counted {
-    fn of<'a>(clusters: impl Iterator<Item = &'a ClusterSeen>) -> Self {
-        let mut counted = Counted::default();
+impl ClusterCounts {
+    fn new<'a>(clusters: impl Iterator<Item = &'a ClusterSummary>) -> Self {
+        let mut counted = ClusterCounts::default();
         for cluster in clusters {
-            *counted.of_provider.entry(cluster.provider.clone()).or_default() += 1;
+            *counted.clusters_by_provider.entry(cluster.provider.clone()).or_default() += 1;
             for purpose in &cluster.purposes {
-                let of_it = counted.purposes.entry(purpose.clone()).or_default();
-                of_it.spares += usize::from(cluster.spare);
-                match cluster.by_hand {
-                    false => of_it.made += 1,
-                    true => *of_it.by_hand.entry(cluster.namespace().to_owned()).or_default() += 1,
+                let totals = counted.purposes.entry(purpose.clone()).or_default();
+                totals.spares += usize::from(cluster.spare);
+                match cluster.manual {
+                    false => totals.scheduled += 1,
+                    true => *totals.manual.entry(cluster.namespace().to_owned()).or_default() += 1,
                 }
             }
         }
@@ -205,110 +202,112 @@ impl Counted {
     }
 }
 
-/// Whether all was listed that was asked for, or another namespace in its place.
+/// The scope that a list call covered: the requested one, or only the fallback namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reach {
-    Asked,
+enum Coverage {
+    Requested,
     Fallback,
 }
 
-/// Looks at one kind after another, and keeps what could not be seen.
-struct Look<'a> {
+/// A helper that lists resources and records which lists were forbidden.
+struct Lister<'a> {
     platform: &'a Platform,
-    unseen: Vec<String>,
+    omissions: Vec<String>,
 }
 
-impl Look<'_> {
-    /// Lists a kind, everywhere or in that namespace; where it may not be listed everywhere, in `fallback`, if that is
-    /// one. Nothing where it may not be listed there either.
-    async fn at<K, T, R>(
+impl Lister<'_> {
+    /// Lists a kind in one namespace or all. If a cluster-wide list is forbidden, tries `fallback` unless it is empty.
+    /// Returns `None` if every attempt is forbidden.
+    async fn list<K, T, R>(
         &mut self,
         namespace: Option<&str>,
         fallback: &str,
         mut row: impl FnMut(T) -> R,
-    ) -> anyhow::Result<Option<(Vec<R>, Reach)>>
+    ) -> anyhow::Result<Option<(Vec<R>, Coverage)>>
     where
         K: Resource<DynamicType = ()>,
-        K::Scope: Listed<K>,
-        T: Part<K>,
+        K::Scope: ListScope<K>,
+        T: ListItem<K>,
     {
-        let why = match listing::each::<K, T, R>(self.platform, namespace, &mut row, |_| {}).await {
-            Ok(rows) => return Ok(Some((rows, Reach::Asked))),
-            Err(Unread::Failed(error)) => return Err(error),
-            Err(Unread::Forbidden(why)) => why,
+        let cause = match listing::list_with::<K, T, R>(self.platform, namespace, &mut row, |_| {}).await {
+            Ok(rows) => return Ok(Some((rows, Coverage::Requested))),
+            Err(ListError::Failed(error)) => return Err(error),
+            Err(ListError::Forbidden(cause)) => cause,
         };
         if namespace.is_some() || fallback.is_empty() {
-            self.unseen.push(why);
+            self.omissions.push(cause);
             return Ok(None);
         }
-        match listing::each::<K, T, R>(self.platform, Some(fallback), &mut row, |_| {}).await {
+        match listing::list_with::<K, T, R>(self.platform, Some(fallback), &mut row, |_| {}).await {
             Ok(rows) => {
-                self.unseen.push(format!("{why}; those of namespace {fallback} are shown, -n names another"));
-                Ok(Some((rows, Reach::Fallback)))
+                self.omissions.push(format!("{cause}; those of namespace {fallback} are shown, -n names another"));
+                Ok(Some((rows, Coverage::Fallback)))
             }
-            Err(Unread::Failed(error)) => Err(error),
-            Err(Unread::Forbidden(_)) => {
-                self.unseen.push(format!("{why}; nor those of namespace {fallback}, -n names another"));
+            Err(ListError::Failed(error)) => Err(error),
+            Err(ListError::Forbidden(_)) => {
+                self.omissions.push(format!("{cause}; nor those of namespace {fallback}, -n names another"));
                 Ok(None)
             }
         }
     }
 
-    /// By Purpose: how many Clusters count against its `maxClusters`, and its spares. Labels of namespaces are read only
-    /// where they matter to that; nothing is given where they do and may not be seen.
+    /// Counts each Purpose's spares and the Clusters that count against its `maxClusters`.
+    ///
+    /// Lists namespace labels only if they affect the count, and returns `None` if that list is forbidden.
     async fn count(
         &mut self,
         purposes: &[Purpose],
-        counted: &Counted,
+        counted: &ClusterCounts,
     ) -> anyhow::Result<Option<BTreeMap<String, (usize, usize)>>> {
-        let none = OfPurpose::default();
-        let of = |purpose: &Purpose| counted.purposes.get(&purpose.name_any()).unwrap_or(&none);
-        let selects = |purpose: &&Purpose| purpose.spec.allowed_namespaces.is_some() && !of(purpose).by_hand.is_empty();
+        let none = PurposeCounts::default();
+        let counts_for = |purpose: &Purpose| counted.purposes.get(&purpose.name_any()).unwrap_or(&none);
+        let selects =
+            |purpose: &&Purpose| purpose.spec.allowed_namespaces.is_some() && !counts_for(purpose).manual.is_empty();
         let mut labels: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
         if purposes.iter().any(|purpose| selects(&purpose)) {
             let row = |namespace: PartialObjectMeta<Namespace>| (namespace.name_any(), namespace.labels().clone());
-            let Some((rows, _)) = self.at::<Namespace, _, _>(None, "", row).await? else { return Ok(None) };
+            let Some((rows, _)) = self.list::<Namespace, _, _>(None, "", row).await? else { return Ok(None) };
             labels.extend(rows);
         }
         let unlabelled = BTreeMap::new();
         let count = |purpose: &Purpose| {
-            let of_it = of(purpose);
+            let totals = counts_for(purpose);
             let counts = |namespace: &str| {
                 counts_against(&purpose.spec, namespace, true, labels.get(namespace).unwrap_or(&unlabelled))
             };
-            let by_hand: usize =
-                of_it.by_hand.iter().filter(|(namespace, _)| counts(namespace)).map(|(_, count)| count).sum();
-            (purpose.name_any(), (of_it.made + by_hand, of_it.spares))
+            let manual: usize =
+                totals.manual.iter().filter(|(namespace, _)| counts(namespace)).map(|(_, count)| count).sum();
+            (purpose.name_any(), (totals.scheduled + manual, totals.spares))
         };
         Ok(Some(purposes.iter().map(count).collect()))
     }
 }
 
-impl ClusterSeen {
+impl ClusterSummary {
     fn namespace(&self) -> &str {
         self.name.split_once('/').map_or("", |(namespace, _)| namespace)
     }
 
-    fn of(cluster: &Cluster) -> Self {
+    fn new(cluster: &Cluster) -> Self {
         let live = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
         let status = cluster.status.clone().unwrap_or_default();
-        let runs = status.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone());
+        let running = status.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone());
         let idle = cluster.annotations().get(names::IDLE_SINCE).and_then(|text| text.parse().ok());
-        ClusterSeen {
+        ClusterSummary {
             name: key(cluster),
             uid: cluster.uid().unwrap_or_default(),
             purposes: cluster.spec.purposes.clone(),
             provider: cluster.spec.cluster_provider_ref.name.clone(),
             profile: cluster.spec.cluster_provider_ref.profile.clone(),
-            version: runs.or_else(|| cluster.spec.kubernetes.version.clone()).unwrap_or_default(),
+            version: running.or_else(|| cluster.spec.kubernetes.version.clone()).unwrap_or_default(),
             dedicated: cluster.spec.dedicated == Some(true),
             spare: cluster.annotations().contains_key(names::SPARE),
-            by_hand: cluster.spec.deletion_policy.is_none(),
+            manual: cluster.spec.deletion_policy.is_none(),
             tenants: live.clone().count(),
             released: cluster.spec.tenants.iter().filter(|tenant| tenant.released).count(),
             prefixes: live
                 .filter(|tenant| !tenant.prefix.is_empty())
-                .take(MOST_PREFIXES)
+                .take(MAX_PREFIXES)
                 .map(|tenant| tenant.prefix.clone())
                 .collect(),
             health: health(cluster),
@@ -318,7 +317,7 @@ impl ClusterSeen {
     }
 }
 
-/// The first thing that is to be known of how a Cluster is.
+/// Returns the Cluster's most important state.
 fn health(cluster: &Cluster) -> &'static str {
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let deleting = cluster.metadata.deletion_timestamp.is_some();
@@ -333,33 +332,33 @@ fn health(cluster: &Cluster) -> &'static str {
     }
 }
 
-impl PurposeSeen {
-    fn of(purpose: &Purpose, counts: Option<&BTreeMap<String, (usize, usize)>>) -> Self {
+impl PurposeSummary {
+    fn new(purpose: &Purpose, counts: Option<&BTreeMap<String, (usize, usize)>>) -> Self {
         let number = |value: Option<i32>| value.and_then(|value| usize::try_from(value).ok());
         let status = purpose.status.clone().unwrap_or_default();
-        let said = |value: Option<i64>| value.and_then(|value| usize::try_from(value).ok());
+        let reported = |value: Option<i64>| value.and_then(|value| usize::try_from(value).ok());
         let counted = counts.and_then(|counts| counts.get(&purpose.name_any()));
-        PurposeSeen {
+        PurposeSummary {
             name: purpose.name_any(),
             dedicated: purpose.spec.dedicated == Some(true),
             max_tenants: number(purpose.spec.max_tenants),
             max_clusters: number(purpose.spec.max_clusters),
             warm: number(purpose.spec.warm).unwrap_or(0),
-            clusters: counted.map(|(clusters, _)| *clusters).or_else(|| said(status.clusters)),
-            spares: said(status.spares).or_else(|| counted.map(|(_, spares)| *spares)),
+            clusters: counted.map(|(clusters, _)| *clusters).or_else(|| reported(status.clusters)),
+            spares: reported(status.spares).or_else(|| counted.map(|(_, spares)| *spares)),
             created: created(purpose),
         }
     }
 }
 
-impl RequestSeen {
-    /// Nothing where it is granted: of these only the number is shown.
-    fn of(request: ClusterRequest) -> Option<Self> {
+impl RequestSummary {
+    /// Returns `None` for granted requests, which are only counted.
+    fn new(request: ClusterRequest) -> Option<Self> {
         let status = request.status.clone().unwrap_or_default();
         if status.status == Some(Verdict::Granted) {
             return None;
         }
-        Some(RequestSeen {
+        Some(RequestSummary {
             name: key(&request),
             status: status.status.map_or("Pending", |verdict| verdict.as_str()),
             reason: if status.reason.is_empty() { "NotDecidedYet".to_owned() } else { status.reason },
@@ -370,10 +369,10 @@ impl RequestSeen {
     }
 }
 
-impl ProviderSeen {
-    fn of(provider: ClusterProvider) -> Self {
+impl ProviderSummary {
+    fn new(provider: ClusterProvider) -> Self {
         let status = provider.status.clone().unwrap_or_default();
-        ProviderSeen {
+        ProviderSummary {
             name: provider.name_any(),
             ready: status.ready,
             reason: status.reason,

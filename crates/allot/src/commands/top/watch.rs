@@ -1,11 +1,10 @@
-//! `allot top --watch`: looks again and again, and tells what is new. What is seen and how it reads is of the modules
-//! beside this one.
+//! `allot top --watch`: refreshes the overview periodically.
 //!
 //! # Guarantees
-//! - It ends when nobody reads it any more, and at Ctrl-C also while the server does not answer.
-//! - Where it does not draw on a terminal, nothing is said anew where nothing changed but ages.
-//! - Once it has seen something, a server that cannot be reached for a while ends nothing: the last picture stays, with
-//!   the time it is of. Who is not known to the server any more is told so, and it ends.
+//! - The command exits when stdout closes, and on Ctrl-C even while a request hangs.
+//! - Without a terminal, it prints only when something other than an age has changed.
+//! - After the first refresh, it survives connection errors and keeps the last output, with its time. An authentication
+//!   error is fatal.
 
 use std::io::IsTerminal;
 use std::pin::pin;
@@ -13,131 +12,131 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::shown;
-use super::snapshot::Seen;
+use super::render;
+use super::snapshot::Snapshot;
 use crate::cli::{Top, TopFormat};
 use crate::client::Platform;
 use crate::commands::listing::Unauthorized;
 use crate::exit::Outcome;
 use crate::output;
-use crate::platform::seams;
+use crate::platform::system_env;
 
-/// Looking takes at most this part of the time, so that a big landscape is not kept busy by being looked at.
-const MOST_OF_THE_TIME: u32 = 10;
-/// Home, and clear to the end: what was there is overwritten, so nothing flickers.
+/// The minimum ratio of pause to refresh time, which limits the load on a large landscape.
+const PAUSE_FACTOR: u32 = 10;
+/// The escape sequence that moves the cursor home and clears the screen below it, without flicker.
 const REDRAW: &str = "\x1b[H\x1b[J";
-/// How often it is asked whether anybody reads still, while nothing is said.
-const STILL_READ: Duration = Duration::from_secs(1);
+/// The interval between checks for a closed stdout.
+const STDOUT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Looks until it is told to stop, nobody reads, or the server does not know who asks.
-pub(super) async fn run(platform: &Platform, arguments: &Top, every: Duration) -> Outcome {
-    // One for all of the time: a signal that comes while nothing waits for it would be lost.
+/// Refreshes until Ctrl-C, a closed stdout or an authentication error.
+pub(super) async fn run(platform: &Platform, arguments: &Top, interval: Duration) -> Outcome {
+    // Reuse one listener, so that no signal is lost between iterations.
     let mut stop = pin!(tokio::signal::ctrl_c());
     let mut screen = Screen::new(std::io::stdout().is_terminal() && arguments.output != TopFormat::Json);
     loop {
-        let begun = tokio::time::Instant::now();
-        let looked = tokio::select! {
+        let started = tokio::time::Instant::now();
+        let result = tokio::select! {
             biased;
             _ = &mut stop => return Ok(()),
-            () = unread() => return Ok(()),
-            looked = Seen::read(platform, arguments.namespace.as_deref()) => looked,
+            () = stdout_closed() => return Ok(()),
+            result = Snapshot::read(platform, arguments.namespace.as_deref()) => result,
         };
-        let say = match looked {
-            Ok(seen) => screen.saw(Picture::of(&seen, arguments, seams().now())?),
+        let update = match result {
+            Ok(snapshot) => screen.on_frame(Frame::of(&snapshot, arguments, system_env().now())?),
             Err(error) if screen.last.is_none() || error.is::<Unauthorized>() => return Err(error.into()),
-            Err(error) => screen.saw_nothing(&format!("{error:#}")),
+            Err(error) => screen.on_error(&format!("{error:#}")),
         };
-        if let Some(note) = say.note {
+        if let Some(note) = update.note {
             output::note(&note);
         }
-        if let Some(text) = say.data
-            && !output::data_while_read(&text)?
+        if let Some(text) = update.data
+            && !output::write_stdout(&text)?
         {
             return Ok(());
         }
-        let pause = every.max(begun.elapsed() * MOST_OF_THE_TIME).max(Duration::from_secs(1));
+        let pause = interval.max(started.elapsed() * PAUSE_FACTOR).max(Duration::from_secs(1));
         tokio::select! {
             biased;
             _ = &mut stop => return Ok(()),
-            () = unread() => return Ok(()),
+            () = stdout_closed() => return Ok(()),
             () = tokio::time::sleep(pause) => {}
         }
     }
 }
 
-/// Comes to an end once nobody reads stdout any more.
-async fn unread() {
-    while output::is_read() {
-        tokio::time::sleep(STILL_READ).await;
+/// Waits until the reader of stdout closes it.
+async fn stdout_closed() {
+    while output::is_stdout_open() {
+        tokio::time::sleep(STDOUT_POLL_INTERVAL).await;
     }
 }
 
-/// What was seen at a time, as it is shown.
-struct Picture {
+/// The rendered output of one refresh.
+struct Frame {
     at: Timestamp,
     text: String,
-    /// The same without ages.
+    /// The output with all ages set to zero, for change detection.
     ageless: String,
 }
 
-impl Picture {
-    fn of(seen: &Seen, arguments: &Top, now: Timestamp) -> anyhow::Result<Self> {
-        // Of a time before all others, nothing has an age.
-        let mut texts = [now, Timestamp::MIN].map(|now| shown(seen, arguments, now));
+impl Frame {
+    fn of(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> anyhow::Result<Self> {
+        // Rendering at the minimum time makes all ages zero.
+        let mut texts = [now, Timestamp::MIN].map(|now| render(snapshot, arguments, now));
         if arguments.output != TopFormat::Json {
             for text in texts.iter_mut().flatten() {
-                for why in &seen.unseen {
-                    text.push_str(&format!("\nnot shown: {why}"));
+                for cause in &snapshot.omissions {
+                    text.push_str(&format!("\nnot shown: {cause}"));
                 }
             }
         }
         let [text, ageless] = texts;
-        Ok(Picture { at: now, text: text?, ageless: ageless? })
+        Ok(Frame { at: now, text: text?, ageless: ageless? })
     }
 }
 
-/// What to say after a look.
+/// The text to write to stdout and stderr after a refresh.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Say {
+struct Update {
     data: Option<String>,
     note: Option<String>,
 }
 
-/// What was shown last.
+/// The display state between refreshes.
 struct Screen {
-    /// Whether all is drawn anew each time.
+    /// Whether to redraw the terminal on each refresh.
     redraw: bool,
-    last: Option<Picture>,
-    trouble: Option<String>,
+    last: Option<Frame>,
+    error: Option<String>,
 }
 
 impl Screen {
     fn new(redraw: bool) -> Self {
-        Screen { redraw, last: None, trouble: None }
+        Screen { redraw, last: None, error: None }
     }
 
-    fn saw(&mut self, picture: Picture) -> Say {
-        self.trouble = None;
-        let is_new = self.last.as_ref().is_none_or(|last| last.ageless != picture.ageless);
+    fn on_frame(&mut self, frame: Frame) -> Update {
+        self.error = None;
+        let is_new = self.last.as_ref().is_none_or(|last| last.ageless != frame.ageless);
         let data = match self.redraw {
-            true => Some(format!("{REDRAW}{}", picture.text)),
-            false => is_new.then(|| picture.text.clone()),
+            true => Some(format!("{REDRAW}{}", frame.text)),
+            false => is_new.then(|| frame.text.clone()),
         };
-        self.last = Some(picture);
-        Say { data, note: None }
+        self.last = Some(frame);
+        Update { data, note: None }
     }
 
-    fn saw_nothing(&mut self, why: &str) -> Say {
-        let Some(last) = &self.last else { return Say { data: None, note: Some(why.to_owned()) } };
+    fn on_error(&mut self, cause: &str) -> Update {
+        let Some(last) = &self.last else { return Update { data: None, note: Some(cause.to_owned()) } };
         let since = Timestamp::from_second(last.at.as_second()).unwrap_or(last.at);
-        let trouble = format!("as of {since}: {why}; looking again");
+        let error = format!("as of {since}: {cause}; retrying");
         if self.redraw {
-            return Say { data: Some(format!("{REDRAW}{}\n\n{trouble}", last.text)), note: None };
+            return Update { data: Some(format!("{REDRAW}{}\n\n{error}", last.text)), note: None };
         }
-        // Once for each reason, not at each look.
-        let is_new = self.trouble.as_deref() != Some(why);
-        self.trouble = Some(why.to_owned());
-        Say { data: None, note: is_new.then_some(trouble) }
+        // Do not repeat the same error on every refresh.
+        let is_new = self.error.as_deref() != Some(cause);
+        self.error = Some(cause.to_owned());
+        Update { data: None, note: is_new.then_some(error) }
     }
 }
 
@@ -145,35 +144,35 @@ impl Screen {
 mod tests {
     use super::*;
 
-    fn picture(at: i64, text: &str, ageless: &str) -> Picture {
+    fn frame(at: i64, text: &str, ageless: &str) -> Frame {
         let at = Timestamp::from_second(1_800_000_000 + at).expect("a time");
-        Picture { at, text: text.to_owned(), ageless: ageless.to_owned() }
+        Frame { at, text: text.to_owned(), ageless: ageless.to_owned() }
     }
 
-    fn says(data: Option<&str>, note: Option<&str>) -> Say {
-        Say { data: data.map(str::to_owned), note: note.map(str::to_owned) }
+    fn update(data: Option<&str>, note: Option<&str>) -> Update {
+        Update { data: data.map(str::to_owned), note: note.map(str::to_owned) }
     }
 
     #[test]
-    fn what_changed_but_for_ages_is_said_and_trouble_once() {
+    fn pipe_gets_only_changes_and_new_errors() {
         let mut screen = Screen::new(false);
-        assert_eq!(screen.saw(picture(0, "r 1s", "r")), says(Some("r 1s"), None));
-        assert_eq!(screen.saw(picture(1, "r 2s", "r")), says(None, None));
-        let trouble = "as of 2027-01-15T08:00:01Z: gone; looking again";
-        assert_eq!(screen.saw_nothing("gone"), says(None, Some(trouble)));
-        assert_eq!(screen.saw_nothing("gone"), says(None, None));
-        assert_eq!(screen.saw(picture(2, "r 3s", "r")), says(None, None));
-        assert_eq!(screen.saw_nothing("gone").note.as_deref(), Some("as of 2027-01-15T08:00:02Z: gone; looking again"));
-        assert_eq!(screen.saw(picture(3, "q 0s", "q")), says(Some("q 0s"), None));
+        assert_eq!(screen.on_frame(frame(0, "r 1s", "r")), update(Some("r 1s"), None));
+        assert_eq!(screen.on_frame(frame(1, "r 2s", "r")), update(None, None));
+        let error = "as of 2027-01-15T08:00:01Z: gone; retrying";
+        assert_eq!(screen.on_error("gone"), update(None, Some(error)));
+        assert_eq!(screen.on_error("gone"), update(None, None));
+        assert_eq!(screen.on_frame(frame(2, "r 3s", "r")), update(None, None));
+        assert_eq!(screen.on_error("gone").note.as_deref(), Some("as of 2027-01-15T08:00:02Z: gone; retrying"));
+        assert_eq!(screen.on_frame(frame(3, "q 0s", "q")), update(Some("q 0s"), None));
     }
 
     #[test]
-    fn a_terminal_keeps_the_last_picture_with_its_time_below_it() {
+    fn terminal_keeps_last_frame_on_error() {
         let mut screen = Screen::new(true);
-        assert_eq!(screen.saw(picture(0, "r 1s", "r")), says(Some(&format!("{REDRAW}r 1s")), None));
-        assert_eq!(screen.saw(picture(1, "r 2s", "r")), says(Some(&format!("{REDRAW}r 2s")), None));
-        let trouble = format!("{REDRAW}r 2s\n\nas of 2027-01-15T08:00:01Z: gone; looking again");
-        assert_eq!(screen.saw_nothing("gone"), says(Some(&trouble), None));
-        assert_eq!(screen.saw_nothing("gone"), says(Some(&trouble), None));
+        assert_eq!(screen.on_frame(frame(0, "r 1s", "r")), update(Some(&format!("{REDRAW}r 1s")), None));
+        assert_eq!(screen.on_frame(frame(1, "r 2s", "r")), update(Some(&format!("{REDRAW}r 2s")), None));
+        let error = format!("{REDRAW}r 2s\n\nas of 2027-01-15T08:00:01Z: gone; retrying");
+        assert_eq!(screen.on_error("gone"), update(Some(&error), None));
+        assert_eq!(screen.on_error("gone"), update(Some(&error), None));
     }
 }

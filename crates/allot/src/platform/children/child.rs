@@ -1,9 +1,9 @@
-//! The life of one provider: `init`, then `run`, again and again until it is told to end.
+//! Supervises one provider: runs `init`, then `run`, and restarts it until it is stopped.
 //!
 //! # Guarantees
-//! - Between this process and the provider stands a guard (`allot provider-guard`), which ends the provider with all
-//!   that it started once its standard input closes: when we say so, and when we die, however that comes.
-//! - A provider that ends is started again after 1 s, then 2 s, up to 60 s; one that ran for a minute begins anew.
+//! - The provider runs under `allot provider-guard`, which stops it and its children when the guard's stdin closes.
+//!   That also happens if this process is killed.
+//! - Restarts use exponential backoff from 1 s to 60 s. The backoff resets after a minute of uptime.
 
 use std::panic::AssertUnwindSafe;
 use std::process::{ExitStatus, Stdio};
@@ -21,148 +21,150 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::credentials::{Credentials, LOOK_EVERY};
-use super::{ChildrenConfig, admit, output, tell};
+use super::credentials::{Credentials, RENEW_CHECK_INTERVAL};
+use super::{ChildrenConfig, admit, notify, output};
 use crate::commands::STOP_LIMIT;
 use crate::platform::env::WallClock;
 
-/// The first and the longest wait before a provider is started again.
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-const LONGEST_RETRY: Duration = Duration::from_secs(60);
-/// What is said where a start of it failed in the program itself.
-const PANICKED: &str = "the platform failed while it ran it";
-/// How long `init` may take.
-const INIT_LIMIT: Duration = Duration::from_secs(300);
-/// What a guard is given beyond what it gives its provider.
-const GUARD_LIMIT: Duration = Duration::from_secs(5);
-/// How long output is waited for that comes after the end.
-const OUTPUT_LIMIT: Duration = Duration::from_millis(500);
-/// How soon a token that could not be renewed is asked for again.
-const RENEW_AGAIN: Duration = Duration::from_secs(10);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// The status message after a panic in the supervisor.
+const PANIC_MESSAGE: &str = "internal error while running the provider";
+const INIT_TIMEOUT: Duration = Duration::from_secs(300);
+/// Extra time for the guard to exit after the provider's stop timeout.
+const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to wait for remaining output after the process exits.
+const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Delay before retrying a failed token renewal.
+const RENEW_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// One provider.
-pub(super) struct Life {
+/// The supervisor of one provider.
+pub(super) struct Supervisor {
     pub(super) config: Arc<ChildrenConfig>,
     pub(super) order: RunOrder,
     pub(super) stop: CancellationToken,
     pub(super) run: Arc<Mutex<Run>>,
-    pub(super) told: Arc<Mutex<Option<Told>>>,
+    pub(super) on_change: Arc<Mutex<Option<Told>>>,
 }
 
-/// How one start went.
-enum End {
-    /// We ended it.
+/// The outcome of one attempt to run the provider.
+enum Exit {
+    /// The supervisor stopped the provider.
     Stopped,
-    /// It ended, or could not be started.
-    Failed { in_init: bool, why: String },
+    /// The provider exited or failed to start.
+    Failed { in_init: bool, cause: String },
 }
 
-impl Life {
-    /// Lives until it is told to end.
-    pub(super) async fn live(self) {
+impl Supervisor {
+    /// Runs and restarts the provider until `stop` is cancelled.
+    pub(super) async fn supervise(self) {
         let provider = self.order.provider.clone();
-        let mut wait = FIRST_RETRY;
+        let mut wait = INITIAL_BACKOFF;
         while !self.stop.is_cancelled() {
-            let began = Instant::now();
-            let once = AssertUnwindSafe(self.once()).catch_unwind().await;
-            // One provider's trouble is not the others'.
-            let (in_init, why) = match once.unwrap_or_else(|_| End::Failed { in_init: true, why: PANICKED.to_owned() })
-            {
-                End::Stopped => break,
-                End::Failed { in_init, why } => (in_init, why),
-            };
-            if began.elapsed() >= LONGEST_RETRY {
-                wait = FIRST_RETRY;
+            let started = Instant::now();
+            let attempt = AssertUnwindSafe(self.run_once()).catch_unwind().await;
+            // Contain panics, so that they do not affect other providers.
+            let (in_init, cause) =
+                match attempt.unwrap_or_else(|_| Exit::Failed { in_init: true, cause: PANIC_MESSAGE.to_owned() }) {
+                    Exit::Stopped => break,
+                    Exit::Failed { in_init, cause } => (in_init, cause),
+                };
+            if started.elapsed() >= MAX_BACKOFF {
+                wait = INITIAL_BACKOFF;
             }
-            warn!(provider = %provider, "{why}; started again in {} s", wait.as_secs());
+            warn!(provider = %provider, "{cause}; restarting in {} s", wait.as_secs());
             let message =
-                format!("{why}; started again within {} s; what it printed is in the server's log", wait.as_secs());
-            self.say(Run::Failed { in_init, message });
+                format!("{cause}; restarting within {} s; see the server's log for its output", wait.as_secs());
+            self.set_state(Run::Failed { in_init, message });
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
                 () = sleep(wait) => {}
             }
-            wait = (wait * 2).min(LONGEST_RETRY);
+            wait = (wait * 2).min(MAX_BACKOFF);
         }
-        info!(provider = %provider, "ended");
+        info!(provider = %provider, "provider stopped");
     }
 
-    fn say(&self, run: Run) {
+    fn set_state(&self, run: Run) {
         *self.run.lock().unwrap_or_else(PoisonError::into_inner) = run;
-        tell(&self.told, &self.order.provider);
+        notify(&self.on_change, &self.order.provider);
     }
 
-    /// Starts it once, and returns when it has ended.
-    async fn once(&self) -> End {
+    /// Runs `init` and `run` once, renewing the token until the provider exits.
+    async fn run_once(&self) -> Exit {
         let provider = &self.order.provider;
         let prepared = async {
             let credentials = Credentials::prepare(&self.config, provider).await;
-            credentials.context("its credentials cannot be made")
+            credentials.context("cannot create the provider's credentials")
         };
         let credentials = tokio::select! {
             biased;
-            () = self.stop.cancelled() => return End::Stopped,
+            () = self.stop.cancelled() => return Exit::Stopped,
             prepared = prepared => match prepared {
                 Ok(credentials) => credentials,
-                Err(error) => return End::Failed { in_init: true, why: chain(error.as_ref()) },
+                Err(error) => return Exit::Failed { in_init: true, cause: chain(error.as_ref()) },
             },
         };
-        match self.guarded("init", &credentials, Some(INIT_LIMIT)).await {
+        match self.run_guarded("init", &credentials, Some(INIT_TIMEOUT)).await {
             Ok(Some(status)) if status.success() => {}
-            Ok(Some(status)) => return End::Failed { in_init: true, why: format!("init ended with {}", said(status)) },
-            Ok(None) => return End::Stopped,
-            Err(error) => return End::Failed { in_init: true, why: chain(error.as_ref()) },
+            Ok(Some(status)) => {
+                return Exit::Failed { in_init: true, cause: format!("init exited with {}", describe_exit(status)) };
+            }
+            Ok(None) => return Exit::Stopped,
+            Err(error) => return Exit::Failed { in_init: true, cause: chain(error.as_ref()) },
         }
-        self.say(Run::Running);
+        self.set_state(Run::Running);
         let renewals = async {
-            let mut wait = LOOK_EVERY;
+            let mut wait = RENEW_CHECK_INTERVAL;
             loop {
                 sleep(wait).await;
-                wait = LOOK_EVERY;
-                if !credentials.is_due(WallClock.now()) {
+                wait = RENEW_CHECK_INTERVAL;
+                if !credentials.needs_renewal(WallClock.now()) {
                     continue;
                 }
                 if let Err(error) = credentials.renew().await {
-                    warn!(provider = %provider, error = %chain(error.as_ref()), "its token cannot be renewed, trying again");
-                    wait = RENEW_AGAIN;
+                    warn!(provider = %provider, error = %chain(error.as_ref()), "failed to renew the provider's token, retrying");
+                    wait = RENEW_RETRY_INTERVAL;
                 }
             }
         };
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased;
-            ended = self.guarded("run", &credentials, None) => ended,
-            () = renewals => return End::Stopped,
+            result = self.run_guarded("run", &credentials, None) => result,
+            () = renewals => return Exit::Stopped,
         };
-        match ended {
-            Ok(Some(status)) => End::Failed { in_init: false, why: format!("run ended with {}", said(status)) },
-            Ok(None) => End::Stopped,
-            Err(error) => End::Failed { in_init: false, why: chain(error.as_ref()) },
+        match result {
+            Ok(Some(status)) => {
+                Exit::Failed { in_init: false, cause: format!("run exited with {}", describe_exit(status)) }
+            }
+            Ok(None) => Exit::Stopped,
+            Err(error) => Exit::Failed { in_init: false, cause: chain(error.as_ref()) },
         }
     }
 
-    /// Runs the package with that verb until it ends, or is told to (then there is no status).
-    async fn guarded(
+    /// Runs the executable with `verb` under a guard. Returns its exit status, or `None` if it was stopped.
+    async fn run_guarded(
         &self,
         verb: &str,
         credentials: &Credentials,
         limit: Option<Duration>,
     ) -> anyhow::Result<Option<ExitStatus>> {
         let (provider, config) = (&self.order.provider, &self.config);
-        // Looked at anew: the file may have changed since the ClusterProvider was judged.
-        let dir = config.provider_dir.as_deref().context("there is no --provider-dir")?;
+        // Check again, because the file may have changed since the ClusterProvider was validated.
+        let dir = config.provider_dir.as_deref().context("--provider-dir is not set")?;
         let executable = admit::resolve(dir, &self.order.package).map_err(anyhow::Error::msg)?;
         let mut command = Command::new(own_executable()?);
         command.arg("provider-guard").arg("--lock").arg(credentials.lock()).arg("--").arg(&executable).arg(verb);
         command.args(["--provider-name", provider]).arg("--kubeconfig").arg(credentials.kubeconfig());
-        command.args(["--environment", &config.environment]).current_dir(credentials.folder());
+        command.args(["--environment", &config.environment]).current_dir(credentials.dir());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // Not ours: Ctrl-C at our terminal ends us, and we end it.
+        // Use a separate process group, so that Ctrl-C reaches only the server, which then stops the provider.
         command.process_group(0);
         let mut guard = command.spawn().with_context(|| format!("cannot start {}", executable.display()))?;
-        let line = guard.stdin.take();
+        let stdin = guard.stdin.take();
         let (out, err) = (guard.stdout.take(), guard.stderr.take());
-        let printed = async {
+        let forward_output = async {
             let out = async {
                 if let Some(out) = out {
                     output::log(provider, out).await
@@ -175,8 +177,8 @@ impl Life {
             };
             tokio::join!(out, err);
         };
-        let over = async {
-            let too_long = async {
+        let exited = async {
+            let deadline = async {
                 match limit {
                     Some(limit) => sleep(limit).await,
                     None => std::future::pending().await,
@@ -186,33 +188,33 @@ impl Life {
                 biased;
                 status = guard.wait() => return Ok(Some(status?)),
                 () = self.stop.cancelled() => true,
-                () = too_long => false,
+                () = deadline => false,
             };
-            drop(line);
-            if timeout(STOP_LIMIT + GUARD_LIMIT, guard.wait()).await.is_err() {
-                warn!(provider = %provider, "its guard does not end and is killed");
+            drop(stdin);
+            if timeout(STOP_LIMIT + GUARD_TIMEOUT, guard.wait()).await.is_err() {
+                warn!(provider = %provider, "the provider guard did not exit, killing it");
                 guard.kill().await?;
             }
-            if stopped { Ok(None) } else { Err(anyhow::anyhow!("{verb} took longer than {} s", INIT_LIMIT.as_secs())) }
+            if stopped { Ok(None) } else { Err(anyhow::anyhow!("{verb} timed out after {} s", INIT_TIMEOUT.as_secs())) }
         };
-        let mut printed = std::pin::pin!(printed);
-        let mut over = std::pin::pin!(over);
-        let ended = tokio::select! {
+        let mut forward_output = std::pin::pin!(forward_output);
+        let mut exited = std::pin::pin!(exited);
+        let result = tokio::select! {
             biased;
-            ended = &mut over => ended,
-            () = &mut printed => return over.await,
+            result = &mut exited => result,
+            () = &mut forward_output => return exited.await,
         };
-        let _ = timeout(OUTPUT_LIMIT, printed).await;
-        ended
+        let _ = timeout(OUTPUT_TIMEOUT, forward_output).await;
+        result
     }
 }
 
-/// This program, even if its file was replaced since it began.
+/// Returns a path to the running executable. On Linux, it works even if the file has been replaced.
 fn own_executable() -> std::io::Result<std::path::PathBuf> {
     if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() }
 }
 
-fn said(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     match status.code() {
         Some(code) => format!("code {code}"),
         None => status.to_string(),

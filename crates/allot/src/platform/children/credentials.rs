@@ -1,4 +1,4 @@
-//! What a provider proves itself with: a kubeconfig that names a token file, and the token, renewed in time.
+//! A provider's credentials: a kubeconfig, and a token file that is renewed before it expires.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,42 +17,40 @@ use kube::{Api, Client};
 use serde_json::json;
 
 use super::{ChildrenConfig, lock};
-use crate::platform::files::{make_dir, write_private};
+use crate::platform::files::{create_private_dir, write_private};
 
-/// How long a token is asked for.
+/// The requested token lifetime.
 const LIFETIME_SECS: i64 = 3600;
-/// What clocks may differ by.
-const CLOCKS_DIFFER_SECS: i64 = 60;
-/// How long before its end it is renewed: clients read the file again about once a minute.
+const MAX_CLOCK_SKEW_SECS: i64 = 60;
+/// How long before expiry to renew. Clients reload the token file about once a minute.
 const RENEW_BEFORE: SignedDuration = SignedDuration::from_mins(20);
-/// How often it is looked whether it is time. Timers stand still while the machine sleeps, and tokens do not.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(60);
-/// The folder of locks, beside those of providers: no ClusterProvider is called so.
-const LOCKS: &str = ".locks";
+/// The interval between expiry checks. A single long timer would fire late after the machine is suspended.
+pub(super) const RENEW_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The directory for lock files. Its name is not a valid ClusterProvider name, so it cannot collide.
+const LOCKS_DIR: &str = ".locks";
 
-/// A provider's own folder, for this user only: it begins there, and may keep there what it needs.
+/// A provider's private working directory and the credentials in it.
 pub(super) struct Credentials {
-    folder: PathBuf,
+    dir: PathBuf,
     client: Client,
     account: String,
     lock: PathBuf,
-    /// When the token ends.
-    ends: Mutex<Timestamp>,
+    expires_at: Mutex<Timestamp>,
 }
 
 impl Credentials {
-    /// Makes the folder, writes the kubeconfig and the first token.
+    /// Creates the directory, and writes the kubeconfig and the first token.
     pub(super) async fn prepare(config: &ChildrenConfig, provider: &str) -> anyhow::Result<Self> {
-        let folder = config.folder.join(provider);
-        make_dir(&config.folder)?;
-        make_dir(&folder)?;
+        let dir = config.dir.join(provider);
+        create_private_dir(&config.dir)?;
+        create_private_dir(&dir)?;
         let account = provider_object(provider);
-        let locks = config.folder.join(LOCKS);
-        make_dir(&locks)?;
-        let (lock, ends) = (locks.join(provider), Mutex::new(Timestamp::MIN));
-        let credentials = Credentials { folder, client: config.client.clone(), account, lock, ends };
+        let locks = config.dir.join(LOCKS_DIR);
+        create_private_dir(&locks)?;
+        let (lock, expires_at) = (locks.join(provider), Mutex::new(Timestamp::MIN));
+        let credentials = Credentials { dir, client: config.client.clone(), account, lock, expires_at };
         credentials.renew().await?;
-        // As JSON, which is YAML, so that nobody needs a reader of YAML.
+        // JSON is valid YAML, and providers can read it without a YAML library.
         let kubeconfig = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "platform",
             "clusters": [{ "name": "platform", "cluster": {
@@ -64,79 +62,76 @@ impl Credentials {
         Ok(credentials)
     }
 
-    /// Asks for a new token and puts it in the place of the old one.
+    /// Requests a new token and replaces the token file.
     pub(super) async fn renew(&self) -> anyhow::Result<()> {
         let accounts = Api::<ServiceAccount>::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
         let spec = Some(TokenRequestSpec { expiration_seconds: Some(LIFETIME_SECS), ..TokenRequestSpec::default() });
         let request = TokenRequest { spec, ..TokenRequest::default() };
-        let answer = accounts.create_token_request(&self.account, &PostParams::default(), &request).await?;
-        let (token, ends) = answered(answer)?;
+        let response = accounts.create_token_request(&self.account, &PostParams::default(), &request).await?;
+        let (token, expires_at) = extract_token(response)?;
         write_private(&self.token(), token.as_bytes())?;
-        *self.ends.lock().unwrap_or_else(PoisonError::into_inner) = ends;
+        *self.expires_at.lock().unwrap_or_else(PoisonError::into_inner) = expires_at;
         Ok(())
     }
 
-    /// Whether it is time for a new token.
-    pub(super) fn is_due(&self, now: Timestamp) -> bool {
-        is_due(*self.ends.lock().unwrap_or_else(PoisonError::into_inner), now)
+    /// Returns whether the token needs renewal.
+    pub(super) fn needs_renewal(&self, now: Timestamp) -> bool {
+        needs_renewal(*self.expires_at.lock().unwrap_or_else(PoisonError::into_inner), now)
     }
 
-    /// The file that is locked while the provider runs.
+    /// Returns the file that is locked while the provider runs.
     pub(super) fn lock(&self) -> &Path {
         &self.lock
     }
 
-    /// Its folder.
-    pub(super) fn folder(&self) -> &Path {
-        &self.folder
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
     }
 
-    /// Its kubeconfig.
     pub(super) fn kubeconfig(&self) -> PathBuf {
-        self.folder.join("kubeconfig")
+        self.dir.join("kubeconfig")
     }
 
     fn token(&self) -> PathBuf {
-        self.folder.join("token")
+        self.dir.join("token")
     }
 }
 
-/// Takes away the folder of a provider that is gone for good, and the file that was locked.
+/// Removes the directory and lock file of a deleted provider.
 ///
 /// # Errors
-/// Somebody else holds the lock: what an earlier server ran is still being ended, and works in that folder. Or it cannot be
-/// taken away.
-pub(super) fn forget(folder: &Path, provider: &str) -> io::Result<()> {
-    let path = folder.join(LOCKS).join(provider);
+/// Fails if a process from an earlier server still holds the lock, or if the removal fails.
+pub(super) fn forget(dir: &Path, provider: &str) -> io::Result<()> {
+    let path = dir.join(LOCKS_DIR).join(provider);
     let held = match lock::try_lock(&path) {
         Ok(Some(held)) => Some(held),
         Ok(None) => {
-            return Err(io::Error::new(io::ErrorKind::WouldBlock, "what an earlier server ran is still being ended"));
+            return Err(io::Error::new(io::ErrorKind::WouldBlock, "the previous provider process is still stopping"));
         }
-        // Nothing ever ran here.
+        // No provider has ever run.
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
-    match std::fs::remove_dir_all(folder.join(provider)) {
+    match std::fs::remove_dir_all(dir.join(provider)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
     held.map_or(Ok(()), |held| lock::remove(held, &path))
 }
 
-/// The token that was asked for, and when it ends.
-fn answered(answer: TokenRequest) -> anyhow::Result<(String, Timestamp)> {
-    let without = "the TokenRequest was answered without a token";
-    let status = answer.status.context(without)?;
-    let token = status.token.filter(|token| !token.is_empty()).context(without)?;
-    let ends = status.expiration_timestamp.context("the TokenRequest was answered without an end of the token")?;
-    Ok((token, ends.0))
+/// Extracts the token and its expiry time from a TokenRequest response.
+fn extract_token(response: TokenRequest) -> anyhow::Result<(String, Timestamp)> {
+    let no_token = "the TokenRequest returned without a token";
+    let status = response.status.context(no_token)?;
+    let token = status.token.filter(|token| !token.is_empty()).context(no_token)?;
+    let expires_at = status.expiration_timestamp.context("the TokenRequest returned without an expiry time")?;
+    Ok((token, expires_at.0))
 }
 
-/// Whether a token that ends then is to be replaced. One that was asked for while the clock was ahead is not waited for either.
-fn is_due(ends: Timestamp, now: Timestamp) -> bool {
-    let left = ends.duration_since(now);
-    left <= RENEW_BEFORE || left > SignedDuration::from_secs(LIFETIME_SECS + CLOCKS_DIFFER_SECS)
+/// Returns whether a token expires soon, or so late that the clock must have been ahead when it was issued.
+fn needs_renewal(expires_at: Timestamp, now: Timestamp) -> bool {
+    let remaining = expires_at.duration_since(now);
+    remaining <= RENEW_BEFORE || remaining > SignedDuration::from_secs(LIFETIME_SECS + MAX_CLOCK_SKEW_SECS)
 }
 
 #[cfg(test)]
@@ -144,53 +139,54 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_provider_whose_last_process_is_still_being_ended_is_forgotten_afterwards() {
-        let folder = std::env::temp_dir().join(format!("allot-forget-{}", std::process::id()));
-        let (own, locks) = (folder.join("p"), folder.join(LOCKS));
-        forget(&folder, "p").expect("nothing ever ran");
-        make_dir(&own).expect("a folder");
-        make_dir(&locks).expect("a folder");
-        let held = lock::try_lock(&locks.join("p")).expect("a lock").expect("it is free");
-        let refused = forget(&folder, "p").expect_err("it is held");
-        assert_eq!(refused.kind(), io::ErrorKind::WouldBlock);
-        assert!(own.exists(), "whoever runs there keeps its folder");
-        assert!(
-            lock::try_lock(&locks.join("p")).expect("a lock").is_none(),
-            "and its lock, against the next of that name"
-        );
+    fn cleanup_waits_for_the_previous_process() {
+        let dir = std::env::temp_dir().join(format!("allot-forget-{}", std::process::id()));
+        let (provider_dir, locks) = (dir.join("p"), dir.join(LOCKS_DIR));
+        forget(&dir, "p").expect("cleanup succeeds");
+        create_private_dir(&provider_dir).expect("a directory");
+        create_private_dir(&locks).expect("a directory");
+        let held = lock::try_lock(&locks.join("p")).expect("a lock").expect("the lock is free");
+        let error = forget(&dir, "p").expect_err("the lock is held");
+        assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
+        assert!(provider_dir.exists(), "a running provider keeps its directory");
+        assert!(lock::try_lock(&locks.join("p")).expect("a lock").is_none(), "a running provider keeps its lock");
         drop(held);
-        forget(&folder, "p").expect("nothing runs");
-        assert!(!own.exists() && !locks.join("p").exists());
-        std::fs::remove_dir_all(&folder).expect("it is ours");
+        forget(&dir, "p").expect("cleanup succeeds");
+        assert!(!provider_dir.exists() && !locks.join("p").exists());
+        std::fs::remove_dir_all(&dir).expect("chmod succeeds");
     }
 
     #[test]
-    fn an_answer_without_a_token_is_none_and_leaves_the_last_one_where_it_is() {
-        let ends = "2027-01-01T00:00:00Z";
+    fn rejects_incomplete_token_responses() {
+        let expires_at = "2027-01-01T00:00:00Z";
         let check = |status: serde_json::Value, expect: Result<&str, &str>| {
-            let answer =
-                serde_json::from_value(json!({"spec": {"audiences": []}, "status": status})).expect("an answer");
-            let found = answered(answer).map(|(token, _)| token).map_err(|error| error.to_string());
+            let response =
+                serde_json::from_value(json!({"spec": {"audiences": []}, "status": status})).expect("a response");
+            let found = extract_token(response).map(|(token, _)| token).map_err(|error| error.to_string());
             match (found, expect) {
-                (Ok(token), Ok(wanted)) => assert_eq!(token, wanted, "{status}"),
+                (Ok(token), Ok(expected_token)) => assert_eq!(token, expected_token, "{status}"),
                 (Err(message), Err(part)) => assert!(message.contains(part), "{status}: {message}"),
                 (found, _) => panic!("{status}: {found:?}"),
             }
         };
-        check(json!({"token": "t", "expirationTimestamp": ends}), Ok("t"));
-        check(json!({"token": "", "expirationTimestamp": ends}), Err("without a token"));
-        check(json!({"expirationTimestamp": ends}), Err("without a token"));
-        check(json!({"token": "t"}), Err("without an end"));
+        check(json!({"token": "t", "expirationTimestamp": expires_at}), Ok("t"));
+        check(json!({"token": "", "expirationTimestamp": expires_at}), Err("without a token"));
+        check(json!({"expirationTimestamp": expires_at}), Err("without a token"));
+        check(json!({"token": "t"}), Err("without an expiry time"));
         check(json!(null), Err("without a token"));
     }
 
     #[test]
-    fn a_token_is_renewed_by_the_clock_whatever_timers_say() {
+    fn renews_by_wall_clock() {
         let now = Timestamp::from_second(1_800_000_000).expect("a time");
         for (left_secs, expect) in
             [(3600, false), (1201, false), (1200, true), (0, true), (-7200, true), (3660, false), (7200, true)]
         {
-            assert_eq!(is_due(now + SignedDuration::from_secs(left_secs), now), expect, "{left_secs} s are left");
+            assert_eq!(
+                needs_renewal(now + SignedDuration::from_secs(left_secs), now),
+                expect,
+                "{left_secs} s are left"
+            );
         }
     }
 }

@@ -1,19 +1,17 @@
-//! The file that is locked while a provider runs, so that no other process runs it beside: who may have it, and how it is
-//! taken away. Where it lies is the business of `credentials`.
+//! A lock file that prevents two instances of a provider from running at once.
 //!
 //! # Guarantees
-//! One holder at a time, whoever takes the file away and makes it again: what is held is the file that lies there.
+//! There is at most one holder, even if the file is deleted and recreated concurrently.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// Takes the lock, and makes its file where there is none; nothing while somebody else has it. It is held until the file is
-/// dropped.
+/// Creates and locks the file, or returns `None` if it is already locked. Dropping the file releases the lock.
 ///
 /// # Errors
-/// The file cannot be made, or its file system knows no locks.
+/// Fails if the file cannot be created or the file system does not support locks.
 pub(crate) fn try_lock(path: &Path) -> io::Result<Option<File>> {
     loop {
         let file = File::create(path)?;
@@ -22,27 +20,27 @@ pub(crate) fn try_lock(path: &Path) -> io::Result<Option<File>> {
             Err(TryLockError::WouldBlock) => return Ok(None),
             Err(TryLockError::Error(error)) => return Err(error),
         }
-        // One that was taken away since it was opened keeps nobody off: who comes next makes another.
-        if lies_at(&file, path)? {
+        // A lock on a file that was deleted after it was opened protects nothing, so retry in that case.
+        if is_same_file(&file, path)? {
             return Ok(Some(file));
         }
     }
 }
 
-/// Takes the file away that is held, and lets go of it.
+/// Deletes a held lock file, then releases the lock.
 ///
 /// # Errors
-/// It cannot be taken away; it stays, and does no harm.
+/// Fails if the file cannot be deleted. A leftover file is harmless.
 pub(super) fn remove(held: File, path: &Path) -> io::Result<()> {
     fs::remove_file(path)?;
     drop(held);
     Ok(())
 }
 
-fn lies_at(file: &File, path: &Path) -> io::Result<bool> {
-    let own = file.metadata()?;
+fn is_same_file(file: &File, path: &Path) -> io::Result<bool> {
+    let opened = file.metadata()?;
     match fs::metadata(path) {
-        Ok(found) => Ok((found.dev(), found.ino()) == (own.dev(), own.ino())),
+        Ok(found) => Ok((found.dev(), found.ino()) == (opened.dev(), opened.ino())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }
@@ -53,17 +51,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_holds_it_and_whoever_held_what_was_taken_away_holds_nothing() {
+    fn lock_is_exclusive_across_deletion() {
         let path = std::env::temp_dir().join(format!("allot-lock-{}", std::process::id()));
-        let first = try_lock(&path).unwrap().expect("it is free");
-        assert!(try_lock(&path).unwrap().is_none(), "it is held");
-        let waits = File::open(&path).unwrap();
+        let first = try_lock(&path).unwrap().expect("the lock is free");
+        assert!(try_lock(&path).unwrap().is_none(), "the lock is held");
+        let waiter = File::open(&path).unwrap();
         remove(first, &path).unwrap();
-        // Who had opened it gets the lock of a file that lies nowhere any more.
-        waits.try_lock().unwrap();
-        assert!(!lies_at(&waits, &path).unwrap());
-        let next = try_lock(&path).unwrap().expect("it was let go of");
-        assert!(!lies_at(&waits, &path).unwrap() && lies_at(&next, &path).unwrap());
+        // The waiter can lock the deleted file, which must not count as holding the lock.
+        waiter.try_lock().unwrap();
+        assert!(!is_same_file(&waiter, &path).unwrap());
+        let next = try_lock(&path).unwrap().expect("the lock is free");
+        assert!(!is_same_file(&waiter, &path).unwrap() && is_same_file(&next, &path).unwrap());
         remove(next, &path).unwrap();
         assert!(!path.exists());
     }

@@ -1,5 +1,7 @@
-//! Runs the executables of providers as children of this process: which may run (`admit`), with what credentials
-//! (`credentials`), one at a time (`lock`), for how long (`child`), and what becomes of their output (`output`).
+//! Runs provider executables as child processes.
+//!
+//! `admit` checks the executable, `credentials` writes its kubeconfig, `lock` prevents duplicate instances, `child`
+//! supervises the process and `output` logs what it prints.
 
 mod admit;
 mod child;
@@ -23,38 +25,38 @@ use tokio_util::sync::CancellationToken;
 use crate::exit::{Code, Failure};
 pub(crate) use lock::try_lock;
 
-/// What children are run with.
+/// The configuration shared by all provider processes.
 pub(crate) struct ChildrenConfig {
-    /// The folder that executables may lie in; unset: none may run.
+    /// The directory of allowed executables. If unset, none may run.
     pub(crate) provider_dir: Option<PathBuf>,
-    /// Where each child has a folder of its own.
-    pub(crate) folder: PathBuf,
-    /// A client that may ask for tokens of the children's ServiceAccounts.
+    /// The parent of the providers' working directories.
+    pub(crate) dir: PathBuf,
+    /// A client that can request tokens for the providers' ServiceAccounts.
     pub(crate) client: Client,
-    /// Where they reach the platform.
+    /// The platform's URL.
     pub(crate) url: String,
-    /// What they check it by, as PEM.
+    /// The platform's CA certificate.
     pub(crate) root_ca_pem: Arc<str>,
-    /// The name of the landscape.
+    /// The value of `--environment`.
     pub(crate) environment: String,
-    /// What they live in: they end with it.
+    /// The task group that owns the supervisors. Stopping it stops the providers.
     pub(crate) tasks: Tasks,
 }
 
-/// The children of this process.
+/// A [`Runner`] that runs providers as child processes.
 pub(crate) struct Children {
     config: Arc<ChildrenConfig>,
     children: Mutex<BTreeMap<String, Child>>,
-    told: Arc<Mutex<Option<Told>>>,
+    on_change: Arc<Mutex<Option<Told>>>,
 }
 
-/// One child, from the first start to the end of the last.
+/// A handle to a supervised provider. It stays valid across restarts.
 struct Child {
     order: RunOrder,
     stop: CancellationToken,
-    /// How it does.
+    /// The provider's current state.
     run: Arc<Mutex<Run>>,
-    /// Nothing of it runs any more, nor will.
+    /// Whether the supervisor has finished.
     ended: Arc<AtomicBool>,
 }
 
@@ -64,16 +66,16 @@ impl fmt::Debug for Children {
     }
 }
 
-/// The folder of `--provider-dir`, after links are resolved.
+/// Validates `--provider-dir` and returns its canonical path.
 pub(crate) fn provider_dir(path: &Path) -> Result<PathBuf, Failure> {
-    let wrong = |why: String| Failure::new(Code::Usage, format!("--provider-dir {}: {why}", path.display()));
-    let resolved = path.canonicalize().map_err(|error| wrong(error.to_string()))?;
-    if resolved.is_dir() { Ok(resolved) } else { Err(wrong("it is no folder".to_owned())) }
+    let invalid = |cause: String| Failure::new(Code::Usage, format!("--provider-dir {}: {cause}", path.display()));
+    let resolved = path.canonicalize().map_err(|error| invalid(error.to_string()))?;
+    if resolved.is_dir() { Ok(resolved) } else { Err(invalid("not a directory".to_owned())) }
 }
 
 impl Children {
     pub(crate) fn new(config: ChildrenConfig) -> Self {
-        Children { config: Arc::new(config), children: Mutex::default(), told: Arc::default() }
+        Children { config: Arc::new(config), children: Mutex::default(), on_change: Arc::default() }
     }
 
     fn children(&self) -> MutexGuard<'_, BTreeMap<String, Child>> {
@@ -83,27 +85,27 @@ impl Children {
     fn start(&self, order: &RunOrder) -> Child {
         let stop = self.config.tasks.stopping().child_token();
         let (run, ended) = (Arc::new(Mutex::new(Run::Running)), Arc::new(AtomicBool::new(false)));
-        let life = child::Life {
+        let supervisor = child::Supervisor {
             config: self.config.clone(),
             order: order.clone(),
             stop: stop.clone(),
             run: run.clone(),
-            told: self.told.clone(),
+            on_change: self.on_change.clone(),
         };
-        let (over, told, name) = (ended.clone(), self.told.clone(), order.provider.clone());
+        let (finished, on_change, name) = (ended.clone(), self.on_change.clone(), order.provider.clone());
         self.config.tasks.spawn_draining(async move {
-            life.live().await;
-            over.store(true, Ordering::Release);
-            tell(&told, &name);
+            supervisor.supervise().await;
+            finished.store(true, Ordering::Release);
+            notify(&on_change, &name);
         });
         Child { order: order.clone(), stop, run, ended }
     }
 }
 
-fn tell(told: &Mutex<Option<Told>>, provider: &str) {
-    let told = told.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    if let Some(told) = told {
-        told(provider);
+fn notify(on_change: &Mutex<Option<Told>>, provider: &str) {
+    let on_change = on_change.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    if let Some(on_change) = on_change {
+        on_change(provider);
     }
 }
 
@@ -119,8 +121,8 @@ impl Runner for Children {
         }
     }
 
-    fn tell(&self, told: Told) {
-        *self.told.lock().unwrap_or_else(PoisonError::into_inner) = Some(told);
+    fn tell(&self, on_change: Told) {
+        *self.on_change.lock().unwrap_or_else(PoisonError::into_inner) = Some(on_change);
     }
 
     async fn ensure(&self, order: &RunOrder) -> Result<Run, RunnerError> {
@@ -129,7 +131,7 @@ impl Runner for Children {
             Some(child) if child.ended.load(Ordering::Acquire) => {}
             Some(child) => {
                 if child.order != *order {
-                    // The next one begins when this one has ended, which wakes whoever asks here.
+                    // When the old process exits, the provider is requeued and the next call starts the new one.
                     child.stop.cancel();
                 }
                 return Ok(child.run.lock().unwrap_or_else(PoisonError::into_inner).clone());
@@ -154,6 +156,6 @@ impl Runner for Children {
     async fn forget(&self, provider: &str) -> Result<(), RunnerError> {
         let failed =
             |error| RunnerError { what: "clean up after", provider: provider.to_owned(), source: Box::new(error) };
-        credentials::forget(&self.config.folder, provider).map_err(failed)
+        credentials::forget(&self.config.dir, provider).map_err(failed)
     }
 }

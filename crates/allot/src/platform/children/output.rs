@@ -1,5 +1,4 @@
-//! What providers print goes to the log, a line at a time, under their name. How much of it is bounded: a provider that
-//! floods the log must not drown everybody else's lines.
+//! Forwards provider output to the log, with limits so that one provider cannot flood it.
 
 use std::time::Duration;
 
@@ -7,13 +6,13 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// The longest line that is logged whole; the rest of a longer one is left out.
-const LONGEST_LINE: usize = 4096;
-/// Lines of one stream in one window; more are counted, not logged.
-const MOST_LINES: usize = 200;
+/// Longer lines are truncated.
+const MAX_LINE_BYTES: usize = 4096;
+/// Maximum lines per stream and window. Further lines are only counted.
+const MAX_LINES: usize = 200;
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// Logs everything that comes until the stream ends.
+/// Logs each line until the stream ends.
 pub(super) async fn log(provider: &str, stream: impl AsyncRead + Unpin) {
     let mut stream = stream;
     let mut lines = Lines::default();
@@ -21,8 +20,8 @@ pub(super) async fn log(provider: &str, stream: impl AsyncRead + Unpin) {
     let mut buffer = vec![0; 4096];
     loop {
         let read = stream.read(&mut buffer).await.unwrap_or(0);
-        lines.take(&buffer[..read], read == 0, |line| {
-            if budget.allows(Instant::now(), |dropped| warn!(provider, "{dropped} lines of it were left out")) {
+        lines.feed(&buffer[..read], read == 0, |line| {
+            if budget.allows(Instant::now(), |dropped| warn!(provider, "dropped {dropped} lines of provider output")) {
                 info!(provider, "{line}");
             }
         });
@@ -32,45 +31,45 @@ pub(super) async fn log(provider: &str, stream: impl AsyncRead + Unpin) {
     }
 }
 
-/// Puts lines together.
+/// A buffer that splits a byte stream into lines.
 #[derive(Debug, Default)]
 struct Lines {
     line: Vec<u8>,
-    cut: bool,
+    truncated: bool,
 }
 
 impl Lines {
-    fn take(&mut self, bytes: &[u8], last: bool, mut tell: impl FnMut(&str)) {
+    fn feed(&mut self, bytes: &[u8], last: bool, mut emit: impl FnMut(&str)) {
         for byte in bytes {
             match byte {
-                b'\n' => self.end(&mut tell),
-                _ if self.line.len() < LONGEST_LINE => self.line.push(*byte),
-                _ => self.cut = true,
+                b'\n' => self.flush(&mut emit),
+                _ if self.line.len() < MAX_LINE_BYTES => self.line.push(*byte),
+                _ => self.truncated = true,
             }
         }
         if last {
-            self.end(&mut tell);
+            self.flush(&mut emit);
         }
     }
 
-    fn end(&mut self, tell: &mut impl FnMut(&str)) {
+    fn flush(&mut self, emit: &mut impl FnMut(&str)) {
         let mut text: String = String::from_utf8_lossy(&self.line)
             .chars()
-            // A terminal that shows the log must not obey a provider.
+            // Do not let a provider send control sequences to the operator's terminal.
             .map(|c| if c.is_control() && c != '\t' { ' ' } else { c })
             .collect();
-        if std::mem::take(&mut self.cut) {
+        if std::mem::take(&mut self.truncated) {
             text.push_str(" [cut]");
         }
         self.line.clear();
         let text = text.trim_end();
         if !text.is_empty() {
-            tell(text);
+            emit(text);
         }
     }
 }
 
-/// How many lines may still be logged.
+/// A fixed-window rate limiter for log lines.
 #[derive(Debug)]
 struct Budget {
     since: Instant,
@@ -79,15 +78,15 @@ struct Budget {
 }
 
 impl Budget {
-    fn allows(&mut self, now: Instant, tell: impl FnOnce(usize)) -> bool {
+    fn allows(&mut self, now: Instant, emit: impl FnOnce(usize)) -> bool {
         if now.duration_since(self.since) >= WINDOW {
             let dropped = std::mem::take(&mut self.dropped);
             (self.since, self.logged) = (now, 0);
             if dropped > 0 {
-                tell(dropped);
+                emit(dropped);
             }
         }
-        let allowed = self.logged < MOST_LINES;
+        let allowed = self.logged < MAX_LINES;
         if allowed {
             self.logged += 1;
         } else {
@@ -102,27 +101,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_put_together_cut_and_made_harmless() {
+    fn splits_truncates_and_sanitizes_lines() {
         let mut lines = Lines::default();
-        let mut told = Vec::new();
-        let mut take = |bytes: &[u8], last| lines.take(bytes, last, |line| told.push(line.to_owned()));
-        take(b"one\ntw", false);
-        take(b"o\r\n\n\x1b[31mred\xff\n", false);
-        take(&vec![b'x'; LONGEST_LINE + 10], false);
-        take(b"\nrest", true);
-        assert_eq!(told[..3], ["one", "two", " [31mred\u{fffd}"]);
-        assert_eq!((told[3].len(), told[3].ends_with("x [cut]")), (LONGEST_LINE + 6, true));
-        assert_eq!(told[4], "rest");
+        let mut emitted = Vec::new();
+        let mut feed = |bytes: &[u8], last| lines.feed(bytes, last, |line| emitted.push(line.to_owned()));
+        feed(b"one\ntw", false);
+        feed(b"o\r\n\n\x1b[31mred\xff\n", false);
+        feed(&vec![b'x'; MAX_LINE_BYTES + 10], false);
+        feed(b"\nrest", true);
+        assert_eq!(emitted[..3], ["one", "two", " [31mred\u{fffd}"]);
+        assert_eq!((emitted[3].len(), emitted[3].ends_with("x [cut]")), (MAX_LINE_BYTES + 6, true));
+        assert_eq!(emitted[4], "rest");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_flood_is_counted_and_told_of() {
+    async fn reports_dropped_lines() {
         let mut budget = Budget { since: Instant::now(), logged: 0, dropped: 0 };
-        let allowed = (0..MOST_LINES + 5).filter(|_| budget.allows(Instant::now(), |_| panic!("too early"))).count();
-        assert_eq!(allowed, MOST_LINES);
+        let allowed = (0..MAX_LINES + 5).filter(|_| budget.allows(Instant::now(), |_| panic!("too early"))).count();
+        assert_eq!(allowed, MAX_LINES);
         tokio::time::advance(WINDOW).await;
-        let mut told = 0;
-        assert!(budget.allows(Instant::now(), |dropped| told = dropped));
-        assert_eq!(told, 5);
+        let mut emitted = 0;
+        assert!(budget.allows(Instant::now(), |dropped| emitted = dropped));
+        assert_eq!(emitted, 5);
     }
 }

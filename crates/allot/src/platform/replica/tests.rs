@@ -1,5 +1,6 @@
-//! Which addresses are told, and what becomes of replicas whose controllers break. All else is tested beside kube-apiserver, and
-//! terms by themselves in `landscape`.
+//! Tests for address validation and for failover after a controller panic.
+//!
+//! The end-to-end suite covers the other replica behavior, and `landscape` tests leadership terms.
 
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,15 +21,14 @@ use tokio::time::timeout;
 
 use super::*;
 
-/// How long anything may take.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn nobody_is_told_an_address_that_means_all() {
+fn rejects_wildcard_addresses() {
     let check = |address: &str, expect: Result<(), Code>| {
         let address = address.parse().expect("an address");
-        let seen = check_reachable("--listen", address, "--url").map_err(|failure| failure.code);
-        assert_eq!(seen, expect, "{address}");
+        let result = check_reachable("--listen", address, "--url").map_err(|failure| failure.code);
+        assert_eq!(result, expect, "{address}");
     };
     check("127.0.0.1:9443", Ok(()));
     check("[::1]:0", Ok(()));
@@ -36,19 +36,19 @@ fn nobody_is_told_an_address_that_means_all() {
     check("[::]:0", Err(Code::Usage));
 }
 
-/// A replica of this process, of which a test can break the controllers.
-struct Planted {
-    breaks: Arc<AtomicBool>,
+/// An in-process replica with an injectable controller panic.
+struct TestReplica {
+    armed: Arc<AtomicBool>,
     roles: UnboundedReceiver<Role>,
     stop: CancellationToken,
     running: JoinHandle<Result<(), Failure>>,
 }
 
-impl Planted {
-    async fn start(kubernetes: &Kubernetes, data_dir: &Path, listen: SocketAddr) -> Planted {
-        let (breaks, stop) = (Arc::<AtomicBool>::default(), CancellationToken::new());
+impl TestReplica {
+    async fn start(kubernetes: &Kubernetes, data_dir: &Path, listen: SocketAddr) -> TestReplica {
+        let (armed, stop) = (Arc::<AtomicBool>::default(), CancellationToken::new());
         let options = ReplicaOptions {
-            client: breaking(admin(kubernetes).await, breaks.clone()),
+            client: panicking_client(admin(kubernetes).await, armed.clone()),
             data_dir: data_dir.to_owned(),
             listen: Some(listen),
             url: None,
@@ -63,53 +63,57 @@ impl Planted {
                 without_catalog: false,
             },
         };
-        let replica = Replica::start(options, stop.clone()).await.map_err(|failure| failure.error).expect("it starts");
-        let (tell, roles) = unbounded_channel();
-        let running = tokio::spawn(replica.run(move |role| _ = tell.send(role)));
-        Planted { breaks, roles, stop, running }
+        let replica =
+            Replica::start(options, stop.clone()).await.map_err(|failure| failure.error).expect("startup succeeds");
+        let (sender, roles) = unbounded_channel();
+        let running = tokio::spawn(replica.run(move |role| _ = sender.send(role)));
+        TestReplica { armed, roles, stop, running }
     }
 
-    async fn becomes(&mut self, role: Role) {
-        let becomes = async { while self.roles.recv().await.expect("it runs") != role {} };
-        timeout(LIMIT, becomes).await.unwrap_or_else(|_| panic!("it is not {role:?}"));
+    async fn wait_for_role(&mut self, role: Role) {
+        let wait_for_role = async { while self.roles.recv().await.expect("the replica is running") != role {} };
+        timeout(TIMEOUT, wait_for_role).await.unwrap_or_else(|_| panic!("the replica did not become {role:?}"));
     }
 
-    /// Has the task that next hears of a ClusterProvider panic.
-    async fn breaks(&self, providers: &Api<ClusterProvider>) {
-        self.breaks.store(true, Ordering::SeqCst);
-        let note = self.breaks.clone();
-        let heard = async {
+    /// Causes a panic in the task that receives the next ClusterProvider watch event.
+    async fn inject_panic(&self, providers: &Api<ClusterProvider>) {
+        self.armed.store(true, Ordering::SeqCst);
+        let armed = self.armed.clone();
+        let triggered = async {
             for count in 0_u32.. {
-                let noted = json!({"metadata": {"annotations": {"noted": count.to_string()}}});
-                providers.patch("local", &PatchParams::default(), &Patch::Merge(noted)).await.expect("it is taken");
+                let patch = json!({"metadata": {"annotations": {"noted": count.to_string()}}});
+                providers
+                    .patch("local", &PatchParams::default(), &Patch::Merge(patch))
+                    .await
+                    .expect("the write succeeds");
                 tokio::time::sleep(Duration::from_millis(50)).await;
-                if !note.load(Ordering::SeqCst) {
+                if !armed.load(Ordering::SeqCst) {
                     return;
                 }
             }
         };
-        timeout(LIMIT, heard).await.expect("it is heard");
+        timeout(TIMEOUT, triggered).await.expect("the panic is triggered");
     }
 }
 
 async fn admin(kubernetes: &Kubernetes) -> Client {
     let kubeconfig = Kubeconfig::read_from(kubernetes.kubeconfig()).expect("a kubeconfig");
     let config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-    Client::try_from(config.expect("it names a cluster")).expect("a client")
+    Client::try_from(config.expect("a valid kubeconfig")).expect("a client")
 }
 
-/// The same client; once told to, the next that it hears of ClusterProviders makes whoever hears it panic.
-fn breaking(client: Client, breaks: Arc<AtomicBool>) -> Client {
+/// Wraps a client so that the next ClusterProvider watch event panics once `armed` is set.
+fn panicking_client(client: Client, armed: Arc<AtomicBool>) -> Client {
     let namespace = client.default_namespace().to_owned();
     let service = tower::service_fn(move |request: http::Request<Body>| {
-        let (client, breaks) = (client.clone(), breaks.clone());
+        let (client, armed) = (client.clone(), armed.clone());
         async move {
             let query = request.uri().query().unwrap_or_default();
             let is_watch = request.uri().path().ends_with("/clusterproviders") && query.contains("watch=");
-            let answer = client.send(request).await?;
-            Ok::<_, kube::Error>(answer.map(|body| {
+            let response = client.send(request).await?;
+            Ok::<_, kube::Error>(response.map(|body| {
                 body.map_frame(move |frame| {
-                    assert!(!is_watch || !breaks.swap(false, Ordering::SeqCst), "planted");
+                    assert!(!is_watch || !armed.swap(false, Ordering::SeqCst), "injected failure");
                     frame
                 })
             }))
@@ -118,30 +122,29 @@ fn breaking(client: Client, breaks: Arc<AtomicBool>) -> Client {
     Client::new(service, namespace)
 }
 
-/// Clusters are served, and requests for them granted.
-async fn is_served(client: &Client, listen: SocketAddr, name: &str) {
+/// Asserts that the cluster listener accepts connections and that a new request is granted.
+async fn assert_serving(client: &Client, listen: SocketAddr, name: &str) {
     TcpStream::connect(listen).await.expect("clusters are served");
     let requests = Api::<ClusterRequest>::namespaced(client.clone(), "default");
     let request = json!({"metadata": {"name": name}, "spec": {"purposes": ["mcp"]}});
     let request: ClusterRequest = serde_json::from_value(request).expect("a request");
-    requests.create(&PostParams::default(), &request).await.expect("it is reviewed");
+    requests.create(&PostParams::default(), &request).await.expect("create succeeds");
     let granted = async {
         let is_granted = |request: ClusterRequest| {
             request.status.is_some_and(|status| ConditionType::Ready.is_true(&status.conditions))
         };
-        while !is_granted(requests.get(name).await.expect("it is there")) {
+        while !is_granted(requests.get(name).await.expect("the object exists")) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(LIMIT, granted).await.expect("it is granted");
+    timeout(TIMEOUT, granted).await.expect("the request is granted");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs kube-apiserver"]
-async fn a_replica_that_broke_hands_over_and_one_alone_begins_anew() {
+async fn recovers_or_fails_over_after_controller_panic() {
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-    let programs =
-        std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES names kube-apiserver's folder");
+    let programs = std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set");
     let dir = std::env::temp_dir().join(format!("allot-replicas-{}", std::process::id()));
     let options = Options {
         programs: programs.into(),
@@ -157,38 +160,38 @@ async fn a_replica_that_broke_hands_over_and_one_alone_begins_anew() {
     let client = admin(&kubernetes).await;
     let providers = Api::<ClusterProvider>::all(client.clone());
 
-    let mut first = Planted::start(&kubernetes, &data, listen).await;
-    first.becomes(Role::Leads).await;
-    is_served(&client, listen, "r0").await;
-    first.breaks(&providers).await;
-    TcpStream::connect(listen).await.expect("nobody else acts: clusters are served meanwhile");
-    first.becomes(Role::Leads).await;
-    is_served(&client, listen, "r1").await;
+    let mut first = TestReplica::start(&kubernetes, &data, listen).await;
+    first.wait_for_role(Role::Leader).await;
+    assert_serving(&client, listen, "r0").await;
+    first.inject_panic(&providers).await;
+    TcpStream::connect(listen).await.expect("clusters are served during the backoff");
+    first.wait_for_role(Role::Leader).await;
+    assert_serving(&client, listen, "r1").await;
 
-    let mut second = Planted::start(&kubernetes, &data, listen).await;
-    second.becomes(Role::StandsBy).await;
-    first.breaks(&providers).await;
-    second.becomes(Role::Leads).await;
-    first.becomes(Role::StandsBy).await;
-    is_served(&client, listen, "r2").await;
-    // From now on both have a pause; whose is over first acts.
-    let (mut leads, mut stands_by) = (&mut second, &mut first);
+    let mut second = TestReplica::start(&kubernetes, &data, listen).await;
+    second.wait_for_role(Role::Standby).await;
+    first.inject_panic(&providers).await;
+    second.wait_for_role(Role::Leader).await;
+    first.wait_for_role(Role::Standby).await;
+    assert_serving(&client, listen, "r2").await;
+    // Both replicas now back off, so either can become the next leader.
+    let (mut leader, mut standby) = (&mut second, &mut first);
     for name in ["r3", "r4", "r5"] {
-        leads.breaks(&providers).await;
-        let is_others_turn = tokio::select! {
+        leader.inject_panic(&providers).await;
+        let failed_over = tokio::select! {
             biased;
-            () = stands_by.becomes(Role::Leads) => true,
-            () = leads.becomes(Role::Leads) => false,
+            () = standby.wait_for_role(Role::Leader) => true,
+            () = leader.wait_for_role(Role::Leader) => false,
         };
-        if is_others_turn {
-            std::mem::swap(&mut leads, &mut stands_by);
+        if failed_over {
+            std::mem::swap(&mut leader, &mut standby);
         }
-        is_served(&client, listen, name).await;
+        assert_serving(&client, listen, name).await;
     }
     for replica in [first, second] {
         replica.stop.cancel();
-        let ended = timeout(LIMIT, replica.running).await.expect("it ends").expect("no panic");
-        assert!(ended.map_err(|failure| failure.error).is_ok());
+        let result = timeout(TIMEOUT, replica.running).await.expect("the replica stops").expect("no panic");
+        assert!(result.map_err(|failure| failure.error).is_ok());
     }
     drop(kubernetes);
     std::fs::remove_dir_all(dir).expect("nobody is in it");

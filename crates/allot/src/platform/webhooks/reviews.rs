@@ -1,8 +1,8 @@
-//! Answers what comes to the webhooks' listener: reviews, and whether the process lives and is ready.
+//! The HTTP handler for admission reviews, health probes and metrics.
 //!
-//! Nobody says who asks, so what all of them together may hold is bounded: the beginnings of bodies by the
-//! connections and their streams, the rest of large ones by [`LARGE`], what is being judged by [`JUDGED`].
-//! A connection counts as known once it has sent a review.
+//! Clients are unauthenticated, so total memory is limited. The connection and stream limits cover small bodies,
+//! [`MAX_BUFFERED_BYTES`] covers the rest of large bodies, and [`MAX_CONCURRENCY`] covers processing. The listener treats a connection as
+//! known once it has sent a valid review.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -21,71 +21,73 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use crate::platform::metrics::Duty;
+use crate::platform::metrics::Metrics;
 
-/// The largest review: an object and its former state, each as large as the API server takes them, and their frame.
-const BODY_LIMIT: usize = 8 * 1024 * 1024;
-/// As much of each body is taken without asking: nearly all reviews are smaller, and wait for nobody's large ones.
-const SMALL: usize = 64 * 1024;
-/// What lies in memory of all bodies together beyond that, in bytes.
-const LARGE: usize = 128 * 1024 * 1024;
-/// Reviews that are judged at once: each takes several times the size of its body.
-const JUDGED: usize = 4;
-/// How long a handshake, a request's head or its body may take; the API server gives up after this time.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The largest review: the new and old object at the API server's size limit, plus the envelope.
+const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
+/// The part of each body that needs no permit. Most reviews are smaller, so they never wait for large ones.
+const SMALL_BODY_BYTES: usize = 64 * 1024;
+/// The total bytes that all bodies can buffer beyond [`SMALL_BODY_BYTES`].
+const MAX_BUFFERED_BYTES: usize = 128 * 1024 * 1024;
+/// Processing a review takes several times the memory of its body.
+const MAX_CONCURRENCY: usize = 4;
+/// The timeout for a handshake, request headers or a body. The API server gives up after the same time.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the webhooks' listener lets clients have: an API server keeps few connections, and sends over each what
-/// comes to it at once.
+/// Returns the listener limits. An API server opens few connections and multiplexes requests over them.
 pub(super) fn limits() -> Limits {
     Limits {
         connections: 128,
         streams: 16,
-        handshake: PATIENCE,
-        first_request: PATIENCE,
-        body: PATIENCE,
-        stalled: PATIENCE,
-        unread: PATIENCE,
+        handshake: REQUEST_TIMEOUT,
+        first_request: REQUEST_TIMEOUT,
+        body: REQUEST_TIMEOUT,
+        stalled: REQUEST_TIMEOUT,
+        unread: REQUEST_TIMEOUT,
         ..Limits::default()
     }
 }
 
-/// Answers reviews.
+/// The request handler of the webhook listener.
 #[derive(Clone)]
 pub(super) struct Reviews {
     webhook: Webhook,
-    /// Cancelled when the process is about to end.
-    leaving: CancellationToken,
-    large: Arc<Semaphore>,
-    judged: Arc<Semaphore>,
-    duty: Duty,
+    /// Cancelled when the process starts shutting down.
+    shutdown: CancellationToken,
+    budget: Arc<Semaphore>,
+    concurrency: Arc<Semaphore>,
+    metrics: Metrics,
 }
 
 impl Reviews {
-    pub(super) fn new(webhook: Webhook, leaving: CancellationToken, duty: Duty) -> Self {
-        let (large, judged) = (Arc::new(Semaphore::new(LARGE)), Arc::new(Semaphore::new(JUDGED)));
-        Reviews { webhook, leaving, large, judged, duty }
+    pub(super) fn new(webhook: Webhook, shutdown: CancellationToken, metrics: Metrics) -> Self {
+        let (budget, concurrency) =
+            (Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)), Arc::new(Semaphore::new(MAX_CONCURRENCY)));
+        Reviews { webhook, shutdown, budget, concurrency, metrics }
     }
 
     async fn review(&self, stage: Stage, request: Request<Incoming>) -> Response<ResponseBody> {
-        let visit = request.extensions().get::<Arc<Visit>>().cloned();
-        let taken = tokio::time::timeout(PATIENCE, take(request.into_body(), &self.large)).await;
-        let (body, _room) = match taken {
-            Ok(Ok(taken)) => taken,
-            Ok(Err(refused)) => return plain(refused.status(), refused.to_string()),
-            Err(_) => return plain(StatusCode::REQUEST_TIMEOUT, "it took too long"),
+        let connection = request.extensions().get::<Arc<Visit>>().cloned();
+        let read = tokio::time::timeout(REQUEST_TIMEOUT, read_body(request.into_body(), &self.budget)).await;
+        let (body, _memory) = match read {
+            Ok(Ok(read)) => read,
+            Ok(Err(error)) => return plain(error.status(), error.to_string()),
+            Err(_) => return plain(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
         };
-        let Ok(_turn) = self.judged.acquire().await else { return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping") };
-        let answer = match judged(&self.duty, self.webhook.answer(stage, &body)).await {
-            Ok(answer) => answer,
-            Err(instead) => return instead,
+        let Ok(_slot) = self.concurrency.acquire().await else {
+            return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
         };
-        self.duty.reviewed(answer.is_ok());
-        match answer {
-            Ok(answer) => {
-                if let Some(visit) = visit {
-                    visit.known();
+        let result = match catch_panic(&self.metrics, self.webhook.answer(stage, &body)).await {
+            Ok(result) => result,
+            Err(response) => return response,
+        };
+        self.metrics.reviewed(result.is_ok());
+        match result {
+            Ok(result) => {
+                if let Some(connection) = connection {
+                    connection.known();
                 }
-                reply(StatusCode::OK, "application/json", answer)
+                response(StatusCode::OK, "application/json", result)
             }
             Err(error) => plain(StatusCode::BAD_REQUEST, error.to_string()),
         }
@@ -95,16 +97,16 @@ impl Reviews {
 impl Answer for Reviews {
     async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
         match (request.method(), request.uri().path()) {
-            (&Method::GET, "/readyz") if self.leaving.is_cancelled() => {
-                plain(StatusCode::SERVICE_UNAVAILABLE, "it is about to end")
+            (&Method::GET, "/readyz") if self.shutdown.is_cancelled() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "shutting down")
             }
-            // For balancers: of several replicas one serves clusters.
-            (&Method::GET, "/readyz/clusters") if !self.duty.serves() => {
-                plain(StatusCode::SERVICE_UNAVAILABLE, "it serves no clusters at the moment")
+            // Load balancers use this probe to find the one replica that serves clusters.
+            (&Method::GET, "/readyz/clusters") if !self.metrics.serving() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is not serving clusters")
             }
-            (&Method::GET, "/readyz/clusters") => reply(StatusCode::OK, "text/plain", "ok"),
-            (&Method::GET, "/metrics") => reply(StatusCode::OK, "text/plain; version=0.0.4", self.duty.metrics()),
-            (&Method::GET, "/livez" | "/readyz" | "/healthz") => reply(StatusCode::OK, "text/plain", "ok"),
+            (&Method::GET, "/readyz/clusters") => response(StatusCode::OK, "text/plain", "ok"),
+            (&Method::GET, "/metrics") => response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render()),
+            (&Method::GET, "/livez" | "/readyz" | "/healthz") => response(StatusCode::OK, "text/plain", "ok"),
             (&Method::POST, MUTATE_PATH) => self.review(Stage::Mutate, request).await,
             (&Method::POST, VALIDATE_PATH) => self.review(Stage::Validate, request).await,
             _ => plain(StatusCode::NOT_FOUND, "404 page not found"),
@@ -112,74 +114,74 @@ impl Answer for Reviews {
     }
 }
 
-/// Why a body is not taken.
+/// An error reading a request body.
 #[derive(Debug, thiserror::Error)]
-enum Refused {
-    #[error("a review is at most {BODY_LIMIT} bytes")]
+enum BodyError {
+    #[error("the review exceeds {MAX_BODY_BYTES} bytes")]
     TooLarge,
-    #[error("cannot read it: {0}")]
-    Broken(Box<dyn std::error::Error + Send + Sync>),
+    #[error("cannot read the request body: {0}")]
+    Read(Box<dyn std::error::Error + Send + Sync>),
 }
 
-impl Refused {
+impl BodyError {
     fn status(&self) -> StatusCode {
         match self {
-            Refused::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            Refused::Broken(_) => StatusCode::BAD_REQUEST,
+            BodyError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            BodyError::Read(_) => StatusCode::BAD_REQUEST,
         }
     }
 }
 
-/// What judging comes to, or the answer where it panicked: others come by the same connection, and do not end with it.
-async fn judged<T>(duty: &Duty, judging: impl Future<Output = T>) -> Result<T, Response<ResponseBody>> {
-    AssertUnwindSafe(judging).catch_unwind().await.map_err(|_| {
-        duty.panicked();
-        error!("a review panicked; it was answered with 500");
+/// Turns a panic in `handler` into a 500 response, so that other reviews on the connection are unaffected.
+async fn catch_panic<T>(metrics: &Metrics, handler: impl Future<Output = T>) -> Result<T, Response<ResponseBody>> {
+    AssertUnwindSafe(handler).catch_unwind().await.map_err(|_| {
+        metrics.panicked();
+        error!("an admission review panicked, responding with 500");
         plain(StatusCode::INTERNAL_SERVER_ERROR, "the review could not be handled")
     })
 }
 
-/// Takes a body, and the room for what of it is beyond [`SMALL`] as that comes: what is only announced holds nothing.
-async fn take<B>(body: B, large: &Arc<Semaphore>) -> Result<(Bytes, Option<OwnedSemaphorePermit>), Refused>
+/// Reads a body, acquiring permits for the bytes beyond [`SMALL_BODY_BYTES`] as they arrive. A declared length reserves nothing.
+async fn read_body<B>(body: B, budget: &Arc<Semaphore>) -> Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>
 where
     B: Body<Data = Bytes> + Send,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    if body.size_hint().lower() > BODY_LIMIT as u64 {
-        return Err(Refused::TooLarge);
+    if body.size_hint().lower() > MAX_BODY_BYTES as u64 {
+        return Err(BodyError::TooLarge);
     }
     let mut body = std::pin::pin!(body);
-    let (mut all, mut room) = (BytesMut::new(), None::<OwnedSemaphorePermit>);
+    let (mut buffer, mut permit) = (BytesMut::new(), None::<OwnedSemaphorePermit>);
     while let Some(frame) = body.frame().await {
-        let Ok(data) = frame.map_err(|error| Refused::Broken(error.into()))?.into_data() else { continue };
-        let before = all.len();
+        let Ok(data) = frame.map_err(|error| BodyError::Read(error.into()))?.into_data() else { continue };
+        let before = buffer.len();
         let after = before + data.len();
-        if after > BODY_LIMIT {
-            return Err(Refused::TooLarge);
+        if after > MAX_BODY_BYTES {
+            return Err(BodyError::TooLarge);
         }
-        let more = u32::try_from(after.saturating_sub(SMALL) - before.saturating_sub(SMALL));
-        let more = more.map_err(|_| Refused::TooLarge)?;
+        let more = u32::try_from(after.saturating_sub(SMALL_BODY_BYTES) - before.saturating_sub(SMALL_BODY_BYTES));
+        let more = more.map_err(|_| BodyError::TooLarge)?;
         if more > 0 {
-            let more = large.clone().acquire_many_owned(more).await.map_err(|error| Refused::Broken(error.into()))?;
-            match &mut room {
-                Some(room) => room.merge(more),
-                None => room = Some(more),
+            let more = budget.clone().acquire_many_owned(more).await.map_err(|error| BodyError::Read(error.into()))?;
+            match &mut permit {
+                Some(permit) => permit.merge(more),
+                None => permit = Some(more),
             }
         }
-        all.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Ok((all.freeze(), room))
+    Ok((buffer.freeze(), permit))
 }
 
 fn plain(status: StatusCode, text: impl Into<String>) -> Response<ResponseBody> {
-    reply(status, "text/plain", text.into() + "\n")
+    response(status, "text/plain", text.into() + "\n")
 }
 
-fn reply(status: StatusCode, media: &'static str, body: impl Into<Bytes>) -> Response<ResponseBody> {
-    let mut reply = Response::new(ResponseBody::full(body));
-    *reply.status_mut() = status;
-    reply.headers_mut().insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static(media));
-    reply
+fn response(status: StatusCode, media: &'static str, body: impl Into<Bytes>) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::full(body));
+    *response.status_mut() = status;
+    response.headers_mut().insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static(media));
+    response
 }
 
 #[cfg(test)]
@@ -190,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    /// A body of so many bytes, of which the last part never comes if it is `open`.
+    /// Returns a body of this size. If `open` is set, the body never ends.
     fn body(bytes: usize, open: bool) -> impl Body<Data = Bytes, Error = std::io::Error> + Send {
         let parts = vec![Ok(Frame::data(Bytes::from(vec![b' '; bytes])))];
         let rest =
@@ -199,45 +201,50 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn small_reviews_wait_for_no_large_ones_and_large_ones_are_bounded_together() {
-        let large = Arc::new(Semaphore::new(100 * 1024));
+    async fn large_bodies_share_a_budget_that_small_ones_bypass() {
+        let budget = Arc::new(Semaphore::new(100 * 1024));
         let slow = tokio::spawn({
-            let large = large.clone();
-            async move { take(body(SMALL + 90 * 1024, true), &large).await.map(drop) }
+            let budget = budget.clone();
+            async move { read_body(body(SMALL_BODY_BYTES + 90 * 1024, true), &budget).await.map(drop) }
         });
-        while large.available_permits() > 10 * 1024 {
+        while budget.available_permits() > 10 * 1024 {
             tokio::task::yield_now().await;
         }
         let hour = Duration::from_secs(3600);
-        assert!(tokio::time::timeout(hour, take(body(SMALL + 20 * 1024, false), &large)).await.is_err(), "it waits");
-        let (small, room) = take(body(SMALL, false), &large).await.expect("it is taken");
-        assert!(small.len() == SMALL && room.is_none());
+        assert!(
+            tokio::time::timeout(hour, read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget)).await.is_err(),
+            "the budget is used up"
+        );
+        let (small, permit) = read_body(body(SMALL_BODY_BYTES, false), &budget).await.expect("the body is read");
+        assert!(small.len() == SMALL_BODY_BYTES && permit.is_none());
         slow.abort();
         let _ = slow.await;
-        let (taken, room) = take(body(SMALL + 20 * 1024, false), &large).await.expect("there is room again");
-        assert!(taken.len() == SMALL + 20 * 1024 && large.available_permits() == 80 * 1024);
-        drop(room);
-        assert_eq!(large.available_permits(), 100 * 1024);
+        let (read, permit) =
+            read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget).await.expect("the budget is available again");
+        assert!(read.len() == SMALL_BODY_BYTES + 20 * 1024 && budget.available_permits() == 80 * 1024);
+        drop(permit);
+        assert_eq!(budget.available_permits(), 100 * 1024);
     }
 
     #[tokio::test]
-    async fn a_review_that_panics_is_answered_and_counted() {
-        let duty = Duty::default();
-        assert_eq!(judged(&duty, async { 1 }).await.ok(), Some(1));
-        let panicked = judged::<u8>(&duty, async { panic!("planted") }).await.expect_err("no answer");
+    async fn panic_returns_500_and_is_counted() {
+        let metrics = Metrics::default();
+        assert_eq!(catch_panic(&metrics, async { 1 }).await.ok(), Some(1));
+        let panicked =
+            catch_panic::<u8>(&metrics, async { panic!("injected failure") }).await.expect_err("an error response");
         assert_eq!(panicked.status(), StatusCode::INTERNAL_SERVER_ERROR);
-        assert!(duty.metrics().contains("allot_review_panics_total 1"));
+        assert!(metrics.render().contains("allot_review_panics_total 1"));
     }
 
     #[tokio::test]
-    async fn a_body_beyond_the_limit_is_refused_and_holds_nothing() {
-        let large = Arc::new(Semaphore::new(LARGE));
-        let check = |refused: Result<(Bytes, Option<OwnedSemaphorePermit>), Refused>| {
-            assert!(matches!(refused, Err(Refused::TooLarge)));
-            assert_eq!(large.available_permits(), LARGE);
+    async fn rejects_oversized_body_and_releases_permits() {
+        let budget = Arc::new(Semaphore::new(MAX_BUFFERED_BYTES));
+        let check = |error: Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>| {
+            assert!(matches!(error, Err(BodyError::TooLarge)));
+            assert_eq!(budget.available_permits(), MAX_BUFFERED_BYTES);
         };
-        check(take(body(BODY_LIMIT + 1, false), &large).await);
-        check(take(http_body_util::Full::new(Bytes::from(vec![0; BODY_LIMIT + 1])), &large).await);
-        assert!(take(body(BODY_LIMIT, false), &large).await.is_ok());
+        check(read_body(body(MAX_BODY_BYTES + 1, false), &budget).await);
+        check(read_body(http_body_util::Full::new(Bytes::from(vec![0; MAX_BODY_BYTES + 1])), &budget).await);
+        assert!(read_body(body(MAX_BODY_BYTES, false), &budget).await.is_ok());
     }
 }
