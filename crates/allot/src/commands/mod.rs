@@ -29,7 +29,6 @@ mod wait;
 
 use crate::cli::{Catalog, Cli, Command, Explain, Store};
 use crate::exit::Outcome;
-pub(crate) use provider_guard::STOP_LIMIT;
 
 /// Runs the selected command.
 pub(crate) async fn run(cli: Cli) -> Outcome {

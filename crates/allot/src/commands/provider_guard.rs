@@ -23,10 +23,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::cli::ProviderGuard;
 use crate::exit::Outcome;
-use crate::platform::try_lock;
+use crate::platform::{PROVIDER_STOP_TIMEOUT, try_lock};
 
-/// How long a provider may take to end by itself.
-pub(crate) const STOP_LIMIT: Duration = Duration::from_secs(10);
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The offset that shells add to a signal number to form an exit code.
 const SIGNAL_EXIT_BASE: i32 = 128;
@@ -57,7 +55,7 @@ pub(crate) async fn run(arguments: ProviderGuard) -> Outcome {
         Some(status) => Some(status.context("cannot wait for the provider")?),
         None => {
             signal_group(group, Signal::TERM);
-            timeout(STOP_LIMIT, child.wait()).await.ok().and_then(Result::ok)
+            timeout(PROVIDER_STOP_TIMEOUT, child.wait()).await.ok().and_then(Result::ok)
         }
     };
     // Kill any remaining children, and the provider itself if it ignored SIGTERM.

@@ -33,8 +33,8 @@ use tracing::warn;
 
 use crate::exit::{Code, Failure};
 use certificates::Issuer;
-pub(crate) use children::try_lock;
 use children::{Children, ChildrenConfig};
+pub(crate) use children::{PROVIDER_STOP_TIMEOUT, try_lock};
 pub(crate) use env::system_env;
 pub(crate) use fatal::run_supervised;
 pub(crate) use files::{DataDir, write_private};

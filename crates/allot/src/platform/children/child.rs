@@ -23,7 +23,6 @@ use tracing::{info, warn};
 
 use super::credentials::{Credentials, RENEW_CHECK_INTERVAL};
 use super::{ChildrenConfig, admit, notify, output};
-use crate::commands::STOP_LIMIT;
 use crate::platform::env::WallClock;
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
@@ -31,6 +30,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// The status message after a panic in the supervisor.
 const PANIC_MESSAGE: &str = "internal error while running the provider";
 const INIT_TIMEOUT: Duration = Duration::from_secs(300);
+/// The grace period between SIGTERM and SIGKILL.
+pub(crate) const PROVIDER_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Extra time for the guard to exit after the provider's stop timeout.
 const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time to wait for remaining output after the process exits.
@@ -191,7 +192,7 @@ impl Supervisor {
                 () = deadline => false,
             };
             drop(stdin);
-            if timeout(STOP_LIMIT + GUARD_TIMEOUT, guard.wait()).await.is_err() {
+            if timeout(PROVIDER_STOP_TIMEOUT + GUARD_TIMEOUT, guard.wait()).await.is_err() {
                 warn!(provider = %provider, "the provider guard did not exit, killing it");
                 guard.kill().await?;
             }

@@ -23,6 +23,7 @@ use kube::Client;
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::{Code, Failure};
+pub(crate) use child::PROVIDER_STOP_TIMEOUT;
 pub(crate) use lock::try_lock;
 
 /// The configuration shared by all provider processes.
