@@ -13,8 +13,9 @@ use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::watcher;
 use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
+use tempfile::tempdir;
 
-use super::{Server, tempdir};
+use super::Server;
 
 const CHILDREN: usize = 5_000;
 const NAMESPACES: usize = 100;
@@ -64,7 +65,7 @@ fn child(index: usize) -> Result<PrivateCloudProfile> {
 /// Runs the benchmark.
 pub(crate) async fn catalog(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let server = Server::start(binary, &dir).await?;
+    let server = Server::start(binary, dir.path()).await?;
     let client = server.client().await?;
     let profiles = Api::<CloudProfile>::all(client.clone());
     let empty = megabytes(server.resident()?);
@@ -90,7 +91,7 @@ pub(crate) async fn catalog(binary: &Path) -> Result<()> {
         started.elapsed().as_secs_f64(),
         server.cpu_time()? - before,
         megabytes(server.resident()?),
-        disk_megabytes(&dir)?
+        disk_megabytes(dir.path())?
     );
     tokio::time::sleep(IDLE_TIME).await;
     println!("{} s later: resident {} MB", IDLE_TIME.as_secs(), megabytes(server.resident()?));
@@ -110,7 +111,7 @@ pub(crate) async fn catalog(binary: &Path) -> Result<()> {
         spent * 1e3 / CHILDREN as f64,
         megabytes(peak),
         megabytes(server.resident()?),
-        disk_megabytes(&dir)?
+        disk_megabytes(dir.path())?
     );
     wait_for_rendering(&client, TYPES + 2).await?;
     tokio::time::sleep(IDLE_TIME).await;
@@ -118,10 +119,8 @@ pub(crate) async fn catalog(binary: &Path) -> Result<()> {
         "{} s later: resident {} MB, on disk {} MB",
         IDLE_TIME.as_secs(),
         megabytes(server.resident()?),
-        disk_megabytes(&dir)?
+        disk_megabytes(dir.path())?
     );
-    drop(server);
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 

@@ -24,6 +24,7 @@ use kube::core::GroupVersionKind;
 use kube::runtime::watcher;
 use kube::{Client, Config};
 use serde_json::json;
+use tempfile::tempdir;
 
 const STARTS: usize = 20;
 const REQUESTS: usize = 300;
@@ -138,9 +139,8 @@ async fn ready(binary: &Path) -> Result<()> {
     let (mut fresh, mut again) = (Vec::new(), Vec::new());
     for _ in 0..STARTS {
         let dir = tempdir()?;
-        fresh.push(start_to_accepted(binary, &dir, "first").await?);
-        again.push(start_to_accepted(binary, &dir, "second").await?);
-        std::fs::remove_dir_all(&dir)?;
+        fresh.push(start_to_accepted(binary, dir.path(), "first").await?);
+        again.push(start_to_accepted(binary, dir.path(), "second").await?);
     }
     report("ready with a new data directory", &mut fresh);
     report("ready after a restart", &mut again);
@@ -150,7 +150,7 @@ async fn ready(binary: &Path) -> Result<()> {
 /// Measures startup after SIGKILL with many stored objects.
 async fn many(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let server = Server::start(binary, &dir).await?;
+    let server = Server::start(binary, dir.path()).await?;
     let config_maps: Api<ConfigMap> = Api::namespaced(server.client().await?, "default");
     let create = async |number: usize| {
         let name = format!("object-{number}");
@@ -166,9 +166,8 @@ async fn many(binary: &Path) -> Result<()> {
     drop(server);
     let mut times = Vec::new();
     for number in 0..SAMPLES {
-        times.push(start_to_accepted(binary, &dir, &format!("request-{number}")).await?);
+        times.push(start_to_accepted(binary, dir.path(), &format!("request-{number}")).await?);
     }
-    std::fs::remove_dir_all(&dir)?;
     report("ready with 100,000 stored objects", &mut times);
     Ok(())
 }
@@ -256,7 +255,7 @@ async fn remove(client: &Client, name: &str) -> Result<()> {
 
 async fn request(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (_server, client) = start_platform(binary, &dir).await?;
+    let (_server, client) = start_platform(binary, dir.path()).await?;
     let mut events = watch_secrets(&client).await?;
     let mut times = Vec::new();
     for index in 0..REQUESTS {
@@ -265,7 +264,6 @@ async fn request(binary: &Path) -> Result<()> {
         remove(&client, &name).await?;
     }
     report("request to 200 from the new cluster", &mut times);
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 
@@ -291,7 +289,7 @@ async fn clusters(client: &Client, namespace: &str) -> Result<usize> {
 
 async fn tenants(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = start_platform(binary, &dir).await?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
     let mut events = watch_secrets(&client).await?;
     sample_latency(&client, &mut events, "first").await?;
     wait_for_clusters(&client, NAMESPACE, 0).await?;
@@ -322,14 +320,13 @@ async fn tenants(binary: &Path) -> Result<()> {
     tokio::time::sleep(Duration::from_secs(60)).await;
     let after = server.resident()?;
     println!("60 s later: resident {after} KiB, {:+.1} % of before", (after as f64 / before as f64 - 1.0) * 100.0);
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 
 /// Measures memory after typical client activity: discovery, `kubectl explain`, one CRD and some custom resources.
 async fn memory(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = start_platform(binary, &dir).await?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
     println!("at the start: {} KiB", server.resident()?);
     for path in ["/api", "/apis"] {
         let request = http::Request::get(path).header(http::header::ACCEPT, AGGREGATED);
@@ -349,14 +346,13 @@ async fn memory(binary: &Path) -> Result<()> {
     }
     tokio::time::sleep(Duration::from_secs(60)).await;
     println!("60 s after the exercise: {} KiB", server.resident()?);
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 
 /// Measures the memory cost of CRDs: many small ones, the same one in many logical clusters, and one large one.
 async fn crds(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = start_platform(binary, &dir).await?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
     tokio::time::sleep(Duration::from_secs(15)).await;
     let report_memory = |name: &str, count: usize, before: u64, after: u64| {
         println!("{name}: {:.1} KiB each, n={count}", after.saturating_sub(before) as f64 / count as f64);
@@ -396,7 +392,6 @@ async fn crds(binary: &Path) -> Result<()> {
     );
     tokio::time::sleep(Duration::from_secs(15)).await;
     println!("the large CRD uses {} KiB", server.resident()?.saturating_sub(before));
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 
@@ -470,13 +465,6 @@ async fn wait_for_clusters(client: &Client, namespace: &str, expected: usize) ->
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-}
-
-fn tempdir() -> Result<PathBuf> {
-    let dir = std::env::temp_dir().join(format!("allot-figures-{}", std::process::id()));
-    let _ = std::fs::remove_dir_all(&dir);
-    std::fs::create_dir_all(&dir)?;
-    Ok(dir)
 }
 
 fn report(name: &str, times: &mut [Duration]) {

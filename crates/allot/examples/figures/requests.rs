@@ -14,8 +14,9 @@ use kube::core::GroupVersionKind;
 use kube::runtime::watcher;
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
+use tempfile::tempdir;
 
-use super::{MAX_CONCURRENCY, NAMESPACE, Server, api, http_get, object, report, start_platform, tempdir};
+use super::{MAX_CONCURRENCY, NAMESPACE, Server, api, http_get, object, report, start_platform};
 
 /// The number of existing Clusters in `grants` and `arrivals`.
 const CLUSTERS: usize = 100;
@@ -35,7 +36,7 @@ const PURPOSE: &str = "shared";
 pub(super) async fn grants(binary: &Path) -> Result<()> {
     for (clusters, count) in [(CLUSTERS, GRANTS), (1, CAPACITY)] {
         let dir = tempdir()?;
-        let (server, client) = start_shared(binary, &dir, clusters, CAPACITY).await?;
+        let (server, client) = start_shared(binary, dir.path(), clusters, CAPACITY).await?;
         let mut granted = Granted::watch(&client).await?;
         let before = server.cpu_time()?;
         let started = Instant::now();
@@ -46,7 +47,6 @@ pub(super) async fn grants(binary: &Path) -> Result<()> {
             count as f64 / seconds,
             (server.cpu_time()? - before) * 1e3 / count as f64
         );
-        std::fs::remove_dir_all(&dir)?;
     }
     Ok(())
 }
@@ -54,7 +54,7 @@ pub(super) async fn grants(binary: &Path) -> Result<()> {
 /// Measures grant latency under open-loop load.
 pub(super) async fn arrivals(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (_server, client) = start_shared(binary, &dir, CLUSTERS, CAPACITY).await?;
+    let (_server, client) = start_shared(binary, dir.path(), CLUSTERS, CAPACITY).await?;
     let mut granted = Granted::watch(&client).await?;
     let requests = api(&client, "v1alpha1", "ClusterRequest");
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / u32::try_from(RATE)?);
@@ -83,14 +83,13 @@ pub(super) async fn arrivals(binary: &Path) -> Result<()> {
         created??;
     }
     report(&format!("request to grant at {RATE} requests/s"), &mut times);
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 
 /// Measures memory, restart time and `allot explain` latency on a large landscape.
 pub(super) async fn landscape(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let (server, client) = start_shared(binary, &dir, 0, TENANTS_PER_CLUSTER).await?;
+    let (server, client) = start_shared(binary, dir.path(), 0, TENANTS_PER_CLUSTER).await?;
     let mut granted = Granted::watch(&client).await?;
     let started = Instant::now();
     let grow = async {
@@ -119,7 +118,7 @@ pub(super) async fn landscape(binary: &Path) -> Result<()> {
     drop((granted, client, server));
 
     let started = Instant::now();
-    let server = Server::start(binary, &dir).await?;
+    let server = Server::start(binary, dir.path()).await?;
     let client = server.client().await?;
     while !client
         .request_text(http_get("/readyz?verbose")?)
@@ -142,7 +141,6 @@ pub(super) async fn landscape(binary: &Path) -> Result<()> {
     measure_explain(binary, &server, "restarted")?;
     tokio::time::sleep(Duration::from_secs(60)).await;
     println!("60 s later: resident {} MB", megabytes(&server)?);
-    std::fs::remove_dir_all(&dir)?;
     Ok(())
 }
 

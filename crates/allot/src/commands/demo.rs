@@ -1,6 +1,6 @@
 //! `allot demo`: starts a platform in a temporary directory, requests a cluster and uses it.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
@@ -20,17 +20,18 @@ use super::wait::{self, WaitStatus};
 use crate::cli::Demo;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{data, note};
-use crate::platform::{Options, Platform, run_supervised};
+use crate::platform::{Options, Platform, private_temp_dir, run_supervised};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const NAMESPACE: &str = "team-a";
 
 /// Runs the demo, and removes its directory even if the demo fails.
 pub(crate) async fn run(arguments: Demo) -> Outcome {
-    let dir = temporary_folder()?;
+    let dir = private_temp_dir("allot-demo-").context("cannot create a temporary directory")?;
     let (stop, failure_signal) = (stop_signal()?, Alarm::default());
-    let result = run_supervised(&failure_signal, run_until_stopped(&dir, &arguments, &failure_signal, stop)).await;
-    std::fs::remove_dir_all(&dir).with_context(|| format!("cannot remove the temporary folder {}", dir.display()))?;
+    let result =
+        run_supervised(&failure_signal, run_until_stopped(dir.path(), &arguments, &failure_signal, stop)).await;
+    dir.close().context("cannot remove the temporary directory")?;
     if result.is_ok() {
         note(
             "\nCleaned up. To try it yourself:\n\n  allot up\n  allot request try -n default --purpose mcp --wait\n  allot tree",
@@ -211,16 +212,4 @@ async fn client_from_kubeconfig(kubeconfig: &str) -> anyhow::Result<Client> {
     let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     config.proxy_url = None;
     Ok(Client::try_from(config)?)
-}
-
-/// A folder for this run only, readable by this user only.
-fn temporary_folder() -> anyhow::Result<PathBuf> {
-    use std::os::unix::fs::DirBuilderExt;
-    let seams = crate::platform::system_env();
-    let path = std::env::temp_dir().join(format!("allot-demo-{}", seams.entropy.suffix(10)));
-    std::fs::DirBuilder::new()
-        .mode(0o700)
-        .create(&path)
-        .with_context(|| format!("cannot make the temporary folder {}", path.display()))?;
-    Ok(path)
 }

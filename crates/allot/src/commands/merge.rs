@@ -352,15 +352,14 @@ fn confirm(lines: &[String]) -> anyhow::Result<bool> {
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use super::file::tests::Place;
     use super::*;
 
     const NEW: &str = "clusters: [{name: x, cluster: {server: 'https://c'}}]\nusers: [{name: x, user: {token: t}}]\n\
         contexts: [{name: x, context: {cluster: x, user: x}}]\n";
 
     fn planned(name: &str, platform: &str, files: &[(&str, Option<&str>)]) -> anyhow::Result<Plan> {
-        let place = Place::new(&name.replace('/', "-"));
-        let paths: Vec<PathBuf> = files.iter().map(|(file, _)| place.0.join(file)).collect();
+        let temp = tempfile::tempdir().unwrap();
+        let paths: Vec<PathBuf> = files.iter().map(|(file, _)| temp.path().join(file)).collect();
         for (path, (_, text)) in paths.iter().zip(files) {
             if let Some(text) = text {
                 fs::write(path, text).unwrap();
@@ -375,8 +374,8 @@ mod tests {
 
     #[test]
     fn checks_owner_and_reports_mode_change() {
-        let place = Place::new("rights");
-        let path = place.0.join("config");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("config");
         fs::write(&path, "").unwrap();
         let plan = |mode: u32| {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
@@ -388,7 +387,7 @@ mod tests {
         assert!(message.contains("is read-only"), "{message}");
         let link = "a hard link";
         assert!(!plan(0o600).describe("n/a").concat().contains(link));
-        fs::hard_link(&path, place.0.join("other")).unwrap();
+        fs::hard_link(&path, temp.path().join("other")).unwrap();
         assert!(plan(0o600).describe("n/a").concat().contains(link));
         let message = plan(0o600).permission_error(owner + 1).unwrap();
         assert!(message.contains(&format!("belongs to user {owner}")), "{message}");

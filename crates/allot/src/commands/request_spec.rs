@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn reads_large_files_up_to_the_limit() {
-        let path = std::env::temp_dir().join(format!("allot-shape-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("purposes.yaml");
         let documents = |padding: usize| {
             let document = format!("{{apiVersion: {}, kind: Purpose}}\n", names::API_VERSION);
             std::fs::write(&path, format!("{document}---\n{}---\n{document}", "# padding\n".repeat(padding / 10)))
@@ -143,6 +144,5 @@ mod tests {
         let max_bytes = yaml::MAX_LENGTH;
         let error = format!("cannot read {}: the input exceeds {max_bytes} bytes", path.display());
         assert_eq!(documents(max_bytes), Err(error));
-        std::fs::remove_file(&path).unwrap();
     }
 }

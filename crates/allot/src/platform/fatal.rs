@@ -89,7 +89,8 @@ mod tests {
     async fn task_panic_shuts_down_the_platform() {
         // Another test may have installed the provider already.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let dir = std::env::temp_dir().join(format!("allot-broken-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let options = || Options {
             data_dir: dir.join("data"),
             listen: Some(([127, 0, 0, 1], 0).into()),
@@ -122,6 +123,5 @@ mod tests {
         restarted.store.close().await;
         assert!(failure_signal.rung().await.contains("store"));
         restarted.stop().await;
-        std::fs::remove_dir_all(&dir).expect("the object exists");
     }
 }

@@ -271,6 +271,11 @@ pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Creates a temporary directory that only the current user can access.
+pub(crate) fn private_temp_dir(prefix: &str) -> io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix(prefix).permissions(fs::Permissions::from_mode(0o700)).tempdir()
+}
+
 /// Atomically writes a file with mode 0600.
 pub(crate) fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
@@ -291,7 +296,8 @@ mod tests {
 
     #[test]
     fn rejects_keys_readable_by_others() {
-        let root = std::env::temp_dir().join(format!("allot-private-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let root = temp.path().join("data");
         create_private_dir(&root).unwrap();
         let key = root.join("ca.key");
         write_private(&key, b"x").unwrap();
@@ -299,12 +305,12 @@ mod tests {
         fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
         let message = format!("{:#}", check_private(&key).unwrap_err().error);
         assert!(message.ends_with(&format!("chmod 0600 {}", key.display())), "{message}");
-        fs::remove_dir_all(&root).unwrap();
     }
 
     #[test]
     fn write_private_replaces_file_with_mode_0600() {
-        let dir = std::env::temp_dir().join(format!("allot-files-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
         create_private_dir(&dir).unwrap();
         let path = dir.join("f");
         write_private(&path, b"one").unwrap();
@@ -312,6 +318,5 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"two");
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 1, "a temporary file was left");
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

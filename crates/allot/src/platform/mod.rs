@@ -37,7 +37,7 @@ use children::{Children, ChildrenConfig};
 pub(crate) use children::{PROVIDER_STOP_TIMEOUT, try_lock};
 pub(crate) use env::system_env;
 pub(crate) use fatal::run_supervised;
-pub(crate) use files::{DataDir, write_private};
+pub(crate) use files::{DataDir, private_temp_dir, write_private};
 pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
 

@@ -119,7 +119,8 @@ mod tests {
             namespace: None,
             user: KubeconfigUser::ClientCertificate(own.issue(&leaf, RandomKeys.generate().unwrap(), start).unwrap()),
         };
-        let path = std::env::temp_dir().join(format!("allot-kept-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("kubeconfig");
         fs::write(&path, written.to_yaml().as_bytes()).unwrap();
         let check = |kind: io::ErrorKind, url: &str, ca: &CertificateAuthority, now: i64, expect: bool| {
             let pem = ca.certificate().to_pem();
@@ -137,8 +138,8 @@ mod tests {
 
     #[test]
     fn overwrites_only_platform_kubeconfigs() {
-        let dir = std::env::temp_dir().join(format!("allot-outputs-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let path = dir.join("config");
         let check = |text: &str, expect: Option<&str>| {
             fs::write(&path, text).unwrap();
@@ -159,8 +160,7 @@ mod tests {
         check("my diary", Some("not a kubeconfig"));
         fs::remove_file(&path).unwrap();
         assert!(check_kubeconfig(&path).is_ok(), "a missing file is allowed");
-        assert!(check_kubeconfig(&dir).is_err(), "a directory is rejected");
+        assert!(check_kubeconfig(dir).is_err(), "a directory is rejected");
         assert!(check_kubeconfig(&dir.join("absent/config")).is_err(), "a missing parent is rejected");
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -5,20 +5,17 @@
 //! directory that is removed afterwards.
 
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
-use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
 use allotment_controllers::providers::kind::{MOST_OUTPUT, ProgramError, Programs, Ran};
-use allotment_machinery::seams::Entropy as _;
 use async_trait::async_trait;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::env::RandomBytes;
+use super::private_temp_dir;
 
 /// A [`Programs`] implementation that starts real processes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,9 +31,9 @@ impl Programs for MachinePrograms {
         limit: Duration,
     ) -> Result<Ran, ProgramError> {
         let failed = |error: &io::Error| not_run(program, error);
-        let dir = Scratch::new().map_err(|error| failed(&error))?;
+        let dir = private_temp_dir("allot-run-").map_err(|error| failed(&error))?;
         let mut command = Command::new(program);
-        command.args(arguments).current_dir(&dir.0).process_group(0).kill_on_drop(true);
+        command.args(arguments).current_dir(dir.path()).process_group(0).kill_on_drop(true);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = match command.spawn() {
             Ok(child) => child,
@@ -101,28 +98,6 @@ impl Drop for ProcessGroup {
     }
 }
 
-/// An empty folder that only we read and that goes with this.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> io::Result<Self> {
-        // A name that nobody can have taken before, on purpose or not.
-        let path = std::env::temp_dir().join(format!("allot-run-{}", RandomBytes.uid()));
-        make_private(&path)?;
-        Ok(Scratch(path))
-    }
-}
-
-fn make_private(path: &Path) -> io::Result<()> {
-    std::fs::DirBuilder::new().mode(0o700).create(path)
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -151,13 +126,12 @@ mod tests {
 
     #[tokio::test]
     async fn timeout_kills_the_process_group() {
-        let pid_file = std::env::temp_dir().join(format!("allot-test-group-{}", std::process::id()));
-        let _ = std::fs::remove_file(&pid_file);
+        let temp = tempfile::tempdir().unwrap();
+        let pid_file = temp.path().join("pid");
         let script = format!("(sleep 600; true) & echo $! > {}; wait", pid_file.display());
         let error = sh(&script, "", Duration::from_millis(500)).await.expect_err("a timeout");
         assert!(matches!(error, ProgramError::TooSlow { .. }), "{error}");
         let id = std::fs::read_to_string(&pid_file).expect("the PID file");
-        let _ = std::fs::remove_file(&pid_file);
         let start = tokio::time::Instant::now();
         let has_exited = |id: &str| {
             !std::fs::read_to_string(format!("/proc/{}/stat", id.trim())).is_ok_and(|stat| !stat.contains(") Z "))

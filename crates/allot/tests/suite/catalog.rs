@@ -38,10 +38,10 @@ spec:
 fn catalog(files: &[(&str, &str)], arguments: &[&str]) -> (TestEnv, Output) {
     let env = TestEnv::new();
     for (name, text) in files {
-        std::fs::write(env.0.join(name), text).expect("a file is written");
+        std::fs::write(env.path().join(name), text).expect("a file is written");
     }
     let names = files.iter().map(|(name, _)| *name);
-    let output = allot(&env).current_dir(&env.0).arg("catalog").args(arguments).args(names).output();
+    let output = allot(&env).current_dir(env.path()).arg("catalog").args(arguments).args(names).output();
     (env, output.expect("the command runs"))
 }
 

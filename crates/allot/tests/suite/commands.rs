@@ -101,7 +101,7 @@ async fn dry_run_predicts_the_actual_decision() {
             .iter()
             .map(|cluster| cluster.metadata.uid.clone().expect("a UID"))
             .collect();
-        let file = env.0.join("shape.json");
+        let file = env.path().join("shape.json");
         std::fs::write(&file, serde_json::to_string(&manifest(&name, spec)).expect("JSON")).expect("a file");
         let file = file.to_str().expect("text");
         let report = run_json(&env, &["explain", "request", "--dry-run", "-n", "team", "-f", file, "-o", "json"]);
@@ -140,9 +140,9 @@ async fn dry_run_predicts_the_actual_decision() {
     check(&explain("r8", &["-p", "nope"]), 0, &["Denied (UnknownPurpose)"]);
     check(&explain("r0", &["-p", "mcp"]), 0, &["would stay Granted on Cluster", "is granted already"]);
     check(&explain("new", &["-p", "pair", "--prefix", "No"]), 1, &["spec.prefix"]);
-    std::fs::write(env.0.join("odd.yaml"), "kind: Purpose\napiVersion: cluster.openmcp.cloud/v1alpha1\n")
+    std::fs::write(env.path().join("odd.yaml"), "kind: Purpose\napiVersion: cluster.openmcp.cloud/v1alpha1\n")
         .expect("a file");
-    let odd = env.0.join("odd.yaml");
+    let odd = env.path().join("odd.yaml");
     check(&explain("new", &["-f", odd.to_str().expect("text")]), 1, &["contains a Purpose", "ClusterRequest"]);
     let misspelt = json!({"purposes": ["pair"], "prefx": "a-"});
     std::fs::write(&odd, serde_json::to_string(&manifest("x", &misspelt)).expect("JSON")).expect("a file");
@@ -192,7 +192,7 @@ async fn simulate_predicts_the_outcome_and_writes_nothing() {
     assert_eq!(clusters.list(&ListParams::default()).await.expect("list succeeds").items.len(), 3);
 
     // Raising maxClusters would unblock the pending requests.
-    let file = env.0.join("trio.yaml");
+    let file = env.path().join("trio.yaml");
     std::fs::write(&file, serde_json::to_string(&trio(4)).expect("JSON")).expect("a file");
     let report = run_json(&env, &["simulate", "--purpose-file", file.to_str().expect("text"), "-o", "json"]);
     assert_eq!(
@@ -335,7 +335,7 @@ async fn wait_for_exit(mut child: Child) -> Option<i32> {
 async fn top_watch_exits_on_closed_pipe_and_survives_restart() {
     let env = TestEnv::new();
     let server = Server::start(&env).await;
-    let errors = env.0.join("errors");
+    let errors = env.path().join("errors");
     // Nothing changes, so the command must detect the closed pipe without writing.
     let (child, mut lines) = watching(&env, &errors);
     lines.next().expect("more output").expect("a line");
@@ -390,7 +390,7 @@ async fn hanging_server(env: &TestEnv, max: usize) -> (String, tokio::task::Join
     let kubeconfig = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
         "clusters": [{"name": "c", "cluster": {"server": server}}],
         "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}], "users": [{"name": "c", "user": {}}]});
-    let path = env.0.join("hangs.kubeconfig");
+    let path = env.path().join("hangs.kubeconfig");
     std::fs::write(&path, kubeconfig.to_string()).expect("a file");
     (path.to_str().expect("text").to_owned(), hangs)
 }

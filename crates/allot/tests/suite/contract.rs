@@ -132,15 +132,15 @@ struct FakeKind<'a>(&'a TestEnv);
 
 impl FakeKind<'_> {
     fn install(env: &TestEnv) -> FakeKind<'_> {
-        let path = env.0.join("bin/kind");
-        std::fs::create_dir_all(env.0.join("bin")).expect("a directory");
+        let path = env.path().join("bin/kind");
+        std::fs::create_dir_all(env.path().join("bin")).expect("a directory");
         std::fs::write(&path, FAKE_KIND).expect("a script");
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
         FakeKind(env)
     }
 
     fn clusters(&self) -> Vec<String> {
-        let Ok(found) = std::fs::read_dir(self.0.0.join("clusters")) else { return Vec::new() };
+        let Ok(found) = std::fs::read_dir(self.0.path().join("clusters")) else { return Vec::new() };
         found.map(|entry| entry.expect("a directory").file_name().to_string_lossy().into_owned()).collect()
     }
 }
@@ -148,7 +148,7 @@ impl FakeKind<'_> {
 impl Drop for FakeKind<'_> {
     fn drop(&mut self) {
         let command =
-            std::process::Command::new(self.0.0.join("bin/kind")).args(["delete", "clusters", "--all"]).status();
+            std::process::Command::new(self.0.path().join("bin/kind")).args(["delete", "clusters", "--all"]).status();
         drop(command);
     }
 }

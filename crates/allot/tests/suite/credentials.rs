@@ -90,6 +90,6 @@ async fn admin_credentials_stay_in_one_namespace() {
         "the metrics leak a secret"
     );
     assert!(server.interrupt().await.success());
-    let log = std::fs::read_to_string(env.0.join("log")).expect("the log");
+    let log = std::fs::read_to_string(env.path().join("log")).expect("the log");
     assert!(!log.is_empty() && !contains_any(&log, &KEYS) && !contains_any(&log, &TOKENS), "the log leaks a secret");
 }

@@ -70,7 +70,7 @@ async fn rejects_directory_in_use() {
 #[tokio::test]
 async fn rejects_foreign_directory() {
     let env = TestEnv::new();
-    let foreign = env.0.join("photos");
+    let foreign = env.path().join("photos");
     std::fs::create_dir(&foreign).expect("a directory");
     std::fs::write(foreign.join("cat.jpg"), "meow").expect("a file");
     let before = content(&foreign);
@@ -113,7 +113,7 @@ async fn rejects_directory_from_newer_version() {
 async fn rejects_foreign_directory_with_store_entry() {
     let env = TestEnv::new();
     for (name, file) in [("a", "store/song.mp3"), ("b", "store")] {
-        let foreign = env.0.join(name);
+        let foreign = env.path().join(name);
         std::fs::create_dir_all(foreign.join(file).parent().expect("a parent directory")).expect("a directory");
         std::fs::write(foreign.join(file), "la").expect("a file");
         let before = content(&foreign);
@@ -127,14 +127,14 @@ async fn rejects_foreign_directory_with_store_entry() {
 #[tokio::test]
 async fn validates_output_paths_before_starting() {
     let env = TestEnv::new();
-    let user_config = env.0.join("config");
+    let user_config = env.path().join("config");
     std::fs::write(&user_config, "clusters: [{name: prod, cluster: {server: https://prod}}]\n").expect("a file");
-    let before = content(&env.0);
-    let absent = env.0.join("absent").join("file");
+    let before = content(env.path());
+    let absent = env.path().join("absent").join("file");
     for (flag, path, message) in [
         ("--kubeconfig", &user_config, "prod"),
         ("--kubeconfig", &absent, "absent"),
-        ("--kubeconfig", &env.0, "is a directory"),
+        ("--kubeconfig", &env.path().to_owned(), "is a directory"),
         ("--pid-file", &absent, "absent"),
     ] {
         let mut command = allot(&env);
@@ -144,7 +144,7 @@ async fn validates_output_paths_before_starting() {
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert_eq!(text.lines().count(), 1, "{text}");
         assert!(text.contains(message) && text.contains(flag), "{text}");
-        assert_eq!(content(&env.0), before, "{flag}: files were created or changed");
+        assert_eq!(content(env.path()), before, "{flag}: files were created or changed");
     }
 }
 

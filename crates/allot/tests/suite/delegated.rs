@@ -40,7 +40,7 @@ impl FakeProvider {
         let server = if is_external() {
             Server::start(env).await
         } else {
-            let dir = env.0.join("providers");
+            let dir = env.path().join("providers");
             fs::create_dir_all(&dir).expect("a directory");
             fs::write(dir.join("far.sh"), IDLE).expect("a file");
             for path in [dir.clone(), dir.join("far.sh")] {

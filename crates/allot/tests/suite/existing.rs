@@ -35,7 +35,7 @@ pub(crate) async fn kubernetes_with(env: &TestEnv, flags: Vec<String>) -> Kubern
     let programs = std::env::var_os("ALLOTMENT_KUBERNETES").map(PathBuf::from);
     let options = Options {
         programs: programs.expect("ALLOTMENT_KUBERNETES is set"),
-        dir: env.0.join("existing"),
+        dir: env.path().join("existing"),
         controllers: true,
         quotas: false,
         durable: false,

@@ -38,7 +38,7 @@ fn acting_as(env: &TestEnv, user: &str) -> PathBuf {
     for auth in kubeconfig.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()) {
         auth.impersonate = Some(user.to_owned());
     }
-    let path = env.0.join(format!("{user}.kubeconfig"));
+    let path = env.path().join(format!("{user}.kubeconfig"));
     std::fs::write(&path, serde_json::to_string(&kubeconfig).expect("JSON")).expect("a file is written");
     path
 }
@@ -175,7 +175,7 @@ async fn explain_shoot_reports_terminating_or_missing_profile() {
             serde_json::from_slice(&yaml::parse_stream(&text).expect("YAML")[0].value.to_vec()).expect("JSON");
         value["spec"]["cloudProfile"] = with_profile(profile)["spec"]["cloudProfile"].clone();
         value["metadata"]["name"] = "another".into();
-        let file = env.0.join("another.json");
+        let file = env.path().join("another.json");
         std::fs::write(&file, value.to_string()).expect("a file is written");
         let (code, out, err) = run(&env, &kubeconfig, &["explain", "shoot", "-f", file.to_str().expect("a path")]);
         assert_eq!(code, Some(0), "{err}");
@@ -215,7 +215,7 @@ async fn profiles_in_files_override_the_server() {
         serde_json::from_slice(&yaml::parse_stream(&text).expect("YAML")[0].value.to_vec()).expect("JSON")
     };
     let write = |name: &str, value: &Value| {
-        let file = env.0.join(name);
+        let file = env.path().join(name);
         std::fs::write(&file, value.to_string()).expect("a file is written");
         file.to_str().expect("a path").to_owned()
     };
@@ -264,7 +264,7 @@ async fn profiles_in_files_override_the_server() {
     private["kind"] = "NamespacedCloudProfile".into();
     central["spec"]["kubernetes"]["versions"][2]["expirationDate"] = "2098-01-1T00:00:00Z".into();
     let padding = "# padding\n".repeat(512 * 1024);
-    let large = env.0.join("large.yaml").to_str().expect("a path").to_owned();
+    let large = env.path().join("large.yaml").to_str().expect("a path").to_owned();
     std::fs::write(&large, format!("{shoot}\n---\n{padding}---\n{private}\n---\n{central}\n"))
         .expect("a file is written");
     check(&[&large], accepted);
@@ -299,7 +299,7 @@ async fn lint_fetches_parents_from_the_server() {
     let (code, out, _) = lint(&[]);
     assert!(code == Some(1) && out.contains("is in none of the files: add its file"), "{code:?} {out}");
     // Invalid parent names are reported along with the other errors.
-    let invalid = env.0.join("odd.yaml");
+    let invalid = env.path().join("odd.yaml");
     let manifest = |name: &str, parent: &str| {
         format!(
             "---\n{{apiVersion: core.gardener.cloud/v1beta1, kind: PrivateCloudProfile, metadata: {{name: {name}, namespace: team}}, \
@@ -316,7 +316,7 @@ async fn lint_fetches_parents_from_the_server() {
         let message = format!("spec.parent: Invalid value: {parent:?}: a lowercase RFC 1123 subdomain");
         assert!(out.contains(&message), "{message:?} is not in {out}");
     }
-    let nowhere = env.0.join("nowhere");
+    let nowhere = env.path().join("nowhere");
     let (code, out, err) = run(&env, &nowhere, &["catalog", "lint", "--server", &file]);
     assert_eq!((code, out.as_str()), (Some(2), ""), "{err}");
 }

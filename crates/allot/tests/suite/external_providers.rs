@@ -91,7 +91,7 @@ impl Drop for ExampleProvider {
 
 /// Creates a provider directory that contains one executable.
 pub(crate) fn provider_dir(env: &TestEnv, name: &str, text: &str) -> PathBuf {
-    let dir = env.0.join("providers");
+    let dir = env.path().join("providers");
     fs::create_dir_all(&dir).expect("a directory");
     let file = dir.join(name);
     fs::write(&file, text).expect("a file");
@@ -214,7 +214,7 @@ async fn provider_survives_bad_file_mode_and_cannot_block_deletion() {
         |provider: &ClusterProvider| provider.status.as_ref().is_some_and(|status| !status.profiles.is_empty());
     let accounts = Api::<ServiceAccount>::namespaced(admin.clone(), "allot-system");
     let uid = wait_for(&accounts, "provider-planes", |_| true).await.metadata.uid;
-    let file = env.0.join("providers/planes.py");
+    let file = env.path().join("providers/planes.py");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o775)).expect("chmod succeeds");
     let message = wait_for_not_ready(&admin, "planes", "PackageNotAllowed").await;
     assert!(message.contains("chmod go-w"), "{message}");
@@ -466,7 +466,7 @@ async fn access_waits_for_safe_admin_credentials() {
         .await;
 
     let credentials = |text: &str| Patch::Merge(json!({"data": { (uid.clone()): STANDARD.encode(text) }}));
-    let marker = env.0.join("was-run");
+    let marker = env.path().join("was-run");
     let exec = json!({"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "touch", "args": [marker]}});
     exchange
         .patch("access-idle", &params, &credentials(&kubeconfig_for(&env, &exec)))

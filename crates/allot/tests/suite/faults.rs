@@ -314,14 +314,14 @@ async fn replica_with_wrong_data_dir_never_takes_the_lease() {
         command
             .args(["controllers", "--lease-duration", "3s", "--listen", "127.0.0.1:0", "--kubeconfig"])
             .arg(&kubeconfig);
-        command.arg("--data-dir").arg(env.0.join(data));
+        command.arg("--data-dir").arg(env.path().join(data));
         let output = command.output().expect("allot runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     let (code, stderr) = start("elsewhere");
     assert_eq!(code, Some(11), "{stderr}");
     assert!(stderr.contains("contains no clusters") && stderr.contains("--data-dir"), "{stderr}");
-    assert!(!env.0.join("elsewhere").exists(), "the directory was created");
+    assert!(!env.path().join("elsewhere").exists(), "the directory was created");
     let after = lease(&admin).await;
     assert_eq!(after.resource_version(), before.resource_version(), "the Lease was modified");
     let server = Server::replica(&env, "again", &[]).await;

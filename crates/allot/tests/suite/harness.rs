@@ -7,7 +7,6 @@
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use allotment_machinery::yaml;
@@ -23,6 +22,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::sync::OnceCell;
 
 /// The timeout for every wait.
@@ -34,7 +34,6 @@ pub(crate) const LEADER_MESSAGE: &str = "acting; this replica is the leader";
 pub(crate) const STANDBY_MESSAGE: &str = "standing by";
 /// The documented RBAC manifests for external mode.
 const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
-static COUNT: AtomicU32 = AtomicU32::new(0);
 
 /// Returns whether the suite runs in external mode.
 pub(crate) fn is_external() -> bool {
@@ -42,31 +41,35 @@ pub(crate) fn is_external() -> bool {
 }
 
 /// The resources of one test, which outlive server restarts.
-pub(crate) struct TestEnv(pub(crate) PathBuf, OnceCell<Kubernetes>, u16);
+pub(crate) struct TestEnv {
+    /// Declared before `dir`, so that the servers stop before their data is removed.
+    kubernetes: OnceCell<Kubernetes>,
+    dir: TempDir,
+    port: u16,
+}
 
 impl TestEnv {
     pub(crate) fn new() -> Self {
-        let path = std::env::temp_dir().join(format!(
-            "allot-test-{}-{}",
-            std::process::id(),
-            COUNT.fetch_add(1, Ordering::Relaxed)
-        ));
-        std::fs::create_dir_all(&path).expect("a folder for the test");
+        let dir = TempDir::with_prefix("allot-test-").expect("a temporary directory");
         let [port] = ports::unused().expect("a port");
-        TestEnv(path, OnceCell::new(), port)
+        TestEnv { kubernetes: OnceCell::new(), dir, port }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.dir.path()
     }
 
     pub(crate) fn data(&self) -> PathBuf {
-        self.0.join("data")
+        self.path().join("data")
     }
 
     pub(crate) fn kubeconfig(&self) -> PathBuf {
-        self.0.join("kubeconfig")
+        self.path().join("kubeconfig")
     }
 
     /// Returns the path of the kubeconfig for `allot controllers`.
     pub(crate) fn controller_kubeconfig(&self) -> PathBuf {
-        self.0.join("controllers.kubeconfig")
+        self.path().join("controllers.kubeconfig")
     }
 
     /// Starts kube-apiserver on first use, and writes the admin and controller kubeconfigs.
@@ -75,7 +78,7 @@ impl TestEnv {
             let programs = std::env::var_os("ALLOTMENT_KUBERNETES").map(PathBuf::from);
             let options = Options {
                 programs: programs.expect("ALLOTMENT_KUBERNETES is set"),
-                dir: self.0.join("kubernetes"),
+                dir: self.path().join("kubernetes"),
                 controllers: true,
                 quotas: false,
                 durable: false,
@@ -86,7 +89,7 @@ impl TestEnv {
             self.install_rbac().await;
             kubernetes
         };
-        self.1.get_or_init(start).await
+        self.kubernetes.get_or_init(start).await
     }
 
     /// Applies the RBAC manifests and writes a kubeconfig for their ServiceAccount.
@@ -119,21 +122,13 @@ impl TestEnv {
     }
 }
 
-impl Drop for TestEnv {
-    fn drop(&mut self) {
-        // Before its data goes.
-        drop(self.1.take());
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 /// Returns an `allot` command that is isolated from the user's files.
 pub(crate) fn allot(env: &TestEnv) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_allot"));
-    command.env("HOME", &env.0).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
+    command.env("HOME", env.path()).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
     // Fake executables in `bin` take precedence.
     let path = std::env::var("PATH").unwrap_or_default();
-    command.env("PATH", format!("{}:{path}", env.0.join("bin").display()));
+    command.env("PATH", format!("{}:{path}", env.path().join("bin").display()));
     // This dead proxy makes any client fail that uses a proxy for loopback.
     command.env("HTTPS_PROXY", "http://127.0.0.1:9").env("https_proxy", "http://127.0.0.1:9");
     // The example provider runs each cluster as an `allot` process.
@@ -185,13 +180,13 @@ impl Server {
     }
 
     async fn launch(env: &TestEnv, mut command: Command, log: &str) -> Server {
-        let pid_file = env.0.join(format!("{log}.pid"));
+        let pid_file = env.path().join(format!("{log}.pid"));
         let _ = std::fs::remove_file(&pid_file);
-        let log = env.0.join(log);
+        let log = env.path().join(log);
         let log_offset = std::fs::read(&log).map_or(0, |text| text.len());
         let file = std::fs::OpenOptions::new().create(true).append(true).open(&log).expect("a log");
         let child = command
-            .args(["--listen", &format!("127.0.0.1:{}", env.2)])
+            .args(["--listen", &format!("127.0.0.1:{}", env.port)])
             .arg("--data-dir")
             .arg(env.data())
             .arg("--pid-file")

@@ -64,14 +64,14 @@ struct Fake(PathBuf);
 impl Fake {
     /// Creates the state directory, without installing the script.
     fn new(env: &TestEnv) -> Fake {
-        let state = env.0.join("kind-state");
+        let state = env.path().join("kind-state");
         std::fs::create_dir_all(state.join("clusters")).expect("a directory");
-        std::fs::create_dir_all(env.0.join("bin")).expect("a directory");
+        std::fs::create_dir_all(env.path().join("bin")).expect("a directory");
         Fake(state)
     }
 
     fn install(&self, env: &TestEnv) {
-        let (staged, path) = (self.0.join("kind"), env.0.join("bin/kind"));
+        let (staged, path) = (self.0.join("kind"), env.path().join("bin/kind"));
         std::fs::write(&staged, FAKE.replace("STATE", &self.0.display().to_string())).expect("a script");
         std::fs::set_permissions(&staged, std::fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
         std::fs::rename(staged, path).expect("rename succeeds");
@@ -283,7 +283,7 @@ async fn cluster_lifecycle_survives_failures_and_restarts() {
             && event.message.as_ref().is_some_and(|text| text.contains(&leftover))
     });
     assert!(reported, "{events:?}");
-    assert!(!env.0.join(".kube").exists(), "the user's kubeconfig was modified");
+    assert!(!env.path().join(".kube").exists(), "the user's kubeconfig was modified");
 }
 
 #[tokio::test]

@@ -44,7 +44,7 @@ async fn merges_context_and_preserves_other_entries() {
     setup_access(&admin, "n").await;
 
     // Nothing is written without confirmation.
-    let default_config = env.0.join(".kube/config");
+    let default_config = env.path().join(".kube/config");
     check(&merge(&env, None, &[]), 1, &["needs a terminal to ask for confirmation", "--yes"]);
     assert!(!default_config.exists(), "the file was created without confirmation");
     let output = merge(&env, None, &["--yes"]);
@@ -59,17 +59,17 @@ async fn merges_context_and_preserves_other_entries() {
     assert_eq!(fs::read_to_string(&default_config).expect("text"), first);
 
     // Other entries and the symlink are preserved, and the mode becomes 0600.
-    let real = env.0.join("real");
+    let real = env.path().join("real");
     let others = "apiVersion: v1\nkind: Config\ncurrent-context: work\nclusters:\n- name: work\n  cluster:\n    \
         server: https://work.example.com\n    unknown: kept\ncontexts:\n- name: work\n  context: {cluster: work, user: me}\n\
         users:\n- name: me\n  user: {token: secret}\n";
     fs::write(&real, others).expect("a file");
     fs::set_permissions(&real, fs::Permissions::from_mode(0o644)).expect("a mode");
-    let link = env.0.join("link");
+    let link = env.path().join("link");
     symlink(&real, &link).expect("a link");
-    let list = format!("{}:{}", env.0.join("absent").display(), link.display());
+    let list = format!("{}:{}", env.path().join("absent").display(), link.display());
     check(&merge(&env, Some(&list), &["--yes", "--static"]), 0, &["add to", "link"]);
-    assert!(link.is_symlink() && !env.0.join("absent").exists());
+    assert!(link.is_symlink() && !env.path().join("absent").exists());
     assert_eq!(mode(&real), 0o600);
     let text = fs::read_to_string(&real).expect("text");
     for kept in ["current-context: work", "unknown: kept", "token: secret", "server: https://work.example.com"] {
@@ -90,7 +90,7 @@ async fn merges_context_and_preserves_other_entries() {
     assert_eq!(fs::read_to_string(&real).expect("text"), unrelated);
     // A locked file and the platform's own kubeconfig are both rejected.
     fs::write(&real, "").expect("a file");
-    fs::write(env.0.join("real.lock"), "").expect("a file");
+    fs::write(env.path().join("real.lock"), "").expect("a file");
     check(&merge(&env, Some(&list), &["--yes"]), 1, &["is locked by another command", "real.lock"]);
     let platform = env.kubeconfig();
     let before = fs::read_to_string(&platform).expect("text");
@@ -109,12 +109,12 @@ async fn prompts_for_confirmation_on_a_terminal() {
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
     setup_access(&admin, "n").await;
-    let default_config = env.0.join(".kube/config");
+    let default_config = env.path().join(".kube/config");
     let merge_with_input = |input: &str| {
         let mut command = std::process::Command::new("python3");
         let arguments = ["access", "a", "-n", "n", "--merge", "--kubeconfig"];
         command.args(["-c", TERMINAL, input, env!("CARGO_BIN_EXE_allot")]).args(arguments).arg(env.kubeconfig());
-        command.env("HOME", &env.0).env_remove("KUBECONFIG").output().expect("python3 runs")
+        command.env("HOME", env.path()).env_remove("KUBECONFIG").output().expect("python3 runs")
     };
     check(
         &merge_with_input("n"),

@@ -74,7 +74,7 @@ fn access_request(name: &str) -> Value {
 async fn oidc_user_has_requested_permissions_until_revoked() {
     let env = TestEnv::new();
     let issuer = Issuer::start(CLIENT_ID).await.expect("an issuer");
-    let flags = issuer.apiserver_flags(&env.0.join("issuer.crt"), CLUSTER_PREFIX).expect("a CA");
+    let flags = issuer.apiserver_flags(&env.path().join("issuer.crt"), CLUSTER_PREFIX).expect("a CA");
     let (_server, kubernetes) = tokio::join!(Server::start(&env), kubernetes_with(&env, flags));
     let admin = client(&env.kubeconfig()).await;
     create_namespace(&admin, "team").await;

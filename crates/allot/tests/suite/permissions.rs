@@ -33,7 +33,7 @@ async fn restricted_kubeconfig(env: &TestEnv, admin: &Client, namespace: &str, r
     for user in &mut config.auth_infos {
         user.auth_info = Some(kube::config::AuthInfo { token: Some(token.clone().into()), ..Default::default() });
     }
-    let path = env.0.join("few.kubeconfig");
+    let path = env.path().join("few.kubeconfig");
     std::fs::write(&path, serde_json::to_string(&config).expect("JSON")).expect("a file");
     path.to_str().expect("text").to_owned()
 }
@@ -139,11 +139,11 @@ async fn connection_errors_name_cause_and_fix() {
     let closed_port = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
         "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:1"}}],
         "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}], "users": [{"name": "c", "user": {}}]});
-    let unreachable = env.0.join("unreachable");
+    let unreachable = env.path().join("unreachable");
     std::fs::write(&unreachable, closed_port.to_string()).expect("a file");
-    let broken = env.0.join("broken");
+    let broken = env.path().join("broken");
     std::fs::write(&broken, "clusters: [").expect("a file");
-    let absent = env.0.join("absent");
+    let absent = env.path().join("absent");
     for arguments in CLIENT_COMMANDS {
         for (kubeconfig, parts) in [
             (&unreachable, ["cannot reach https://127.0.0.1:1", "allot up"]),
@@ -171,7 +171,7 @@ async fn connection_errors_name_cause_and_fix() {
         user.auth_info =
             Some(kube::config::AuthInfo { token: Some("nonsense".to_owned().into()), ..Default::default() });
     }
-    let path = env.0.join("stranger");
+    let path = env.path().join("stranger");
     std::fs::write(&path, serde_json::to_string(&invalid).expect("JSON")).expect("a file");
     for arguments in CLIENT_COMMANDS {
         let output = allot(&env).args(arguments).arg("--kubeconfig").arg(&path).output().expect("allot runs");
@@ -192,7 +192,7 @@ async fn controllers_require_cluster_wide_permissions() {
         .find(|value| value.get("kind").and_then(allotment_machinery::json::Value::as_str) == Some("ClusterRole"));
     let role: Value = serde_json::from_str(&role.expect("a ClusterRole").to_string()).expect("JSON");
     let kubeconfig = restricted_kubeconfig(&env, &admin, "allot-system", role["rules"].clone()).await;
-    let data = env.0.join("other");
+    let data = env.path().join("other");
     let arguments = ["controllers", "--listen", "127.0.0.1:0", "--kubeconfig", &kubeconfig, "--data-dir"];
     let output = run(&env, &[&arguments[..], &[data.to_str().expect("a path")]].concat());
     let missing = ["* *.cluster.openmcp.cloud", "get, list, watch, create namespaces", "with a ClusterRoleBinding"];

@@ -120,7 +120,7 @@ async fn commands_use_documented_exit_codes() {
     check(&["tree"], 0, "ClusterRequest default/a");
     check(&["request", "d", "-n", "default"], 64, "--purpose");
     check(&["help", "exit-codes"], 0, "the request was denied");
-    assert!(!env.0.join(".kube").exists(), "something was written to ~/.kube");
+    assert!(!env.path().join(".kube").exists(), "something was written to ~/.kube");
 }
 
 #[tokio::test]

@@ -101,37 +101,20 @@ impl Drop for Lock {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
-
-    /// A folder that goes with this.
-    pub(crate) struct Place(pub(crate) PathBuf);
-
-    impl Place {
-        pub(crate) fn new(name: &str) -> Self {
-            let dir = std::env::temp_dir().join(format!("allot-merge-{}-{name}", std::process::id()));
-            fs::create_dir_all(&dir).unwrap();
-            Place(dir)
-        }
-    }
-
-    impl Drop for Place {
-        fn drop(&mut self) {
-            fs::remove_dir_all(&self.0).unwrap();
-        }
-    }
 
     #[test]
     fn preserves_symlink_and_locks_both_paths() {
-        let place = Place::new("link");
-        let (link, target) = (place.0.join("config"), place.0.join("dotfiles/kubeconfig"));
+        let temp = tempfile::tempdir().unwrap();
+        let (link, target) = (temp.path().join("config"), temp.path().join("dotfiles/kubeconfig"));
         std::os::unix::fs::symlink("dotfiles/kubeconfig", &link).unwrap();
         let is_link = || fs::symlink_metadata(&link).unwrap().is_symlink();
         // The symlink is still dangling.
         assert!(replace(&link, None, "one").unwrap());
         assert_eq!((read_optional(&target).unwrap().as_deref(), is_link()), (Some("one"), true));
         for lock in ["config.lock", "dotfiles/kubeconfig.lock"] {
-            let lock = place.0.join(lock);
+            let lock = temp.path().join(lock);
             fs::write(&lock, "").unwrap();
             let error = replace(&link, Some("one"), "two").unwrap_err();
             assert!(error.to_string().contains("locked by another command"), "{error:#}");
@@ -141,13 +124,13 @@ pub(super) mod tests {
         assert!(!replace(&link, Some("another"), "two").unwrap(), "the content has changed");
         assert!(replace(&link, Some("one"), "two").unwrap());
         assert_eq!((read_optional(&target).unwrap().as_deref(), is_link()), (Some("two"), true));
-        assert_eq!(fs::read_dir(&place.0).unwrap().count(), 2, "a lock file was left behind");
+        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 2, "a lock file was left behind");
     }
 
     #[test]
     fn concurrent_writers_lose_no_updates() {
-        let place = Place::new("turns");
-        let path = place.0.join("config");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("config");
         let add = |line: &str| loop {
             let before = read_optional(&path).unwrap();
             let after = format!("{}{line}\n", before.as_deref().unwrap_or_default());
@@ -169,8 +152,8 @@ pub(super) mod tests {
 
     #[test]
     fn deduplicates_paths() {
-        let place = Place::new("twice");
-        let path = |name: &str| place.0.join(name);
+        let temp = tempfile::tempdir().unwrap();
+        let path = |name: &str| temp.path().join(name);
         fs::write(path("a"), "").unwrap();
         std::os::unix::fs::symlink("a", path("link")).unwrap();
         let twice = [path("a"), path("none"), path("."), path("link"), path("./a"), path("none")].to_vec();

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn allows_only_protected_files_in_provider_dir() {
-        let root = std::env::temp_dir().join(format!("allot-admit-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let root = temp.path();
         let dir = root.join("providers");
         fs::create_dir_all(dir.join("sub")).unwrap();
         let dir = dir.canonicalize().unwrap();
@@ -109,6 +110,5 @@ mod tests {
         check("plain", Ok(&plain));
         set_mode(&dir, 0o777);
         check("plain", Err("chmod go-w"));
-        fs::remove_dir_all(&root).unwrap();
     }
 }

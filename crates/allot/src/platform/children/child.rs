@@ -13,6 +13,7 @@ use std::time::Duration;
 use allotment_controllers::frame::chain;
 use allotment_controllers::providers::{RunOrder, Told};
 use allotment_core::providers::Run;
+use allotment_machinery::backoff;
 use allotment_machinery::seams::Clock as _;
 use anyhow::Context as _;
 use futures::FutureExt as _;
@@ -60,7 +61,7 @@ impl Supervisor {
     /// Runs and restarts the provider until `stop` is cancelled.
     pub(super) async fn supervise(self) {
         let provider = self.order.provider.clone();
-        let mut wait = INITIAL_BACKOFF;
+        let mut retries = 0;
         while !self.stop.is_cancelled() {
             let started = Instant::now();
             let attempt = AssertUnwindSafe(self.run_once()).catch_unwind().await;
@@ -71,8 +72,9 @@ impl Supervisor {
                     Exit::Failed { in_init, cause } => (in_init, cause),
                 };
             if started.elapsed() >= MAX_BACKOFF {
-                wait = INITIAL_BACKOFF;
+                retries = 0;
             }
+            let wait = backoff::exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries);
             warn!(provider = %provider, "{cause}; restarting in {} s", wait.as_secs());
             let message =
                 format!("{cause}; restarting within {} s; see the server's log for its output", wait.as_secs());
@@ -82,7 +84,7 @@ impl Supervisor {
                 () = self.stop.cancelled() => break,
                 () = sleep(wait) => {}
             }
-            wait = (wait * 2).min(MAX_BACKOFF);
+            retries = retries.saturating_add(1);
         }
         info!(provider = %provider, "provider stopped");
     }

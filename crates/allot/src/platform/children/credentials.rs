@@ -140,20 +140,20 @@ mod tests {
 
     #[test]
     fn cleanup_waits_for_the_previous_process() {
-        let dir = std::env::temp_dir().join(format!("allot-forget-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let (provider_dir, locks) = (dir.join("p"), dir.join(LOCKS_DIR));
-        forget(&dir, "p").expect("cleanup succeeds");
+        forget(dir, "p").expect("cleanup succeeds");
         create_private_dir(&provider_dir).expect("a directory");
         create_private_dir(&locks).expect("a directory");
         let held = lock::try_lock(&locks.join("p")).expect("a lock").expect("the lock is free");
-        let error = forget(&dir, "p").expect_err("the lock is held");
+        let error = forget(dir, "p").expect_err("the lock is held");
         assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
         assert!(provider_dir.exists(), "a running provider keeps its directory");
         assert!(lock::try_lock(&locks.join("p")).expect("a lock").is_none(), "a running provider keeps its lock");
         drop(held);
-        forget(&dir, "p").expect("cleanup succeeds");
+        forget(dir, "p").expect("cleanup succeeds");
         assert!(!provider_dir.exists() && !locks.join("p").exists());
-        std::fs::remove_dir_all(&dir).expect("chmod succeeds");
     }
 
     #[test]

@@ -52,7 +52,8 @@ mod tests {
 
     #[test]
     fn lock_is_exclusive_across_deletion() {
-        let path = std::env::temp_dir().join(format!("allot-lock-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("lock");
         let first = try_lock(&path).unwrap().expect("the lock is free");
         assert!(try_lock(&path).unwrap().is_none(), "the lock is held");
         let waiter = File::open(&path).unwrap();

@@ -145,7 +145,8 @@ async fn assert_serving(client: &Client, listen: SocketAddr, name: &str) {
 async fn recovers_or_fails_over_after_controller_panic() {
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
     let programs = std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set");
-    let dir = std::env::temp_dir().join(format!("allot-replicas-{}", std::process::id()));
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let options = Options {
         programs: programs.into(),
         dir: dir.join("kubernetes"),
@@ -193,6 +194,4 @@ async fn recovers_or_fails_over_after_controller_panic() {
         let result = timeout(TIMEOUT, replica.running).await.expect("the replica stops").expect("no panic");
         assert!(result.map_err(|failure| failure.error).is_ok());
     }
-    drop(kubernetes);
-    std::fs::remove_dir_all(dir).expect("nobody is in it");
 }
