@@ -12,6 +12,7 @@ mod progress;
 
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser};
 
 use crate::cli::{Cli, Command};
@@ -26,7 +27,7 @@ fn main() -> ExitCode {
         Err(error) => {
             // clap also returns --help and --version as errors. They go to stdout and exit with 0.
             let code = if error.use_stderr() { usage_code() as u8 } else { 0 };
-            let _ = error.print();
+            let _ = with_purpose_tip(error).print();
             return ExitCode::from(code);
         }
     };
@@ -44,6 +45,17 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => report(&failure),
     }
+}
+
+/// Adds a tip to the error for a missing `--purpose`, whose valid values only the server knows.
+fn with_purpose_tip(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg)
+        && missing.iter().any(|argument| argument.contains("--purpose <"))
+    {
+        let tip = "run `allot top purposes` to list the Purposes; by default, `mcp` is dedicated and `workload` shared";
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 /// Returns the exit code for a usage error. Checks use 2 for every failure to run.

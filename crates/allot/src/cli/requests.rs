@@ -58,7 +58,7 @@ pub(super) const SPEC_OPTIONS: [&str; 5] = ["version", "traits", "dedicated", "p
 
 /// `allot request`
 #[derive(Clone, Debug, Args)]
-#[command(group = ArgGroup::new("spec_source").args(["purposes"]).required(true))]
+#[command(mut_arg("purposes", |purposes| purposes.required(true)))]
 #[command(after_help = "\
 Examples:
   allot request build -n team-a --purpose mcp --wait

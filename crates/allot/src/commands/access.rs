@@ -4,7 +4,7 @@
 //! Secret.
 
 use allotment_api::names::access_secret;
-use allotment_api::reasons::Verdict;
+use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::AccessRequest;
 use allotment_controllers::kubeconfig_fault;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -135,6 +135,10 @@ pub(super) async fn fetch_secret(
             reason => format!(": {reason}: {}", status.message),
         };
         let hint = match status.status {
+            Some(Verdict::Denied) if status.reason == AccessReason::ExceedsCeiling.as_str() => {
+                "request fewer permissions, or ask an operator to raise the Purpose's spec.permissionCeiling; to see \
+                 what it allows, run `kubectl get purposes -o yaml`"
+            }
             Some(Verdict::Denied) => {
                 "change the request, or ask an operator to allow it; it is then re-evaluated automatically"
             }

@@ -6,6 +6,7 @@ mod input;
 pub(super) mod profile;
 pub(super) mod shoot;
 
+use allotment_api::reasons::FindingReason;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, Finding};
 use anyhow::anyhow;
 use kube::{Api, ResourceExt};
@@ -160,5 +161,11 @@ fn row(finding: &Finding) -> Vec<String> {
         ("", provider) => format!("profile {provider}/{}", finding.profile),
         (cluster, _) => format!("cluster {cluster}"),
     };
-    vec![candidate, finding.reason.clone(), finding.detail.clone()]
+    let detail = match finding.detail.as_str() {
+        "" if finding.reason == FindingReason::Dedicated.as_str() => {
+            "the request needs a dedicated cluster, or this cluster cannot be shared"
+        }
+        detail => detail,
+    };
+    vec![candidate, finding.reason.clone(), detail.to_owned()]
 }

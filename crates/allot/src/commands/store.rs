@@ -1,8 +1,8 @@
 //! `allot store check` and `allot store repair`: offline verification and recovery of the store.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use allotment_store::{Repair, Report};
+use allotment_store::{OpenError, Repair, Report};
 use anyhow::anyhow;
 use serde_json::json;
 
@@ -10,12 +10,12 @@ use crate::cli::{Format, StoreCheck, StoreRepair};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
 use crate::paths;
-use crate::platform::{DataDir, store_failure};
+use crate::platform::{DataDir, lock_holder, store_failure};
 
 /// Verifies the store. Prints a summary, or fails with the location of the damage.
 pub(crate) async fn check(arguments: StoreCheck) -> Outcome {
     let dir = store_dir(arguments.data_dir)?;
-    let report = allotment_store::check(&dir).await.map_err(store_failure)?;
+    let report = allotment_store::check(&dir).await.map_err(open_failure)?;
     for segment in report.segments.iter().filter(|segment| segment.torn > 0) {
         note(&format!(
             "{} ends with an incomplete write of {} bytes at offset {}; the next start discards it",
@@ -53,7 +53,7 @@ fn describe(report: &Report, wide: bool) -> String {
 /// Prints the repair plan, or applies it with `--yes`.
 pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
     let dir = store_dir(arguments.data_dir)?;
-    let planned = allotment_store::plan_repair(&dir, arguments.restored).await.map_err(store_failure)?;
+    let planned = allotment_store::plan_repair(&dir, arguments.restored).await.map_err(open_failure)?;
     if planned.jumps_to.is_none() {
         return output::data("No damage found. There is nothing to repair.");
     }
@@ -62,7 +62,7 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
         let message = "nothing was changed; pass --yes to apply this repair";
         return Err(Failure::new(Code::Failed, message));
     }
-    let done = allotment_store::repair(&dir, arguments.restored).await.map_err(store_failure)?;
+    let done = allotment_store::repair(&dir, arguments.restored).await.map_err(open_failure)?;
     output::data(&describe_repair(&done, true))
 }
 
@@ -103,6 +103,13 @@ fn describe_repair(repair: &Repair, done: bool) -> String {
         lines.push(format!("revision: {} {target}, which forces clients to relist", verb("is now", "jumps to")));
     }
     lines.join("\n")
+}
+
+/// Maps a store error to a failure. A locked store usually means that its server is still running.
+fn open_failure(error: OpenError) -> Failure {
+    let OpenError::Locked { path } = &error else { return store_failure(error) };
+    let pid = lock_holder::pid(Path::new(path)).map(|pid| format!(" (pid {pid})")).unwrap_or_default();
+    Failure::new(Code::DataDirInUse, format!("{path} is in use. Stop the server first{pid}."))
 }
 
 /// Returns the store's directory. Fails if the data directory has no store.

@@ -10,13 +10,18 @@ use std::path::Path;
 const LOCK: &str = "lock";
 const MAX_COMMAND_CHARS: usize = 200;
 
-/// What is known of the process that has locked the store in that folder; empty where nothing is: on another system, or in
-/// another namespace of processes.
+/// Returns the PID of the process that has locked the store. Returns `None` on systems without `/proc`, or if the
+/// process is in another PID namespace.
+pub(crate) fn pid(store: &Path) -> Option<u32> {
+    let lock = fs::metadata(store.join(LOCK)).ok()?;
+    holder(&fs::read_to_string("/proc/locks").ok()?, lock.dev(), lock.ino())
+}
+
+/// Describes the process that has locked the store, and how to resolve the conflict.
 pub(super) fn describe(store: &Path) -> String {
-    let Ok(lock) = fs::metadata(store.join(LOCK)) else { return String::new() };
-    let Ok(locks) = fs::read_to_string("/proc/locks") else { return String::new() };
-    let Some(pid) = holder(&locks, lock.dev(), lock.ino()) else { return String::new() };
-    let mut text = format!(": process {pid}");
+    let fix = "shut it down, or pass a different --data-dir";
+    let Some(pid) = pid(store) else { return format!("another process; {fix}") };
+    let mut text = format!("process {pid}");
     if let Ok(command) = fs::read(format!("/proc/{pid}/cmdline")) {
         let words = String::from_utf8_lossy(&command).replace('\0', " ");
         let command: String = words.trim().chars().take(MAX_COMMAND_CHARS).collect();
@@ -27,11 +32,10 @@ pub(super) fn describe(store: &Path) -> String {
     if let Some('T' | 't') = state {
         text.push_str(", which is stopped");
     }
-    let _ = write!(
-        text,
-        "; if it hangs, `kill -CONT {pid}` wakes it and `kill -9 {pid}` ends it: nothing that was acknowledged is lost"
-    );
-    text
+    format!(
+        "{text}; {fix}. If it hangs, resume it with `kill -CONT {pid}` or kill it with `kill -9 {pid}`; no \
+         acknowledged write is lost"
+    )
 }
 
 /// Finds the process that has locked a file in the content of `/proc/locks` (see proc(5)).

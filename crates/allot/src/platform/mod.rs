@@ -8,7 +8,7 @@ mod env;
 mod fatal;
 mod files;
 mod listen;
-mod lock_holder;
+pub(crate) mod lock_holder;
 mod metrics;
 mod outputs;
 mod programs;
@@ -219,8 +219,8 @@ fn kubeconfig(url: &str, root_ca_pem: &str, admin: CertificatePair) -> String {
 pub(crate) fn store_failure(error: OpenError) -> Failure {
     let code = match &error {
         OpenError::Locked { path } => {
-            let who = lock_holder::describe(Path::new(path));
-            return Failure::new(Code::DataDirInUse, format!("{error}{who}"));
+            let holder = lock_holder::describe(Path::new(path));
+            return Failure::new(Code::DataDirInUse, format!("{path} is in use by {holder}"));
         }
         OpenError::Foreign { .. } => Code::DataDirForeign,
         OpenError::Newer { .. } => Code::DataDirNewer,

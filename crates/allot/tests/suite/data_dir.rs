@@ -184,7 +184,9 @@ async fn reports_and_repairs_damaged_store() {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         (output.status.code(), text(&output.stdout), text(&output.stderr))
     };
-    assert_eq!(store(&["check"]).0, Some(10), "the store is in use");
+    let (code, _, message) = store(&["check"]);
+    assert_eq!(code, Some(10), "{message}");
+    assert!(message.contains("Stop the server first") && !message.contains("kill"), "{message}");
     first.interrupt().await;
     let (code, message, _) = store(&["check"]);
     assert_eq!(code, Some(0));

@@ -57,7 +57,7 @@ async fn commands_show_visible_objects_and_report_forbidden_ones() {
     );
     check(&run_restricted(&["tree", "-n", "default"]), 1, &["cannot list", "in namespace default"]);
     let top = run_restricted(&["top", "-n", "team"]);
-    check(&top, 0, &["not shown: cannot list clusters", "1 request granted", "- Clusters: no permission to list"]);
+    check(&top, 0, &["not shown: cannot list clusters", "1 granted, 0 pending", "- Clusters: no permission to list"]);
     check(&run_restricted(&["top"]), 1, &["cannot list", "-n names another"]);
     let report = run_restricted(&["top", "-o", "json"]);
     assert_eq!(report.status.code(), Some(1), "an empty result must not look healthy");

@@ -305,10 +305,12 @@ fn requests(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
         *reasons.entry(&request.reason).or_default() += 1;
     }
     let texts: Vec<String> = reasons.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
-    let breakdown = if texts.is_empty() { String::new() } else { format!(": {}", texts.join(", ")) };
+    let breakdown = if texts.is_empty() { String::new() } else { format!(" ({})", texts.join(", ")) };
+    let denied = not_granted.iter().filter(|request| request.status == "Denied").count();
+    let pending = not_granted.len() - denied;
     Table {
         field: "requests",
-        title: format!("{} granted, {} not{breakdown}", output::counted(*granted, "request"), not_granted.len()),
+        title: format!("ClusterRequests: {granted} granted, {pending} pending, {denied} denied{breakdown}"),
         visible: true,
         heading: &["REQUEST", "STATUS", "REASON", "SINCE", "PURPOSES", "MESSAGE"],
         wide: 1,
@@ -488,7 +490,7 @@ n/b       w          0/5       0        Ready, spare   2h    90s    -
 PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   WAITING   AGE
 w         shared   3/3        1/2      6         1         4d
 
-6 requests granted, 1 not: 1 MaxClustersReached
+ClusterRequests: 6 granted, 1 pending, 0 denied (1 MaxClustersReached)
 REQUEST   STATUS    REASON               SINCE   PURPOSES
 t/r       Pending   MaxClustersReached   60s     w
 
