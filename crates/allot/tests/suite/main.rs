@@ -29,6 +29,7 @@ mod policy;
 mod prefix_enforcement;
 mod prefixes;
 mod profiles;
+mod provider_permissions;
 mod replicas;
 mod requests;
 mod steady_state;
