@@ -5,7 +5,7 @@ use std::process::Output;
 use allotment_machinery::yaml;
 use serde_json::Value;
 
-use crate::harness::{TestEnv, allot};
+use crate::harness::{TestEnv, allot, embedded_only};
 
 const CENTRAL: &str = "
 apiVersion: core.gardener.cloud/v1beta1
@@ -69,6 +69,7 @@ const CONFLICT: &str = "team.yaml: PrivateCloudProfile team/own: spec.machineTyp
 
 #[test]
 fn render_prints_profiles_to_stdout_and_warnings_to_stderr() {
+    embedded_only!("uses no server");
     let expect = "apiVersion: core.gardener.cloud/v1beta1
 kind: CloudProfile
 metadata:
@@ -121,6 +122,7 @@ spec:
 
 #[test]
 fn render_prints_nothing_for_invalid_profiles() {
+    embedded_only!("uses no server");
     let late = &["render", "--at", "2028-01-01T00:00:00Z"];
     let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", TEAM)], late);
     let err = text(&output.stderr);
@@ -162,6 +164,7 @@ fn render_prints_nothing_for_invalid_profiles() {
 
 #[test]
 fn namespaced_profile_is_read_without_provider_config() {
+    embedded_only!("uses no server");
     let namespaced = TEAM.replace("kind: PrivateCloudProfile", "kind: NamespacedCloudProfile").replace(
         "parent: central",
         "parent: {kind: CloudProfile, name: central}\n  providerConfig: {namespaced: true}",
@@ -181,6 +184,7 @@ fn namespaced_profile_is_read_without_provider_config() {
 
 #[test]
 fn lint_exit_code_reflects_findings() {
+    embedded_only!("uses no server");
     let files = [("central.yaml", CENTRAL), ("team.yaml", TEAM)];
     let found = format!("error: {UNQUOTED_VERSION}\nerror: {MALFORMED_DATE}\nwarning: {CONFLICT}\n");
     check(&files, &["lint", "--at", AT], 1, &found, &["error: 2 errors in the profiles"]);
@@ -221,6 +225,7 @@ fn lint_exit_code_reflects_findings() {
 
 #[test]
 fn lint_enforces_schema_size_limits() {
+    embedded_only!("uses no server");
     let central = CENTRAL.replace("15.10", "'15.10'");
     let many: String = (0..5001).map(|n| format!("\n  - {{name: m{n}, cpu: 1, memory: 1Gi}}")).collect();
     let team = "apiVersion: core.gardener.cloud/v1beta1\nkind: PrivateCloudProfile\nmetadata: {name: own, namespace: team}\nspec:\n  \
@@ -237,6 +242,7 @@ fn lint_enforces_schema_size_limits() {
 
 #[test]
 fn lint_agrees_with_the_api_server() {
+    embedded_only!("uses no server");
     let valid = CENTRAL.replace("15.10", "'15.10'");
     let check = |from: &str, to: &str, expect: Option<&str>| {
         let central = valid.replace(from, to);
@@ -274,6 +280,7 @@ fn lint_agrees_with_the_api_server() {
 
 #[test]
 fn diff_lists_changes_and_conflicts_by_key() {
+    embedded_only!("uses no server");
     let team = TEAM.replace("06-1T", "06-01T");
     let central = CENTRAL.replace("15.10", "'15.10'");
     let files = [("central.yaml", central.as_str()), ("team.yaml", team.as_str())];
@@ -315,6 +322,7 @@ fn diff_lists_changes_and_conflicts_by_key() {
 
 #[test]
 fn lint_validates_api_version_and_metadata() {
+    embedded_only!("uses no server");
     let check = |from: &str, to: &str, expect: &str| {
         let team = TEAM.replace("06-1T", "06-01T").replace(from, to);
         let central = CENTRAL.replace("15.10", "'15.10'");
@@ -336,6 +344,7 @@ fn lint_validates_api_version_and_metadata() {
 
 #[test]
 fn control_characters_in_names_are_escaped() {
+    embedded_only!("uses no server");
     let team = TEAM.replace("name: big", "name: \"big\\e[2J\\n--- forged\"");
     let files = [("central.yaml", CENTRAL), ("team.yaml", team.as_str())];
     for arguments in [["diff", "--at", AT], ["lint", "--at", AT]] {
@@ -348,6 +357,7 @@ fn control_characters_in_names_are_escaped() {
 
 #[test]
 fn reads_kubectl_lists() {
+    embedded_only!("uses no server");
     let indented = |text: &str| {
         let documents = text.split("---\n").filter(|text| text.contains("core.gardener.cloud"));
         let item = |text: &str| {
@@ -398,6 +408,7 @@ spec: {cloudProfile: {kind: PrivateCloudProfile, name: none}, kubernetes: {versi
 
 #[test]
 fn expiring_lists_versions_by_date_with_their_shoots() {
+    embedded_only!("uses no server");
     let (central, team) = (CENTRAL.replace("15.10", "'15.10'"), TEAM.replace("06-1T", "06-01T"));
     let files = [("central.yaml", central.as_str()), ("team.yaml", team.as_str()), ("shoots.yaml", SHOOTS)];
     let dangling = "not shown: Shoot team/lost: PrivateCloudProfile team/none not found";
@@ -427,6 +438,7 @@ kubernetes 1.29.1   2027-06-01T00:00:00Z   12d        team/own   team/extended
 
 #[test]
 fn examples_lint_and_render() {
+    embedded_only!("uses no server");
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/catalog/");
     let read = |name: &str| std::fs::read_to_string(format!("{examples}{name}")).expect("an example");
     let (central, team, longer, shoot) =

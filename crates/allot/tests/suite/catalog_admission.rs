@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::admission::send;
 use crate::harness::{
-    LEADER_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, impersonate, wait_for,
-    wait_for_deletion,
+    LEADER_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, external_only, impersonate,
+    wait_for, wait_for_deletion,
 };
 
 const PROFILES: &str = "/apis/core.gardener.cloud/v1beta1/cloudprofiles";
@@ -216,6 +216,7 @@ async fn shoot_accepts_both_profile_reference_fields() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn foreign_catalog_crds_are_not_modified() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     env.kubernetes().await;
     let admin = client(&env.kubeconfig()).await;

@@ -9,7 +9,7 @@ use kube::Api;
 use serde_json::json;
 
 use crate::external_providers::{ExampleProvider, create_provider, provider_dir};
-use crate::harness::{Server, TIMEOUT, TestEnv, client, create, create_namespace, is_external, wait_for};
+use crate::harness::{Server, TIMEOUT, TestEnv, client, create, create_namespace, embedded_only, wait_for};
 use crate::requests::is_ready;
 
 /// A provider that ignores SIGTERM. It creates the file `twice` if an earlier instance is still running.
@@ -25,9 +25,7 @@ while :; do sleep 0.1; done
 
 #[tokio::test]
 async fn restart_never_runs_two_provider_instances() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();
     let dir = provider_dir(&env, "deaf.sh", IGNORES_SIGTERM);
     let flags = ["--provider-dir", dir.to_str().expect("text")];
@@ -52,9 +50,7 @@ async fn restart_never_runs_two_provider_instances() {
 #[tokio::test]
 #[ignore = "needs python3"]
 async fn failing_cluster_does_not_block_the_example_provider() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();
     let example = ExampleProvider::start(&env).await;
     let leases = Api::<Lease>::namespaced(example.admin.clone(), "allot-system");

@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::access::setup_access;
 use crate::harness::{
-    Server, TestEnv, allot, client, create, create_namespace, run, signal, wait_for, wait_for_deletion,
+    Server, TestEnv, allot, client, create, create_namespace, embedded_only, run, signal, wait_for, wait_for_deletion,
 };
 
 /// Runs a command that must succeed, and parses its stdout as JSON.
@@ -60,6 +60,7 @@ pub(crate) fn manifest(name: &str, spec: &Value) -> Value {
 
 #[tokio::test]
 async fn dry_run_predicts_the_actual_decision() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -151,6 +152,7 @@ async fn dry_run_predicts_the_actual_decision() {
 
 #[tokio::test]
 async fn simulate_predicts_the_outcome_and_writes_nothing() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -224,6 +226,7 @@ async fn simulate_predicts_the_outcome_and_writes_nothing() {
 
 #[tokio::test]
 async fn top_counts_manual_clusters_like_the_purpose_status() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -261,6 +264,7 @@ async fn top_counts_manual_clusters_like_the_purpose_status() {
 
 #[tokio::test]
 async fn top_shows_requests_and_streams_changes() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -333,6 +337,7 @@ async fn wait_for_exit(mut child: Child) -> Option<i32> {
 
 #[tokio::test]
 async fn top_watch_exits_on_closed_pipe_and_survives_restart() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let errors = env.path().join("errors");
@@ -397,6 +402,7 @@ async fn hanging_server(env: &TestEnv, max: usize) -> (String, tokio::task::Join
 
 #[tokio::test]
 async fn top_watch_exits_on_sigint_during_a_hung_request() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     // Serve the version and five lists, so that the second refresh hangs.
     let (kubeconfig, hangs) = hanging_server(&env, 6).await;
@@ -412,6 +418,7 @@ async fn top_watch_exits_on_sigint_during_a_hung_request() {
 
 #[tokio::test]
 async fn tree_shows_spares_access_and_policies() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -445,6 +452,7 @@ async fn tree_shows_spares_access_and_policies() {
 
 #[test]
 fn prints_help_and_completions() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     check(&run(&env, &["simulate", "--help"]), 0, &["Examples:", "allot simulate"]);
     check(&run(&env, &["help", "explain", "request"]), 0, &["Examples:", "--dry-run"]);

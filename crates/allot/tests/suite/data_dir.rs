@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
-use crate::harness::{Server, TestEnv, allot, client, client_from, create_namespace, run};
+use crate::harness::{Server, TestEnv, allot, client, client_from, create_namespace, embedded_only, run};
 
 /// Returns the content of every file under `dir`.
 fn content(dir: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -35,6 +35,7 @@ fn run_up(env: &TestEnv, data: &Path, listen: &str) -> (Option<i32>, String) {
 
 #[tokio::test]
 async fn recovers_data_and_address_after_sigkill() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     let first = Server::start(&env).await;
     let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
@@ -59,6 +60,7 @@ async fn recovers_data_and_address_after_sigkill() {
 
 #[tokio::test]
 async fn rejects_directory_in_use() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let (code, message) = run_up(&env, &env.data(), "127.0.0.1:0");
@@ -69,6 +71,7 @@ async fn rejects_directory_in_use() {
 
 #[tokio::test]
 async fn rejects_foreign_directory() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     let foreign = env.path().join("photos");
     std::fs::create_dir(&foreign).expect("a directory");
@@ -83,6 +86,7 @@ async fn rejects_foreign_directory() {
 
 #[tokio::test]
 async fn address_in_use_creates_no_directory() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = taken.local_addr().expect("an address").to_string();
@@ -95,6 +99,7 @@ async fn address_in_use_creates_no_directory() {
 
 #[tokio::test]
 async fn rejects_directory_from_newer_version() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     Server::start(&env).await.interrupt().await;
     let format = env.data().join("store").join("FORMAT");
@@ -111,6 +116,7 @@ async fn rejects_directory_from_newer_version() {
 
 #[tokio::test]
 async fn rejects_foreign_directory_with_store_entry() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     for (name, file) in [("a", "store/song.mp3"), ("b", "store")] {
         let foreign = env.path().join(name);
@@ -126,6 +132,7 @@ async fn rejects_foreign_directory_with_store_entry() {
 
 #[tokio::test]
 async fn validates_output_paths_before_starting() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     let user_config = env.path().join("config");
     std::fs::write(&user_config, "clusters: [{name: prod, cluster: {server: https://prod}}]\n").expect("a file");
@@ -150,6 +157,7 @@ async fn validates_output_paths_before_starting() {
 
 #[tokio::test]
 async fn never_regenerates_missing_ca_or_address() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     Server::start(&env).await.interrupt().await;
     let data = env.data();
@@ -171,6 +179,7 @@ async fn never_regenerates_missing_ca_or_address() {
 
 #[tokio::test]
 async fn reports_and_repairs_damaged_store() {
+    embedded_only!("tests the data directory of `allot up`");
     let env = TestEnv::new();
     let first = Server::start(&env).await;
     create_namespace(&client(&env.kubeconfig()).await, "early").await;

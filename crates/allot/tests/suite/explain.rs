@@ -10,7 +10,7 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patc
 use kube::config::Kubeconfig;
 use serde_json::Value;
 
-use crate::harness::{Server, TestEnv, allot, client, create_namespace, wait_for};
+use crate::harness::{Server, TestEnv, allot, client, create_namespace, embedded_only, wait_for};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/catalog/");
 
@@ -52,6 +52,7 @@ fn run(env: &TestEnv, kubeconfig: &PathBuf, arguments: &[&str]) -> (Option<i32>,
 
 #[tokio::test]
 async fn explains_visible_profiles_and_shoots() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -100,6 +101,7 @@ async fn explains_visible_profiles_and_shoots() {
 
 #[tokio::test]
 async fn forbidden_lists_are_not_reported_as_empty() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -147,6 +149,7 @@ async fn forbidden_lists_are_not_reported_as_empty() {
 
 #[tokio::test]
 async fn explain_shoot_reports_terminating_or_missing_profile() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -203,6 +206,7 @@ async fn explain_shoot_reports_terminating_or_missing_profile() {
 
 #[tokio::test]
 async fn profiles_in_files_override_the_server() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -284,6 +288,7 @@ async fn profiles_in_files_override_the_server() {
 
 #[tokio::test]
 async fn lint_fetches_parents_from_the_server() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

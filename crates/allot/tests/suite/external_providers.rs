@@ -24,7 +24,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, create, create_namespace, is_external, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, create, create_namespace, embedded_only, external_only, is_external, wait_for,
+    wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -202,9 +203,7 @@ async fn rejects_disallowed_packages_with_a_hint() {
 
 #[tokio::test]
 async fn provider_survives_bad_file_mode_and_cannot_block_deletion() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();
     let example = ExampleProvider::start(&env).await;
     let admin = example.admin.clone();
@@ -240,9 +239,7 @@ async fn provider_survives_bad_file_mode_and_cannot_block_deletion() {
 
 #[tokio::test]
 async fn image_provider_is_deployed_and_cleaned_up() {
-    if !is_external() {
-        return;
-    }
+    external_only!("only `allot controllers` deploys provider images");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -266,9 +263,7 @@ async fn image_provider_is_deployed_and_cleaned_up() {
 
 #[tokio::test]
 async fn failed_init_is_reported_and_retried() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();
     let dir = provider_dir(&env, "broken.sh", "#!/bin/sh\necho \"$1 knows no $3\"\nexit 3\n");
     let server = Server::start_with(&env, &["--provider-dir", dir.to_str().expect("text")]).await;
@@ -294,9 +289,7 @@ fn provider_processes(env: &TestEnv) -> Vec<String> {
 #[tokio::test]
 #[ignore = "needs python3"]
 async fn provider_stops_with_the_server_and_recovers() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();
     let mut example = ExampleProvider::start(&env).await;
     create_namespace(&example.admin, "team").await;

@@ -20,8 +20,8 @@ use serde_json::json;
 
 use crate::access::setup_access;
 use crate::harness::{
-    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create, signal,
-    wait_for,
+    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create, external_only,
+    signal, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -44,6 +44,7 @@ async fn lease(admin: &Client) -> Lease {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn reverts_webhook_changes_and_emits_event() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -93,6 +94,7 @@ async fn reverts_webhook_changes_and_emits_event() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn recreates_deleted_webhooks_and_emits_event() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -128,6 +130,7 @@ async fn recreates_deleted_webhooks_and_emits_event() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn webhooks_ignore_other_gardener_kinds() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -153,6 +156,7 @@ async fn webhooks_ignore_other_gardener_kinds() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn startup_reports_conflicting_api_services() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     env.kubernetes().await;
     let registered = Api::<APIService>::all(client(&env.kubeconfig()).await);
@@ -188,6 +192,7 @@ async fn run_to_exit(command: std::process::Command) -> (Option<i32>, String) {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn foreign_replacement_crd_is_reported_and_preserved() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     // Use a long Lease, so that the replica stays leader while it is paused.
     let server = Server::replica(&env, "first", &["--lease-duration", "2m"]).await;
@@ -228,6 +233,7 @@ async fn foreign_replacement_crd_is_reported_and_preserved() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn recreates_deleted_crd() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -245,6 +251,7 @@ async fn recreates_deleted_crd() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn serves_clusters_during_api_server_outage() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -279,6 +286,7 @@ async fn serves_clusters_during_api_server_outage() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn lock_error_identifies_hung_replica() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
     first.wait_for_log(LEADER_MESSAGE).await;
@@ -298,6 +306,7 @@ async fn lock_error_identifies_hung_replica() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn replica_with_wrong_data_dir_never_takes_the_lease() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -331,6 +340,7 @@ async fn replica_with_wrong_data_dir_never_takes_the_lease() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn startup_lists_all_missing_permissions() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     env.kubernetes().await;
     let admin = client(&env.kubeconfig()).await;

@@ -5,6 +5,7 @@
 //! `ALLOTMENT_KUBERNETES` is the directory with the Kubernetes binaries, which `cargo xtask assets` builds.
 
 use std::fmt::Debug;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -38,6 +39,33 @@ const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
 /// Returns whether the suite runs in external mode.
 pub(crate) fn is_external() -> bool {
     std::env::var_os("ALLOTMENT_BESIDE").is_some()
+}
+
+/// Skips the rest of the test in external mode, and prints the reason.
+macro_rules! embedded_only {
+    ($reason:literal) => {
+        if $crate::harness::is_external() {
+            return $crate::harness::report_skip("embedded", $reason);
+        }
+    };
+}
+
+/// Skips the rest of the test in embedded mode, and prints the reason.
+macro_rules! external_only {
+    ($reason:literal) => {
+        if !$crate::harness::is_external() {
+            return $crate::harness::report_skip("external", $reason);
+        }
+    };
+}
+
+pub(crate) use {embedded_only, external_only};
+
+/// Reports a skipped test. Writes to stderr directly, because the test runner hides `eprintln!` for passing tests.
+pub(crate) fn report_skip(mode: &str, reason: &str) {
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or("test");
+    let _ = writeln!(std::io::stderr(), "skipping {test} ({mode} mode only): {reason}");
 }
 
 /// The resources of one test, which outlive server restarts.

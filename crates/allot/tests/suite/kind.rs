@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, wait_for,
+    wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -183,6 +184,7 @@ async fn records(admin: &Client) -> Vec<Secret> {
 
 #[tokio::test]
 async fn cluster_lifecycle_survives_failures_and_restarts() {
+    embedded_only!("`contract` covers this provider in external mode");
     let env = TestEnv::new();
     let fake = Fake::new(&env);
     let server = Server::start(&env).await;
@@ -288,6 +290,7 @@ async fn cluster_lifecycle_survives_failures_and_restarts() {
 
 #[tokio::test]
 async fn force_delete_interrupts_creation() {
+    embedded_only!("`contract` covers this provider in external mode");
     let env = TestEnv::new();
     let fake = Fake::new(&env);
     fake.install(&env);
@@ -315,6 +318,7 @@ async fn force_delete_interrupts_creation() {
 
 #[tokio::test]
 async fn hung_kind_command_does_not_block_other_providers() {
+    embedded_only!("`contract` covers this provider in external mode");
     let env = TestEnv::new();
     let fake = Fake::new(&env);
     fake.install(&env);

@@ -16,7 +16,9 @@ use kube::{Api, Client, Resource as _, ResourceExt as _};
 use serde_json::json;
 use tokio::sync::oneshot;
 
-use crate::harness::{Server, TIMEOUT, TestEnv, client, create, create_namespace, wait_for, wait_for_deletion};
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, client, create, create_namespace, embedded_only, wait_for, wait_for_deletion,
+};
 
 const FINALIZER: &str = "rust.example.com/copies";
 
@@ -26,6 +28,7 @@ fn config_map(name: &str, value: &str) -> serde_json::Value {
 
 #[tokio::test]
 async fn watcher_supports_paginated_and_streaming_lists() {
+    embedded_only!("tests the embedded API server");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -84,6 +87,7 @@ async fn copy(map: Arc<ConfigMap>, client: Arc<Client>) -> Result<Action, finali
 
 #[tokio::test]
 async fn controller_reconciles_owned_objects_and_runs_finalizer() {
+    embedded_only!("tests the embedded API server");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -124,6 +128,7 @@ async fn controller_reconciles_owned_objects_and_runs_finalizer() {
 
 #[tokio::test]
 async fn established_crd_is_served() {
+    embedded_only!("tests the embedded API server");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -12,7 +12,7 @@ use kube::{Api, Client};
 
 use crate::access::setup_access;
 use crate::commands::{check, output_text};
-use crate::harness::{Server, TestEnv, allot, client, code};
+use crate::harness::{Server, TestEnv, allot, client, code, embedded_only};
 
 /// Runs `allot access --merge`, with `KUBECONFIG` set to `list` if given.
 fn merge(env: &TestEnv, list: Option<&str>, flags: &[&str]) -> Output {
@@ -38,6 +38,7 @@ async fn client_for_context(path: &Path, context: &str) -> Client {
 
 #[tokio::test]
 async fn merges_context_and_preserves_other_entries() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -94,9 +95,7 @@ async fn merges_context_and_preserves_other_entries() {
     check(&merge(&env, Some(&list), &["--yes"]), 1, &["is locked by another command", "real.lock"]);
     let platform = env.kubeconfig();
     let before = fs::read_to_string(&platform).expect("text");
-    if !crate::harness::is_external() {
-        check(&merge(&env, platform.to_str(), &["--yes"]), 1, &["`allot up` overwrites"]);
-    }
+    check(&merge(&env, platform.to_str(), &["--yes"]), 1, &["`allot up` overwrites"]);
     assert_eq!(fs::read_to_string(&platform).expect("text"), before);
     let flags = merge(&env, None, &["--yes", "--wait", "--timeout", "1ms", "--context", "none"]);
     check(&flags, 1, &["it has no context \"none\""]);
@@ -105,6 +104,7 @@ async fn merges_context_and_preserves_other_entries() {
 
 #[tokio::test]
 async fn prompts_for_confirmation_on_a_terminal() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::access::setup_access;
 use crate::commands::{check, output_text};
-use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, create, run};
+use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, create, embedded_only, run};
 
 /// Creates a ServiceAccount with `rules` in one namespace, and returns the path of its kubeconfig.
 async fn restricted_kubeconfig(env: &TestEnv, admin: &Client, namespace: &str, rules: Value) -> String {
@@ -40,6 +40,7 @@ async fn restricted_kubeconfig(env: &TestEnv, admin: &Client, namespace: &str, r
 
 #[tokio::test]
 async fn commands_show_visible_objects_and_report_forbidden_ones() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -135,6 +136,7 @@ const CLIENT_COMMANDS: [&[&str]; 9] = [
 
 #[tokio::test]
 async fn connection_errors_name_cause_and_fix() {
+    embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();
     let closed_port = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
         "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:1"}}],
@@ -181,6 +183,7 @@ async fn connection_errors_name_cause_and_fix() {
 
 #[tokio::test]
 async fn controllers_require_cluster_wide_permissions() {
+    embedded_only!("the startup check is the same on any API server");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

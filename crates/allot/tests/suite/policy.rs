@@ -18,7 +18,7 @@ use kube::core::GroupVersionKind;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{TIMEOUT, TestEnv, client, code, create, create_namespace, impersonate};
+use crate::harness::{TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate};
 
 /// One user for each class of caller that the policy distinguishes.
 const CALLERS: [&str; 14] = [
@@ -271,6 +271,7 @@ async fn try_writes(caller: &Client, name: &str) -> Vec<(&'static str, u16)> {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn kube_apiserver_enforces_the_same_prefix_policy() {
+    external_only!("uses only kube-apiserver");
     let env = TestEnv::new();
     env.kubernetes().await;
     let admin = client(&env.kubeconfig()).await;

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use crate::access::is_granted;
 use crate::existing::{SHARED, apply_example, count_access_objects, grant_access, kubernetes, request_cluster};
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, impersonate, wait_for,
-    wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, impersonate,
+    wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -60,6 +60,7 @@ async fn wait_for_code(caller: &Client, name: &str, expect: u16, when: &str) {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn modified_or_deleted_policy_is_restored() {
+    embedded_only!("the imported cluster is a kube-apiserver in both modes");
     let env = TestEnv::new();
     let (server, kubernetes) = tokio::join!(Server::start(&env), kubernetes(&env));
     let admin = client(&env.kubeconfig()).await;
@@ -157,6 +158,7 @@ async fn modified_or_deleted_policy_is_restored() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn second_platform_cannot_import_the_same_cluster() {
+    embedded_only!("the imported cluster is a kube-apiserver in both modes");
     let (env, other) = (TestEnv::new(), TestEnv::new());
     let (_server, _other_server, kubernetes) =
         tokio::join!(Server::start(&env), Server::start(&other), kubernetes(&env));
@@ -188,6 +190,7 @@ async fn second_platform_cannot_import_the_same_cluster() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn preexisting_names_block_a_prefix() {
+    embedded_only!("the imported cluster is a kube-apiserver in both modes");
     let env = TestEnv::new();
     let (_server, kubernetes) = tokio::join!(Server::start(&env), kubernetes(&env));
     let admin = client(&env.kubeconfig()).await;

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use crate::external_providers::{ExampleProvider, create_provider, kubeconfig_for, provider_dir, token};
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, is_external, retry_forbidden,
-    wait_for,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, is_external,
+    retry_forbidden, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -79,9 +79,7 @@ async fn provider_has_minimal_permissions() {
 
 #[tokio::test]
 async fn access_waits_for_safe_admin_credentials() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();
     // The executable only sleeps. The test acts as the provider.
     let dir = provider_dir(&env, "idle.sh", "#!/bin/sh\n[ \"$1\" = init ] || exec sleep 600\n");

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::access::setup_access;
 use crate::harness::{
     LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
-    create_namespace, wait_for,
+    create_namespace, external_only, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -31,6 +31,7 @@ async fn holder(admin: &Client) -> String {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn failover_grants_each_request_once() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
     let second = Server::replica(&env, "second", &[]).await;
@@ -76,6 +77,7 @@ async fn failover_grants_each_request_once() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn graceful_shutdown_releases_the_lease() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     // The test would time out if it had to wait for this Lease to expire.
     let flags = ["--lease-duration", "10m"];
@@ -93,6 +95,7 @@ async fn graceful_shutdown_releases_the_lease() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn paused_leader_steps_down_after_resuming() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
     let second = Server::replica(&env, "second", &[]).await;
@@ -117,6 +120,7 @@ async fn paused_leader_steps_down_after_resuming() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn webhook_outage_blocks_only_allotment_kinds() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     let admin = client(&env.kubeconfig()).await;
@@ -141,6 +145,7 @@ async fn webhook_outage_blocks_only_allotment_kinds() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn webhook_rules_cover_only_allotment_groups() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let _server = Server::replica(&env, "first", &[]).await;
     let admin = client(&env.kubeconfig()).await;
@@ -193,6 +198,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn data_dir_is_bound_to_one_api_server() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.kill();
@@ -212,6 +218,7 @@ async fn data_dir_is_bound_to_one_api_server() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn leader_that_cannot_listen_releases_the_lease() {
+    external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     env.kubernetes().await;
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

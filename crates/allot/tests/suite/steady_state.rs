@@ -12,7 +12,7 @@ use kube::{Api, Client};
 use serde_json::json;
 
 use crate::access::setup_access;
-use crate::harness::{Server, TIMEOUT, TestEnv, client, create, is_external};
+use crate::harness::{Server, TIMEOUT, TestEnv, client, create, embedded_only};
 
 /// The required time without writes. It is longer than the frequent polling intervals.
 const QUIET_PERIOD: Duration = Duration::from_secs(15);
@@ -25,9 +25,7 @@ async fn revision(admin: &Client) -> String {
 
 #[tokio::test]
 async fn idle_platform_writes_nothing() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("kube-apiserver and the Lease write continuously");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -75,9 +73,7 @@ fn admin_certificate(kubeconfig: &Kubeconfig) -> Certificate {
 
 #[tokio::test]
 async fn certificate_renewal_keeps_connections_open() {
-    if is_external() {
-        return;
-    }
+    embedded_only!("only `allot up` issues an admin certificate");
     let env = TestEnv::new();
     let rejected = crate::harness::run(&env, &["up", "--leaf-lifetime", "59s"]);
     assert_eq!(rejected.status.code(), Some(64), "{rejected:?}");
