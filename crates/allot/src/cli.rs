@@ -2,6 +2,8 @@
 
 mod catalog;
 mod inspect;
+#[cfg(test)]
+mod reference;
 mod requests;
 
 use std::net::SocketAddr;
@@ -448,24 +450,12 @@ mod tests {
         check(&["allot", "controllers"], Some("--data-dir"));
     }
 
-    /// Collects the visible commands that have no subcommands, with their full names.
-    fn leaves(command: &clap::Command, words: &[String], found: &mut Vec<(Vec<String>, clap::Command)>) {
-        for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
-            let words = [words, &[subcommand.get_name().to_owned()]].concat();
-            match subcommand.has_subcommands() {
-                true => leaves(subcommand, &words, found),
-                false => found.push((words, subcommand.clone())),
-            }
-        }
-    }
-
     #[test]
     fn every_command_has_valid_examples() {
-        let mut found = Vec::new();
-        leaves(&super::Cli::command(), &["allot".to_owned()], &mut found);
+        let root = super::Cli::command();
+        let found = super::reference::leaf_commands(&root, "allot");
         assert!(found.len() >= 15, "{found:?}");
-        for (words, command) in found {
-            let name = words.join(" ");
+        for (name, command) in found {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             let mut examples = 0;
             for line in help.lines().filter(|line| line.contains(&name)) {
