@@ -24,10 +24,8 @@ pub(crate) use requests::{
 /// Kubernetes clusters on request, with least-privilege access.
 #[derive(Debug, Parser)]
 #[command(name = "allot", version, disable_help_subcommand = true)]
-#[command(
-    after_help = "To get started, run `allot demo`, or `allot up` and then `allot request`.\nFor exit codes, run `allot help \
-     exit-codes`."
-)]
+#[command(after_help = "To get started, run `allot demo`, or `allot up` and then `allot request`.\n\
+                  For exit codes, run `allot help exit-codes`.")]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) target: Target,

@@ -306,7 +306,7 @@ impl<'a> Builder<'a> {
             json!({"kind": "Cluster", "name": cluster, "state": state, "there": false, "unseen": !deleted,
                 "children": children})
         };
-        on.into_iter().map(node).collect()
+        by_cluster.into_iter().map(node).collect()
     }
 
     /// Returns the nodes of the AccessPolicies that apply to the object `NAMESPACE/NAME`.

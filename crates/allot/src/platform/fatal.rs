@@ -37,7 +37,8 @@ pub(super) fn failure(cause: &str) -> Failure {
 
 /// Runs the main task, and returns an internal error if it panics or the failure signal is triggered.
 ///
-/// After the signal, `run` has [`SHUTDOWN_TIMEOUT`] to finish and its own result is ignored. Stuck tasks end with the process.
+/// After the signal, `run` has [`SHUTDOWN_TIMEOUT`] to finish and its own result is ignored. Stuck tasks end with the
+/// process.
 pub(crate) async fn run_supervised(failure_signal: &Alarm, run: impl Future<Output = Outcome>) -> Outcome {
     let mut run = std::pin::pin!(AssertUnwindSafe(run).catch_unwind());
     let ended = tokio::select! {

@@ -160,15 +160,15 @@ async fn exec_plugin_fetches_current_token() {
 async fn access_wait_reports_progress_and_times_out() {
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
-    let output = run(&env, &["access", "nobody", "-n", "default", "--wait", "--timeout", "100ms"]);
+    let output = run(&env, &["access", "missing", "-n", "default", "--wait", "--timeout", "100ms"]);
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{text}");
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(
         lines,
         [
-            "AccessRequest nobody does not exist yet; waiting for it to be created",
-            "error: AccessRequest default/nobody: timed out after 100.0 ms: AccessRequest nobody does not exist",
+            "AccessRequest missing does not exist yet; waiting for it to be created",
+            "error: AccessRequest default/missing: timed out after 100.0 ms: AccessRequest missing does not exist",
         ]
     );
     assert!(output.stdout.is_empty());
@@ -180,7 +180,7 @@ fn unreachable_server_gives_one_line_error() {
     let [port] = ports::unused().expect("a port");
     let address = format!("127.0.0.1:{port}");
     let text = format!(
-        "apiVersion: v1\nkind: Config\ncurrent-context: a\nclusters: [{{name: a, cluster: {{server_url: \
+        "apiVersion: v1\nkind: Config\ncurrent-context: a\nclusters: [{{name: a, cluster: {{server: \
          \"https://{address}\"}}}}]\ncontexts: [{{name: a, context: {{cluster: a, user: a}}}}]\nusers: [{{name: a, \
          user: {{token: t}}}}]\n"
     );

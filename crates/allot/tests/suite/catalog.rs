@@ -22,7 +22,7 @@ spec:
 const TEAM: &str = "
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: beside}
+metadata: {name: unrelated}
 ---
 apiVersion: core.gardener.cloud/v1beta1
 kind: PrivateCloudProfile
@@ -165,16 +165,15 @@ fn render_prints_nothing_for_invalid_profiles() {
 #[test]
 fn namespaced_profile_is_read_without_provider_config() {
     embedded_only!("uses no server");
-    let namespaced = TEAM.replace("kind: PrivateCloudProfile", "kind: NamespacedCloudProfile").replace(
-        "parent: central",
-        "parent: {kind: CloudProfile, name: central}\n  providerConfig: {namespaced: true}",
-    );
+    let namespaced = TEAM
+        .replace("kind: PrivateCloudProfile", "kind: NamespacedCloudProfile")
+        .replace("parent: central", "parent: {kind: CloudProfile, name: central}\n  providerConfig: {dropped: true}");
     let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &namespaced)], &["render", "--at", AT]);
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(0), "{err}");
     let ignored = "warning: team.yaml: NamespacedCloudProfile team/own: spec.providerConfig: is ignored: providerConfig is inherited";
     assert!(err.contains(ignored), "{err}");
-    assert!(out.contains("ratio: 1.10") && !out.contains("theirs"), "{out}");
+    assert!(out.contains("ratio: 1.10") && !out.contains("dropped"), "{out}");
     let private = namespaced.replace("NamespacedCloudProfile", "PrivateCloudProfile");
     let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &private)], &["render", "--at", AT]);
     let err = text(&output.stderr);

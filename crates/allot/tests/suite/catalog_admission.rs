@@ -226,7 +226,7 @@ async fn foreign_catalog_crds_are_not_modified() {
     }
     let crds = Api::<CustomResourceDefinition>::all(admin.clone());
     let name = "shoots.core.gardener.cloud";
-    crds.patch(name, &PatchParams::apply("somebody"), &Patch::Apply(&foreign)).await.expect("a CRD");
+    crds.patch(name, &PatchParams::apply("gardener"), &Patch::Apply(&foreign)).await.expect("a CRD");
     let mut command = allot(&env);
     command.args(["controllers", "--listen", "127.0.0.1:0", "--data-dir"]).arg(env.data());
     let output = command.arg("--kubeconfig").arg(env.controller_kubeconfig()).output().expect("allot runs");

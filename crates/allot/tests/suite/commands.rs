@@ -209,7 +209,7 @@ async fn simulate_predicts_the_outcome_and_writes_nothing() {
         run(&env, &["simulate", "-n", "team", "-p", "workload", "--drain", &format!("allot-clusters/{cluster}")]);
     check(&drained, 0, &["granted   1"]);
     check(&run(&env, &["simulate", "--drain", "no/where"]), 1, &["--drain", "no/where"]);
-    check(&run(&env, &["simulate", "--without-provider", "nobody"]), 1, &["--without-provider", "nobody"]);
+    check(&run(&env, &["simulate", "--without-provider", "missing"]), 1, &["--without-provider", "missing"]);
     check(&run(&env, &["simulate", "-p", "trio", "--prefix", "No"]), 1, &["spec.prefix"]);
     let typo = run(&env, &["simulate", "-n", "typo", "-p", "trio"]);
     check(&typo, 1, &["namespaces \"typo\" not found", "select another namespace with -n"]);

@@ -88,7 +88,7 @@ async fn existing_provider_conforms() {
     let own = std::fs::read_to_string(kubernetes.kubeconfig()).expect("a kubeconfig");
     let target = client_from(&own).await;
     let config_maps = Api::<ConfigMap>::namespaced(target.clone(), "default");
-    create(&config_maps, json!({"metadata": {"name": "theirs"}})).await;
+    create(&config_maps, json!({"metadata": {"name": "unrelated"}})).await;
     existing::apply_example(&admin, &own).await;
     let capabilities = Capabilities {
         vendor_trait: "infrastructure/vendor/example",
@@ -97,7 +97,7 @@ async fn existing_provider_conforms() {
     };
     check_conformance(&admin, &capabilities).await;
     // The imported cluster's own objects are preserved.
-    assert_eq!(code(config_maps.get("theirs").await), 200);
+    assert_eq!(code(config_maps.get("unrelated").await), 200);
     assert_eq!(existing::count_access_objects(&target).await, 0, "platform objects were left behind");
     wait_for_deletion(&Api::<Namespace>::all(target), "allot-access").await;
     let remaining = records(&admin, "existing-").await;

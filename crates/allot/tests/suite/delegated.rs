@@ -280,9 +280,9 @@ async fn provider_issues_approved_access_with_minimal_permissions() {
             "{foreign}"
         );
     }
-    create(&Api::<Secret>::namespaced(provider.admin.clone(), "n"), json!({"metadata": {"name": "theirs"}})).await;
+    create(&Api::<Secret>::namespaced(provider.admin.clone(), "n"), json!({"metadata": {"name": "unrelated"}})).await;
     let secrets = Api::<Secret>::namespaced(provider.client.clone(), "n");
-    assert_eq!(code(secrets.get("theirs").await), 403, "a provider must not read unrelated Secrets");
+    assert_eq!(code(secrets.get("unrelated").await), 403, "a provider must not read unrelated Secrets");
     assert_eq!(code(secrets.list(&ListParams::default()).await), 403);
     // The API server would fill this Secret with another ServiceAccount's token.
     let token: Secret = serde_json::from_value(json!({"type": "kubernetes.io/service-account-token", "metadata": {

@@ -180,7 +180,7 @@ async fn imported_cluster_lifecycle() {
     let target = client_from(&admin_kubeconfig).await;
     create_namespace(&admin, "team").await;
     // This object predates the import and must be preserved.
-    create(&Api::<ConfigMap>::namespaced(target.clone(), "default"), json!({"metadata": {"name": "theirs"}})).await;
+    create(&Api::<ConfigMap>::namespaced(target.clone(), "default"), json!({"metadata": {"name": "unrelated"}})).await;
 
     // An invalid kubeconfig is reported in a condition until it is fixed.
     apply_example(&admin, "no kubeconfig").await;
@@ -242,7 +242,7 @@ async fn imported_cluster_lifecycle() {
     let namespaces = Api::<Namespace>::all(tenant.clone());
     assert_eq!(code(namespaces.get("default").await), 200);
     assert_eq!(code(namespaces.delete("default", &DeleteParams::default()).await), 403);
-    assert_eq!(code(Api::<ConfigMap>::namespaced(tenant.clone(), "default").get("theirs").await), 403);
+    assert_eq!(code(Api::<ConfigMap>::namespaced(tenant.clone(), "default").get("unrelated").await), 403);
     assert_eq!(code(Api::<Secret>::all(tenant.clone()).list(&ListParams::default()).await), 403);
     assert_prefix_enforced(&target, &first, "foo-").await;
     let second = grant_access(&admin, "b", "two", json!([{"rules": [rule(&[""], "namespaces", &["get"])]}])).await;
@@ -294,7 +294,7 @@ async fn imported_cluster_lifecycle() {
     wait_for_deletion(&Api::<Namespace>::all(target.clone()), "allot-access").await;
     let policies = Api::<ValidatingAdmissionPolicy>::all(target.clone());
     assert!(policies.list(&ListParams::default()).await.expect("a list").items.is_empty());
-    assert_eq!(code(Api::<ConfigMap>::namespaced(target.clone(), "default").get("theirs").await), 200);
+    assert_eq!(code(Api::<ConfigMap>::namespaced(target.clone(), "default").get("unrelated").await), 200);
     assert_eq!(
         code(Api::<ConfigMap>::namespaced(target.clone(), "foo-app").get("m").await),
         200,

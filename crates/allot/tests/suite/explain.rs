@@ -160,7 +160,7 @@ async fn explain_shoot_reports_terminating_or_missing_profile() {
     let kubeconfig = env.kubeconfig();
     let (code, out, err) = run(&env, &kubeconfig, &["catalog", "diff", "own", "none", "-n", "team-green"]);
     assert_eq!(code, Some(1), "{out}");
-    assert!(out.contains("the existing profile must still be compared: {out}"), "what is there is told: {out}");
+    assert!(out.contains("+++ PrivateCloudProfile team-green/own\n"), "the existing profile is missing: {out}");
     assert!(err.contains("PrivateCloudProfile team-green/none: "), "{err}");
 
     let with_profile = |profile: &str| {

@@ -164,14 +164,14 @@ async fn startup_reports_conflicting_api_services() {
         let name = format!("v1beta1.{group}");
         let registration = json!({"metadata": {"name": name}, "spec": {"group": group, "version": "v1beta1",
             "groupPriorityMinimum": 1000, "versionPriority": 15, "insecureSkipTLSVerify": true,
-            "service": {"namespace": "default", "name": "nobody"}}});
+            "service": {"namespace": "default", "name": "missing"}}});
         create(&registered, registration).await;
         let mut command = allot(&env);
         command.args(["controllers", "--listen", "127.0.0.1:0", "--kubeconfig"]).arg(env.controller_kubeconfig());
         command.arg("--data-dir").arg(env.data()).args(flags);
         let (code, stderr) = run_to_exit(command).await;
         assert_eq!(code, Some(1), "{stderr}");
-        assert!(stderr.contains(&format!("APIService {name} (Service default/nobody)")), "{stderr}");
+        assert!(stderr.contains(&format!("APIService {name} (Service default/missing)")), "{stderr}");
         registered.delete(&name, &DeleteParams::default()).await.expect("deleted");
         stderr
     };

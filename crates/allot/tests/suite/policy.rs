@@ -248,7 +248,7 @@ async fn try_writes(caller: &Client, name: &str) -> Vec<(&'static str, u16)> {
     .expect("a CRD");
     let crds = Api::<CustomResourceDefinition>::all(caller.clone());
     let current = namespaces.get(name).await.expect("the object exists");
-    let finalize = http::Request::apply(format!("/api/v1/namespaces/{name}/finalize?dryRun=All"))
+    let finalize = http::Request::put(format!("/api/v1/namespaces/{name}/finalize?dryRun=All"))
         .header("content-type", "application/json")
         .body(serde_json::to_vec(&current).expect("JSON"))
         .expect("a request");

@@ -171,9 +171,9 @@ async fn second_platform_cannot_import_the_same_cluster() {
     apply_example(&admin, &admin_kubeconfig).await;
     let first = tenant(&admin, "one", "one-").await;
     apply_example(&other_admin, &admin_kubeconfig).await;
-    request_cluster(&other_admin, "theirs", json!({"purposes": [SHARED], "prefix": "one-"})).await;
+    request_cluster(&other_admin, "unrelated", json!({"purposes": [SHARED], "prefix": "one-"})).await;
     let other_requests = Api::<ClusterRequest>::namespaced(other_admin.clone(), "team");
-    let request = wait_for(&other_requests, "theirs", |found: &ClusterRequest| {
+    let request = wait_for(&other_requests, "unrelated", |found: &ClusterRequest| {
         found.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
     })
     .await;
@@ -184,7 +184,7 @@ async fn second_platform_cannot_import_the_same_cluster() {
     assert_confined(&first, "one-", "with a second platform").await;
     assert_confined(&second, "two-", "with a second platform").await;
     assert_ne!(policies.get(POLICY_NAME).await.expect("the object exists").metadata.resource_version, before);
-    assert!(!is_ready(&other_requests.get("theirs").await.expect("the object exists")));
+    assert!(!is_ready(&other_requests.get("unrelated").await.expect("the object exists")));
 }
 
 #[tokio::test]

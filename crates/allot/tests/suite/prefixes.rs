@@ -218,13 +218,13 @@ async fn prefix_of_existing_names_gives_no_access() {
     let cluster_ref = request_shared(&admin, "first", "bar-").await.spec.cluster_ref;
     let owner =
         grant_access(&admin, &cluster_ref.namespace, "owner", &json!({"clusterRef": {"name": cluster_ref.name}})).await;
-    create_namespace(&owner, "foo-theirs").await;
+    create_namespace(&owner, "foo-unrelated").await;
     assert_eq!(request_shared(&admin, "second", "foo-").await.spec.prefix, "foo-");
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
     create(
         &access,
         json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
-        "metadata": {"name": "second"}, "spec": {"requestRef": {"name": "second"}, "permissions": [{"namespace": "foo-theirs",
+        "metadata": {"name": "second"}, "spec": {"requestRef": {"name": "second"}, "permissions": [{"namespace": "foo-unrelated",
             "rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}]}}),
     )
     .await;
@@ -245,5 +245,5 @@ async fn prefix_of_existing_names_gives_no_access() {
     let target = grant_access(&admin, "team", "third", &json!({"requestRef": {"name": "third"}})).await;
     let label = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
     let namespaces = Api::<Namespace>::all(target);
-    assert_eq!(code(namespaces.patch("foo-theirs", &PatchParams::default(), &label).await), 403);
+    assert_eq!(code(namespaces.patch("foo-unrelated", &PatchParams::default(), &label).await), 403);
 }

@@ -1,8 +1,8 @@
 //! The HTTP handler for admission reviews, health probes and metrics.
 //!
 //! Clients are unauthenticated, so total memory is limited. The connection and stream limits cover small bodies,
-//! [`MAX_BUFFERED_BYTES`] covers the rest of large bodies, and [`MAX_CONCURRENCY`] covers processing. The listener treats a connection as
-//! known once it has sent a valid review.
+//! [`MAX_BUFFERED_BYTES`] covers the rest of large bodies, and [`MAX_CONCURRENCY`] covers processing. The listener
+//! treats a connection as known once it has sent a valid review.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -141,7 +141,8 @@ async fn catch_panic<T>(metrics: &Metrics, handler: impl Future<Output = T>) -> 
     })
 }
 
-/// Reads a body, acquiring permits for the bytes beyond [`SMALL_BODY_BYTES`] as they arrive. A declared length reserves nothing.
+/// Reads a body, acquiring permits for the bytes beyond [`SMALL_BODY_BYTES`] as they arrive. A declared length reserves
+/// nothing.
 async fn read_body<B>(body: B, budget: &Arc<Semaphore>) -> Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>
 where
     B: Body<Data = Bytes> + Send,
