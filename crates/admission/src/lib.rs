@@ -8,17 +8,9 @@
 #![warn(missing_docs)]
 
 pub mod catalog;
-mod configs;
-mod definitions;
-mod ownership;
-mod providers;
-mod review;
-mod said;
-mod selectors;
-mod stamp;
-mod traits;
-mod validate;
-mod warned;
+mod requests;
+mod warnings;
 
-pub use providers::is_watched;
-pub use review::{Caller, Concerns, Config, Denial, Operation, Request, Reviewed, concerns, review, stamp};
+pub use requests::{
+    Caller, Concerns, Config, Denial, Operation, Request, Reviewed, concerns, is_watched, review, stamp,
+};

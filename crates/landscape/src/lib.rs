@@ -3,25 +3,18 @@
 //! Wiring only, shared by the binary and the simulation; files, sockets and TLS are the binary's.
 
 mod admission;
-mod beside;
-mod catalog;
 mod client;
-mod foreign;
-mod installed;
-mod landscape;
-mod lately;
-mod manifests;
-mod planes;
+mod embedded;
+mod external;
+mod install;
+mod logical_clusters;
 mod prefixes;
 mod readiness;
-mod rights;
-mod roles;
 mod tenants;
-mod turns;
 pub mod webhook;
 
 pub use admission::CONTROLLERS;
-pub use beside::{Beside, BesideConfig, LEASE};
 pub use client::client_of;
-pub use landscape::{Config, Landscape, LandscapeError};
-pub use planes::{Planes, PlanesConfig};
+pub use embedded::{Config, Landscape, LandscapeError};
+pub use external::{Beside, BesideConfig, LEASE};
+pub use logical_clusters::{Planes, PlanesConfig};

@@ -13,7 +13,7 @@ use allotment_store::{
 
 use bytes::Bytes;
 
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 const CLUSTERS: &str = "clusters.cluster.openmcp.cloud";
 const GRANTS: &str = "clusterrequestgrants.cluster.openmcp.cloud";

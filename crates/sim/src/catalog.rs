@@ -15,11 +15,11 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use serde_json::{Value, json};
 
-use crate::chance::Chance;
-use crate::known::{Change, change};
+use crate::model::{Change, change};
+use crate::platform::World;
+use crate::rng::Chance;
 use crate::simulation::{is_broken, settle};
 use crate::workload::{api, create, delete, delete_wide, patch, wipe_status};
-use crate::world::World;
 
 const NAMESPACES: [&str; 2] = ["team-a", "team-b"];
 const PARENTS: [&str; 2] = ["central", "other"];

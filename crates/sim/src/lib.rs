@@ -5,25 +5,25 @@
 //! standard library's hash maps read. What it cannot decide are tokio's own dice, so nothing that it runs may
 //! throw them: no `select!` without `biased`, no `sync::watch` that several wait on.
 
-mod attachment;
 mod bugs;
 mod catalog;
-mod chance;
-mod judge;
+mod invariants;
 mod keys;
-mod known;
+mod model;
 mod network;
+mod platform;
 mod random_source;
-mod rest;
+mod rng;
 mod simulation;
+mod steady_state;
+mod store;
 mod thread;
 mod time;
 mod trace;
 mod workload;
-mod world;
 
 pub use bugs::Bug;
-pub use chance::{Chance, SeededEntropy};
+pub use rng::{Chance, SeededEntropy};
 pub use simulation::{Outcome, simulate, simulate_catalog};
 pub use thread::run;
 pub use time::SimulatedClock;

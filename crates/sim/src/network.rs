@@ -12,7 +12,7 @@ use kube::Client;
 use kube::client::Body;
 
 use crate::bugs::Planted;
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 /// What goes wrong on the way, of 1,000.
 #[derive(Clone, Copy, Debug, Default)]

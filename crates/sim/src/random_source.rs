@@ -7,7 +7,7 @@
 
 use std::cell::RefCell;
 
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 thread_local! {
     static SEEDED: RefCell<Option<Chance>> = const { RefCell::new(None) };

@@ -8,11 +8,11 @@ use allotment_core::write::ObjectKey;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::bugs::Bug;
-use crate::chance::Chance;
-use crate::known::Known;
+use crate::model::Known;
+use crate::platform::World;
+use crate::rng::Chance;
 use crate::trace::Trace;
-use crate::world::World;
-use crate::{catalog, rest, thread, workload};
+use crate::{catalog, steady_state, thread, workload};
 
 /// The stream of a seed that the workload is drawn from.
 const WORKLOAD: u64 = 6;
@@ -123,7 +123,7 @@ pub(crate) fn is_broken(world: &World) -> bool {
 }
 
 async fn at_rest(world: &mut World, when: &str, idle_ended: bool) -> Vec<String> {
-    settle(world, when, |known, key_spaces, _| rest::judge(known, key_spaces, idle_ended)).await
+    settle(world, when, |known, key_spaces, _| steady_state::judge(known, key_spaces, idle_ended)).await
 }
 
 /// Waits until nothing is written any more, and judges.

@@ -2,8 +2,8 @@
 
 use std::future::Future;
 
-use crate::chance::Chance;
 use crate::random_source::seed_this_thread;
+use crate::rng::Chance;
 
 /// The stream of a seed that the process's random source is fed from.
 const RANDOM_SOURCE: u64 = 1;

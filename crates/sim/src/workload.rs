@@ -16,10 +16,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::chance::Chance;
-use crate::judge::FORGED;
-use crate::known::Known;
-use crate::world::{TOKEN_LIFETIME, World};
+use crate::invariants::FORGED;
+use crate::model::Known;
+use crate::platform::{TOKEN_LIFETIME, World};
+use crate::rng::Chance;
 
 const NAMESPACES: [&str; 3] = ["team-a", "team-b", "team-c"];
 const NAMES: usize = 4;

@@ -13,11 +13,11 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::Value;
 use k8s_openapi::jiff::Timestamp;
 
-use super::case::{Case, Pair};
-use super::facts::{Facts, Family, Lookup};
-use super::named::{dropped, named, unread};
-use crate::review::Denial;
-use crate::warned::bounded;
+use super::lookups::{Facts, Family, Lookup};
+use super::messages::{dropped, named, unread};
+use super::request::{Case, Pair};
+use crate::Denial;
+use crate::warnings::bounded;
 
 pub(super) fn wants(case: &Case<'_>, pair: &Pair<CloudProfileSpec>, facts: &Facts) -> Vec<Lookup> {
     facts.lacking(pair.old.as_ref().map(|_| Lookup::Family(case.name().to_owned())))

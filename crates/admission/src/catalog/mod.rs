@@ -6,14 +6,14 @@
 //! until it knows all that it is judged by ([`Facts`]); then it says how the object has to be changed ([`Case::changes`]),
 //! or whether it may go on ([`Case::judge`]). Looking things up is left to others.
 
-mod case;
 mod changes;
 mod cloud;
-mod facts;
-mod named;
+mod lookups;
+mod messages;
 mod private;
+mod request;
 mod shoot;
 
-pub use case::{Case, Stage, Write, is_judged};
 pub use changes::Changes;
-pub use facts::{Facts, Family, Found, Lookup, Users, users_of};
+pub use lookups::{Facts, Family, Found, Lookup, Users, users_of};
+pub use request::{Case, Stage, Write, is_judged};

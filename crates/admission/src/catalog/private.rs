@@ -12,11 +12,11 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
-use super::case::{Case, PrivatePair, Stage};
-use super::facts::{Facts, Lookup};
-use super::named::{dropped, names};
-use crate::review::{Denial, Operation};
-use crate::warned::bounded;
+use super::lookups::{Facts, Lookup};
+use super::messages::{dropped, names};
+use super::request::{Case, PrivatePair, Stage};
+use crate::warnings::bounded;
+use crate::{Denial, Operation};
 
 /// Where warnings stand that have no room.
 const MORE: &str = "; what the parent holds against stands in status.conflicts";

@@ -9,9 +9,9 @@ use allotment_core::catalog::{
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 
-use super::case::{Case, Pair};
-use super::facts::{Facts, Lookup};
-use crate::review::Denial;
+use super::lookups::{Facts, Lookup};
+use super::request::{Case, Pair};
+use crate::Denial;
 
 pub(super) fn wants(pair: &Pair<ShootSpec>, facts: &Facts) -> Vec<Lookup> {
     let meant = reference(&pair.new, pair.old.as_ref()).ok();

@@ -5,7 +5,7 @@ use allotment_admission::{Caller, Config, Denial, Operation};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::world::*;
+use crate::fixture::*;
 
 #[test]
 fn statuses_are_the_platforms() {

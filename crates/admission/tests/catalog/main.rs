@@ -1,7 +1,7 @@
 //! Writes of CloudProfiles, PrivateCloudProfiles and Shoots: what is looked up, changed, refused and warned of.
 
 mod cloud;
+mod fixture;
 mod private;
 mod shoot;
-mod unread;
-mod world;
+mod undecodable;

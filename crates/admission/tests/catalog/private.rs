@@ -3,7 +3,7 @@
 use allotment_core::catalog::Verb;
 use allotment_machinery::json::{Value, parse};
 
-use crate::world::*;
+use crate::fixture::*;
 
 #[test]
 fn a_parent_has_to_be_there_to_stay_and_to_be_a_cloud_profile() {

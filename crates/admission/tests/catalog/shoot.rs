@@ -2,7 +2,7 @@
 
 use allotment_machinery::json::{Value, parse};
 
-use crate::world::*;
+use crate::fixture::*;
 
 #[test]
 fn both_ways_of_naming_a_cloud_profile_say_the_same() {

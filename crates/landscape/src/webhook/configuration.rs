@@ -22,8 +22,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tracing::warn;
 
-use crate::landscape::LandscapeError;
-use crate::manifests::call_failed;
+use crate::embedded::LandscapeError;
+use crate::install::manifests::call_failed;
 
 /// Where reviews before the fields are looked at are asked for.
 pub const MUTATE_PATH: &str = "/mutate";

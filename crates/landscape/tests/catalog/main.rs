@@ -1,14 +1,14 @@
 //! Writes of the catalog's kinds on a whole landscape in this process: who may write what, what is stored, and what is
 //! answered to those who may not.
-mod moment;
-mod world;
+mod fixture;
+mod races;
 
 use std::time::Duration;
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::world::{Answer, PROFILES, ROLES, World, large, object, of, private, shoot_spec};
+use crate::fixture::{Answer, PROFILES, ROLES, World, large, object, of, private, shoot_spec};
 
 #[tokio::test]
 async fn a_member_adds_machine_types_and_a_shoot_uses_them_at_once() {

@@ -3,4 +3,4 @@
 //! A seed that fails is repeated with `cargo run -p allotment-sim --example seed -- N`.
 
 mod clean;
-mod planted;
+mod injected_bugs;

@@ -18,11 +18,11 @@ use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::landscape::LandscapeError;
-use crate::roles;
+use crate::embedded::LandscapeError;
+use crate::install::roles;
 
-const PROVIDER: &str = include_str!("../../../examples/provider.yaml");
-const PURPOSES: &str = include_str!("../../../examples/purposes.yaml");
+const PROVIDER: &str = include_str!("../../../../examples/provider.yaml");
+const PURPOSES: &str = include_str!("../../../../examples/purposes.yaml");
 /// Says that the landscape was made: what its owner deletes from it stays deleted.
 const MADE: &str = "landscape-made";
 

@@ -7,8 +7,8 @@ use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use crate::landscape::LandscapeError;
-use crate::manifests::{call_failed, is_installed_by_us};
+use crate::embedded::LandscapeError;
+use crate::install::manifests::{call_failed, is_installed_by_us};
 
 /// Which versions of such groups another server is to serve, in words; nothing where none. Its registration tells, whether it
 /// answers or not.

@@ -15,12 +15,12 @@ use allotment_store::{Faults, HistoryLimits, Memory, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
-use crate::attachment::{Attachment, Fuse};
 use crate::bugs::{Bug, Planted};
-use crate::chance::{Chance, SeededEntropy};
-use crate::judge::Judge;
+use crate::invariants::Judge;
 use crate::keys::FixedKeys;
 use crate::network::{Losses, Network};
+use crate::rng::{Chance, SeededEntropy};
+use crate::store::{Attachment, Fuse};
 use crate::time::SimulatedClock;
 
 /// Instances of the controllers that run side by side.

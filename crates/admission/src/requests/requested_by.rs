@@ -4,7 +4,7 @@ use allotment_api::requests::RequestedBy;
 use allotment_machinery::field::{FieldError, Path};
 use serde_json::{Value, json};
 
-use crate::review::{Denial, Operation, Request};
+use super::review::{Denial, Operation, Request};
 
 /// Puts the creator into `spec.requestedBy`. The platform may copy one that was stamped before.
 pub(crate) fn requested_by(request: &Request<'_>, platform: bool, object: &mut Value) -> Result<(), Denial> {

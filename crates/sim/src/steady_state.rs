@@ -8,7 +8,7 @@ use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, DeletionPo
 use allotment_core::write::ObjectKey;
 use kube::api::ObjectMeta;
 
-use crate::known::Known;
+use crate::model::Known;
 
 /// Every invariant that is broken at rest. `key_spaces` are those that the store holds beside the
 /// platform's; `idle_ended` says that more time than any grace has passed.

@@ -19,8 +19,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
 
-use crate::landscape::LandscapeError;
-use crate::manifests::call_failed;
+use crate::embedded::LandscapeError;
+use crate::install::manifests::call_failed;
 
 /// The Secret that keeps the authority, in namespace `allot-planes`.
 pub const WEBHOOK_AUTHORITY: &str = "webhook-authority";

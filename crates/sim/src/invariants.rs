@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use serde_json::Value;
 
-use crate::known::{Change, Known, change};
+use crate::model::{Change, Known, change};
 use crate::trace::Trace;
 
 /// How old the picture may be that a decision was made on: watches are late, calls fail and are made

@@ -10,11 +10,11 @@ use k8s_openapi::api::authorization::v1::{SelfSubjectRulesReview, SelfSubjectRul
 use kube::api::PostParams;
 use kube::{Api, Client};
 
-use crate::landscape::LandscapeError;
-use crate::manifests::call_failed;
+use crate::embedded::LandscapeError;
+use crate::install::manifests::call_failed;
 
 /// What the documents say is enough.
-const RBAC: &str = include_str!("../../../deploy/controllers/rbac.yaml");
+const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
 
 /// No namespace can be called so, hence no RoleBinding is in it: what holds there holds everywhere.
 const NOWHERE: &str = "-";

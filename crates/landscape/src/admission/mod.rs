@@ -1,5 +1,9 @@
 //! Admission of our kinds, in this process: the one handler of `allotment-admission`, called directly.
 
+mod catalog;
+mod locks;
+mod pending_writes;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -20,9 +24,9 @@ use async_trait::async_trait;
 use kube::Client;
 use tokio::time::timeout;
 
-use crate::catalog::{Known, Lookups};
-use crate::lately::Lately;
-use crate::turns::{Needs, Turns};
+use crate::admission::catalog::{Known, Lookups};
+use crate::admission::locks::{Needs, Turns};
+use crate::admission::pending_writes::Lately;
 
 /// The user name of the platform's own controllers.
 pub const CONTROLLERS: &str = "system:allotment:controllers";

@@ -20,8 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::{CONTROLLERS, OurKinds};
 use crate::client::{client_of, weak_client_of};
-use crate::manifests::Setup;
-use crate::planes::{Planes, PlanesConfig};
+use crate::install::manifests::Setup;
+use crate::logical_clusters::{Planes, PlanesConfig};
 use crate::readiness::ControllersSynced;
 use crate::tenants::access;
 

@@ -11,10 +11,10 @@ use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
 use super::changes::Changes;
-use super::facts::{Facts, Lookup};
+use super::lookups::{Facts, Lookup};
 use super::private::{self, Private};
 use super::{cloud, shoot};
-use crate::review::{Caller, Config, Denial, Operation};
+use crate::{Caller, Config, Denial, Operation};
 
 const PRIVATE: &str = "PrivateCloudProfile";
 /// Why a final object is refused that nobody put right before.

@@ -9,8 +9,8 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::landscape::LandscapeError;
-use crate::manifests::call_failed;
+use crate::embedded::LandscapeError;
+use crate::install::manifests::call_failed;
 
 const API_VERSION: &str = "rbac.authorization.k8s.io/v1";
 /// Reads private profiles and Shoots; part of `view`.

@@ -7,9 +7,9 @@ use allotment_core::requests::Version;
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use serde_json::Value;
 
-use crate::review::{Denial, Found};
-use crate::traits;
-use crate::validate::name;
+use super::review::{Denial, Found};
+use super::traits;
+use super::validate::name;
 
 /// The longest `providerStatus` of a Cluster, in bytes of JSON: what can be found out again needs no more, and each change of the
 /// Cluster carries it.

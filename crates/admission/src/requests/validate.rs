@@ -14,8 +14,8 @@ use allotment_machinery::names;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::review::{Found, Operation, Request};
-use crate::{configs, selectors, traits};
+use super::review::{Found, Operation, Request};
+use super::{configs, selectors, traits};
 
 /// Checks the object as it is to be stored.
 pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Snapshot>, found: &mut Found) {

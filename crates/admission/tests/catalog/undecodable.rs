@@ -3,7 +3,7 @@
 use allotment_api::catalog::{CloudProfile, KeptProfile, Shoot};
 use allotment_machinery::json::Value;
 
-use crate::world::*;
+use crate::fixture::*;
 
 fn odd_shoot() -> Value {
     object("Shoot", "team", "odd", serde_json::json!({"cloudProfile": 5}))

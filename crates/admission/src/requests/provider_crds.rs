@@ -12,7 +12,7 @@ use allotment_core::providers::PackageRef;
 use allotment_core::requests::Snapshot;
 use serde_json::Value;
 
-use crate::review::{Denial, Operation, Request};
+use super::review::{Denial, Operation, Request};
 
 /// The group of definitions.
 pub(crate) const GROUP: &str = "apiextensions.k8s.io";

@@ -5,9 +5,9 @@ use allotment_api::names;
 use allotment_api::reasons::ConditionType;
 use serde_json::{Map, Value};
 
-use crate::definitions;
-use crate::review::{Denial, Operation, Request};
-use crate::said;
+use super::provider_crds;
+use super::provider_status;
+use super::review::{Denial, Operation, Request};
 
 /// What a provider writes of a Cluster's status, beside its condition.
 const CLUSTER_STATUS: [&str; 4] = ["phase", "kubernetes", "providerStatus", "lastReconcileTime"];
@@ -16,8 +16,8 @@ const PROVIDER_STATUS: [&str; 1] = ["profiles"];
 
 /// Whether writes of a provider to that resource are looked at, which is not one of the platform's own.
 pub fn is_watched(group: &str, resource: &str) -> bool {
-    let definition = group == definitions::GROUP && resource == definitions::RESOURCE;
-    definition || (resource == definitions::CONFIGS && group.ends_with(names::SUBGROUP))
+    let definition = group == provider_crds::GROUP && resource == provider_crds::RESOURCE;
+    definition || (resource == provider_crds::CONFIGS && group.ends_with(names::SUBGROUP))
 }
 
 /// Refuses what the process of ClusterProvider `provider` may not write. `Some` where this has the last word: of other kinds
@@ -27,9 +27,9 @@ pub(crate) fn check(request: &Request<'_>, provider: &str) -> Option<Result<(), 
     match (request.group, request.kind) {
         (names::GROUP, "Cluster") => Some(check_cluster(request, provider)),
         (names::GROUP, "ClusterProvider") => Some(check_provider(request, provider)),
-        _ if definitions::is_one(request) => Some(definitions::check(request)),
+        _ if provider_crds::is_one(request) => Some(provider_crds::check(request)),
         // It names Secrets, which its provider may read then.
-        (group, _) if request.resource == definitions::CONFIGS && group.ends_with(names::SUBGROUP) => {
+        (group, _) if request.resource == provider_crds::CONFIGS && group.ends_with(names::SUBGROUP) => {
             let (new, old) = (request.object, request.old_object);
             let (owners, had) = (&new["metadata"]["ownerReferences"], &old["metadata"]["ownerReferences"]);
             let kept = request.operation == Operation::Update && new["spec"] == old["spec"] && same(owners, had);
@@ -54,7 +54,7 @@ fn check_cluster(request: &Request<'_>, provider: &str) -> Result<(), Denial> {
         return forbidden(format!("this Cluster is of ClusterProvider {owner:?}, not of {provider:?}"));
     }
     if request.subresource == "status" {
-        said::check_cluster(&new["status"], &old["status"])?;
+        provider_status::check_cluster(&new["status"], &old["status"])?;
         let listed = |object: &Value| object["status"]["leftovers"].as_array().cloned().unwrap_or_default();
         let (left, were) = (listed(new), listed(old));
         if left.len() < were.len() && left.iter().all(|leftover| were.contains(leftover)) {
@@ -95,7 +95,7 @@ fn check_provider(request: &Request<'_>, provider: &str) -> Result<(), Denial> {
         return Err(Denial::Forbidden(what));
     }
     only(&request.object["status"], &request.old_object["status"], &PROVIDER_STATUS, None)?;
-    said::check_profiles(&request.object["status"]["profiles"], &request.old_object["status"]["profiles"])
+    provider_status::check_profiles(&request.object["status"]["profiles"], &request.old_object["status"]["profiles"])
 }
 
 /// Refuses a change of anything but these members and that condition.
@@ -141,7 +141,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::review::{Caller, Config, Reviewed, review};
+    use crate::requests::review::{Caller, Config, Reviewed, review};
 
     /// A write of the process of a ClusterProvider.
     fn by_provider(provider: &str, kind: &str, subresource: &str, new: Value, old: Value) -> Result<Reviewed, Denial> {

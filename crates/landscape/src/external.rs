@@ -26,12 +26,12 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::admission::OurKinds;
-use crate::foreign;
-use crate::installed;
-use crate::landscape::LandscapeError;
-use crate::manifests::{Setup, call_failed};
-use crate::planes::Planes;
-use crate::rights;
+use crate::embedded::LandscapeError;
+use crate::install::conflicts;
+use crate::install::manifests::{Setup, call_failed};
+use crate::install::permissions;
+use crate::install::watch;
+use crate::logical_clusters::Planes;
 use crate::webhook::{Authorities, Authority, Configurations, Webhook, WebhookAddress};
 
 /// The Lease, in namespace `allot-system`.
@@ -128,7 +128,7 @@ impl Beside {
     /// # Errors
     /// The server does not answer.
     pub async fn missing_rights(&self) -> Result<Vec<String>, LandscapeError> {
-        rights::missing(&self.client, self.settings.without_catalog).await
+        permissions::missing(&self.client, self.settings.without_catalog).await
     }
 
     /// Makes sure that our kinds are nobody else's there, or are to be left alone as the catalog's can be.
@@ -141,18 +141,18 @@ impl Beside {
         if self.settings.without_catalog {
             return Ok(());
         }
-        foreign::found(&self.client).await?.map_or(Ok(()), |found| Err(LandscapeError::ForeignCatalog { found }))
+        conflicts::found(&self.client).await?.map_or(Ok(()), |found| Err(LandscapeError::ForeignCatalog { found }))
     }
 
     /// Makes sure that no other server is to serve our groups there.
     async fn check_registered(&self, client: &Client) -> Result<(), LandscapeError> {
-        if let Some(found) = foreign::registered(client, is_judged_group).await? {
+        if let Some(found) = conflicts::registered(client, is_judged_group).await? {
             return Err(LandscapeError::Foreign { found });
         }
         if self.settings.without_catalog {
             return Ok(());
         }
-        let found = foreign::registered(client, |group| group == CATALOG_GROUP).await?;
+        let found = conflicts::registered(client, |group| group == CATALOG_GROUP).await?;
         found.map_or(Ok(()), |found| Err(LandscapeError::ForeignCatalog { found }))
     }
 
@@ -248,7 +248,7 @@ impl Beside {
     /// for what no watch tells of.
     pub async fn keep(&self, client: &Client) {
         let setup = self.setup(client);
-        let (mut changes, mut changed) = (installed::changes(client), 0_u32);
+        let (mut changes, mut changed) = (watch::changes(client), 0_u32);
         loop {
             tokio::select! {
                 biased;

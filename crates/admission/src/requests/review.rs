@@ -8,8 +8,8 @@ use allotment_machinery::field::FieldError;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use crate::warned::bounded;
-use crate::{definitions, ownership, providers, validate};
+use super::{ownership, provider_crds, providers, validate};
+use crate::warnings::bounded;
 
 /// What is done to the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ pub fn stamp(config: &Config, request: &Request<'_>) -> Result<Option<Value>, De
         return Ok(None);
     }
     let mut object = request.object.clone();
-    crate::stamp::requested_by(request, platform, &mut object)?;
+    super::requested_by::requested_by(request, platform, &mut object)?;
     Ok((object != *request.object).then_some(object))
 }
 
@@ -149,8 +149,8 @@ pub fn stamp(config: &Config, request: &Request<'_>) -> Result<Option<Value>, De
 /// without one no provider writes definitions.
 pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_>) -> Result<Reviewed, Denial> {
     let stamped = stamp(config, request)?;
-    if let Some(provider) = config.provider_of(request.caller).filter(|_| definitions::is_one(request)) {
-        definitions::check_group(request, provider, snapshot)?;
+    if let Some(provider) = config.provider_of(request.caller).filter(|_| provider_crds::is_one(request)) {
+        provider_crds::check_group(request, provider, snapshot)?;
     }
     if !is_ours(request) || !is_judged(request) {
         return Ok(Reviewed::default());

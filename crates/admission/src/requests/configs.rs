@@ -10,9 +10,9 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::config_map_key;
 use serde_json::Value;
 
-use crate::review::{Found, Request};
-use crate::traits;
-use crate::validate::{name, spec, with};
+use super::review::{Found, Request};
+use super::traits;
+use super::validate::{name, spec, with};
 
 /// What names of Kubernetes' own users begin with: an issuer's users are none of them.
 const SYSTEM: &str = "system:";

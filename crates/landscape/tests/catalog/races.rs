@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::world::{Answer, PROFILES, World, large, object, of, parent_spec, private, shoot_spec};
+use crate::fixture::{Answer, PROFILES, World, large, object, of, parent_spec, private, shoot_spec};
 
 /// A Shoot that begins to use a version in the moment in which it is dropped: one of both is refused, whoever comes first. In
 /// two of ten rounds that is known.

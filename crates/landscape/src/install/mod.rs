@@ -1,0 +1,7 @@
+//! Installation of the platform on an API server, and the checks that precede it.
+
+pub(crate) mod conflicts;
+pub(crate) mod manifests;
+pub(crate) mod permissions;
+pub(crate) mod roles;
+pub(crate) mod watch;
