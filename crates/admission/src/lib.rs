@@ -1,16 +1,18 @@
-//! Admission of our kinds: one handler, called in-process by the embedded API server and over HTTPS
-//! by any other.
+//! Pure admission rules for the platform's kinds. The embedded API server calls them in process, and an external API
+//! server calls them through webhooks.
 //!
-//! It sees an object before it is stored: stamps who asks, refuses what can never work with the name
-//! of the field and the reason, and warns of what is probably not meant. Whether a request is
-//! *granted* is left to `allotment-core`.
+//! The rules mutate an object before it is stored, reject invalid fields and warn about likely mistakes.
+//! `allotment-core` decides later whether a request is *granted*.
 
 #![warn(missing_docs)]
 
 pub mod catalog;
+mod deprecated;
 mod requests;
 mod warnings;
 
+pub use deprecated::*;
 pub use requests::{
-    Caller, Concerns, Config, Denial, Operation, Request, Reviewed, concerns, is_watched, review, stamp,
+    Caller, Config, Denial, Operation, Request, RequiredStages, Reviewed, is_provider_restricted, mutate,
+    required_stages, review,
 };

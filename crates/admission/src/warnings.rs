@@ -1,32 +1,33 @@
-//! Warnings of one write, within what an answer has room for: whoever does not read all of them reads that there are more.
+//! Size limits for the warnings in one admission response.
 
-/// The most bytes of the warnings of one write. kube-apiserver drops what goes beyond 4,096 of an answer without a word
-/// (`truncateAtTotalRunes` of k8s.io/apiserver/pkg/endpoints/filters); others may have something to say too.
-const MOST_BYTES: usize = 3 << 10;
-/// The most bytes of one.
-const MOST_OF_ONE: usize = 1 << 10;
+/// Maximum total size of the warnings. kube-apiserver silently drops warnings beyond 4,096 characters
+/// (`truncateAtTotalRunes` in k8s.io/apiserver/pkg/endpoints/filters), and other webhooks share that budget.
+const MAX_TOTAL_BYTES: usize = 3 << 10;
+const MAX_WARNING_BYTES: usize = 1 << 10;
 
-/// As many of these as there is room for, and how many more there are, with `unkept` that are not among them; `elsewhere`
-/// says where these stand, if they do.
-pub(crate) fn bounded(warnings: Vec<String>, unkept: usize, elsewhere: &str) -> Vec<String> {
-    let (all, mut taken, mut told) = (warnings.len() + unkept, 0, Vec::new());
+/// Returns the warnings that fit, followed by a count of the rest.
+///
+/// `omitted` counts warnings that the caller already dropped. `hint` is appended to the count and can say where to find
+/// them.
+pub(crate) fn bounded(warnings: Vec<String>, omitted: usize, hint: &str) -> Vec<String> {
+    let (total, mut size, mut kept) = (warnings.len() + omitted, 0, Vec::new());
     for warning in warnings {
-        let warning = cut(warning);
-        taken += warning.len();
-        if taken > MOST_BYTES {
+        let warning = truncate(warning);
+        size += warning.len();
+        if size > MAX_TOTAL_BYTES {
             break;
         }
-        told.push(warning);
+        kept.push(warning);
     }
-    if told.len() < all {
-        told.push(format!("and {} more warnings{elsewhere}", all - told.len()));
+    if kept.len() < total {
+        kept.push(format!("and {} more warnings{hint}", total - kept.len()));
     }
-    told
+    kept
 }
 
-fn cut(mut text: String) -> String {
-    if text.len() > MOST_OF_ONE {
-        text.truncate(text.floor_char_boundary(MOST_OF_ONE));
+fn truncate(mut text: String) -> String {
+    if text.len() > MAX_WARNING_BYTES {
+        text.truncate(text.floor_char_boundary(MAX_WARNING_BYTES));
         text.push('…');
     }
     text
@@ -37,12 +38,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_of_too_many_says_how_many_more_there_are() {
-        let check = |count: usize, bytes: usize, unkept: usize, expect: (usize, Option<&str>)| {
-            let told = bounded(vec!["é".repeat(bytes / 2); count], unkept, ": see there");
-            let last = told.last().filter(|last| last.starts_with("and "));
-            assert_eq!((told.len(), last.map(String::as_str)), expect, "{count} of {bytes}, {unkept} unkept");
-            assert!(told.iter().map(String::len).sum::<usize>() < 4_000);
+    fn last_warning_counts_omitted_warnings() {
+        let check = |count: usize, bytes: usize, omitted: usize, expect: (usize, Option<&str>)| {
+            let kept = bounded(vec!["é".repeat(bytes / 2); count], omitted, ": see there");
+            let last = kept.last().filter(|last| last.starts_with("and "));
+            assert_eq!((kept.len(), last.map(String::as_str)), expect, "{count} of {bytes}, {omitted} omitted");
+            assert!(kept.iter().map(String::len).sum::<usize>() < 4_000);
         };
         check(0, 0, 0, (0, None));
         check(30, 100, 0, (30, None));

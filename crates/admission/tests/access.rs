@@ -1,4 +1,4 @@
-//! What a provider may write of AccessRequests, and that nobody else may write it.
+//! Tests the restrictions on provider writes to AccessRequests.
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, review};
 use k8s_openapi::jiff::Timestamp;
@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 
 const OWN: &str = "system:serviceaccount:allot-system:provider-far";
 const OTHER: &str = "system:serviceaccount:allot-system:provider-near";
-const HOLD: &str = "access.cluster.openmcp.cloud/far";
+const FINALIZER: &str = "access.cluster.openmcp.cloud/far";
 
-fn refused(by: &str, subresource: &str, old: &Value, new: &Value) -> Option<String> {
+fn denial(username: &str, subresource: &str, old: &Value, new: &Value) -> Option<String> {
     let config = Config { platform_users: ["allotment".to_owned()].into() };
-    let caller = Caller { username: by.to_owned(), uid: "u".to_owned(), groups: Vec::new() };
+    let caller = Caller { username: username.to_owned(), uid: "u".to_owned(), groups: Vec::new() };
     let request = Request {
         operation: Operation::Update,
         group: "cluster.openmcp.cloud",
@@ -27,35 +27,34 @@ fn refused(by: &str, subresource: &str, old: &Value, new: &Value) -> Option<Stri
     };
     match review(&config, None, &request) {
         Ok(_) => None,
-        Err(Denial::Forbidden(why)) => Some(why),
+        Err(Denial::Forbidden(message)) => Some(message),
         Err(other) => panic!("{other}"),
     }
 }
 
-fn asked() -> Value {
+fn assigned() -> Value {
     json!({"metadata": {"name": "a", "namespace": "team", "resourceVersion": "1",
-            "labels": {"cluster.openmcp.cloud/access-by": "far", "theirs": "x"},
+            "labels": {"cluster.openmcp.cloud/access-by": "far", "custom": "x"},
             "finalizers": ["cluster.openmcp.cloud/access", "example.com/other"]},
         "spec": {"requestRef": {"name": "r"}, "permissions": [], "requestedBy": {"username": "jane"}},
         "status": {"status": "Pending", "reason": "NotProvided", "conditions": [
             {"type": "Approved", "status": "True"}, {"type": "Ready", "status": "False"}]}})
 }
 
-/// Adds to a list of an object.
 fn push(list: &mut Value, item: Value) {
     list.as_array_mut().expect("a list").push(item);
 }
 
 fn with(change: impl FnOnce(&mut Value)) -> Value {
-    let mut object = asked();
+    let mut object = assigned();
     change(&mut object);
     object
 }
 
 #[test]
-fn a_provider_writes_its_own_part_of_what_it_was_asked_to_fulfil_and_nobody_else_does() {
-    let hold = with(|object| {
-        object["metadata"]["finalizers"] = json!(["cluster.openmcp.cloud/access", "example.com/other", HOLD]);
+fn only_assigned_provider_may_write_provider_fields() {
+    let with_finalizer = with(|object| {
+        object["metadata"]["finalizers"] = json!(["cluster.openmcp.cloud/access", "example.com/other", FINALIZER]);
         object["metadata"]["resourceVersion"] = json!("2");
         object["metadata"]["managedFields"] = json!([{"manager": "far"}]);
     });
@@ -63,28 +62,28 @@ fn a_provider_writes_its_own_part_of_what_it_was_asked_to_fulfil_and_nobody_else
         object["status"]["access"] = json!({"type": "Token", "secretRef": {"name": "s"}, "clusterUID": "c"});
         push(&mut object["status"]["conditions"], json!({"type": "Provided", "status": "True"}));
     });
-    for (by, subresource, old, new, allowed) in [
-        (OWN, "", asked(), hold.clone(), true),
-        (OWN, "", hold.clone(), asked(), true),
-        (OWN, "status", asked(), provided.clone(), true),
-        (OWN, "status", provided.clone(), asked(), true),
-        (OTHER, "", asked(), hold.clone(), false),
-        (OTHER, "status", asked(), provided.clone(), false),
-        ("jane", "", asked(), hold.clone(), false),
-        ("jane", "", hold.clone(), asked(), false),
-        ("jane", "status", asked(), provided.clone(), false),
-        ("system:serviceaccount:team:provider-far", "status", asked(), provided.clone(), false),
-        ("system:serviceaccount:allot-system:provider-", "status", asked(), provided, false),
-        ("allotment", "", hold, asked(), true),
+    for (username, subresource, old, new, allowed) in [
+        (OWN, "", assigned(), with_finalizer.clone(), true),
+        (OWN, "", with_finalizer.clone(), assigned(), true),
+        (OWN, "status", assigned(), provided.clone(), true),
+        (OWN, "status", provided.clone(), assigned(), true),
+        (OTHER, "", assigned(), with_finalizer.clone(), false),
+        (OTHER, "status", assigned(), provided.clone(), false),
+        ("jane", "", assigned(), with_finalizer.clone(), false),
+        ("jane", "", with_finalizer.clone(), assigned(), false),
+        ("jane", "status", assigned(), provided.clone(), false),
+        ("system:serviceaccount:team:provider-far", "status", assigned(), provided.clone(), false),
+        ("system:serviceaccount:allot-system:provider-", "status", assigned(), provided, false),
+        ("allotment", "", with_finalizer, assigned(), true),
     ] {
-        let why = refused(by, subresource, &old, &new);
-        assert_eq!(why.is_none(), allowed, "{by} {subresource}: {why:?}");
+        let message = denial(username, subresource, &old, &new);
+        assert_eq!(message.is_none(), allowed, "{username} {subresource}: {message:?}");
     }
 }
 
 #[test]
-fn a_provider_changes_nothing_beside_its_part() {
-    for (subresource, what, new) in [
+fn provider_may_not_change_other_fields() {
+    for (subresource, expected, new) in [
         ("", "spec", with(|object| object["spec"]["permissions"] = json!([{"rules": []}]))),
         ("", "spec", with(|object| object["spec"]["requestedBy"]["username"] = json!("eve"))),
         ("", "metadata", with(|object| object["metadata"]["finalizers"] = json!(["example.com/other"]))),
@@ -94,39 +93,47 @@ fn a_provider_changes_nothing_beside_its_part() {
             "metadata",
             with(|object| push(&mut object["metadata"]["finalizers"], json!("access.cluster.openmcp.cloud/near"))),
         ),
-        ("", "metadata", with(|object| object["metadata"]["labels"] = json!({"theirs": "x"}))),
-        ("", "metadata", with(|object| object["metadata"]["labels"]["theirs"] = json!("y"))),
+        ("", "metadata", with(|object| object["metadata"]["labels"] = json!({"custom": "x"}))),
+        ("", "metadata", with(|object| object["metadata"]["labels"]["custom"] = json!("y"))),
         (
             "",
             "metadata",
             with(|object| object["metadata"]["annotations"] = json!({"cluster.openmcp.cloud/live-in": "c"})),
         ),
         ("", "metadata", with(|object| object["metadata"]["ownerReferences"] = json!([{"uid": "x"}]))),
-        ("status", "status beside", with(|object| object["status"]["status"] = json!("Granted"))),
-        ("status", "status beside", with(|object| object["status"]["observedGeneration"] = json!(1))),
-        ("status", "status beside", with(|object| object["status"]["conditions"][0]["status"] = json!("False"))),
-        ("status", "status beside", with(|object| object["status"]["conditions"] = json!([]))),
+        ("status", "status fields other than", with(|object| object["status"]["status"] = json!("Granted"))),
+        ("status", "status fields other than", with(|object| object["status"]["observedGeneration"] = json!(1))),
         (
             "status",
-            "status beside",
+            "status fields other than",
+            with(|object| object["status"]["conditions"][0]["status"] = json!("False")),
+        ),
+        ("status", "status fields other than", with(|object| object["status"]["conditions"] = json!([]))),
+        (
+            "status",
+            "status fields other than",
             with(|object| push(&mut object["status"]["conditions"], json!({"type": "Ready2", "status": "True"}))),
         ),
-        ("status", "finalizers", with(|object| push(&mut object["metadata"]["finalizers"], json!(HOLD)))),
-        ("scale", "scale", asked()),
+        ("status", "finalizers", with(|object| push(&mut object["metadata"]["finalizers"], json!(FINALIZER)))),
+        ("scale", "scale", assigned()),
     ] {
-        let why = refused(OWN, subresource, &asked(), &new).unwrap_or_else(|| panic!("{subresource}: {new} passes"));
-        assert!(why.contains(what) && why.contains("far"), "{why}");
+        let message =
+            denial(OWN, subresource, &assigned(), &new).unwrap_or_else(|| panic!("{subresource}: {new} was admitted"));
+        assert!(message.contains(expected) && message.contains("far"), "{message}");
     }
 }
 
 #[test]
-fn without_the_platforms_label_no_provider_writes_anything() {
-    let plain = with(|object| object["metadata"]["labels"] = json!({"theirs": "x"}));
+fn provider_may_not_write_unassigned_request() {
+    let plain = with(|object| object["metadata"]["labels"] = json!({"custom": "x"}));
     let mut claimed = plain.clone();
     claimed["metadata"]["labels"]["cluster.openmcp.cloud/access-by"] = json!("far");
-    for by in [OWN, "jane"] {
-        assert!(refused(by, "", &plain, &claimed).is_some(), "{by} asked itself");
-        assert!(refused(by, "status", &plain, &claimed).is_some(), "{by} asked itself by the status");
+    for username in [OWN, "jane"] {
+        assert!(denial(username, "", &plain, &claimed).is_some(), "{username} assigned the request");
+        assert!(
+            denial(username, "status", &plain, &claimed).is_some(),
+            "{username} assigned the request through the status"
+        );
     }
-    assert!(refused(OWN, "", &plain, &plain).is_some());
+    assert!(denial(OWN, "", &plain, &plain).is_some());
 }

@@ -1,4 +1,4 @@
-//! ProviderConfigs of the providers in the platform's process, and what of Clusters those cannot do.
+//! Tests validation of the built-in providers' ProviderConfigs and of ClusterConfig references.
 
 use std::sync::Arc;
 
@@ -27,8 +27,8 @@ fn write(group: &str, kind: &str, spec: Value, snapshot: Option<&Snapshot>) -> R
     review(&Config::default(), snapshot, &request)
 }
 
-/// The fields that are refused, in order.
-fn refused(group: &str, spec: &Value) -> Vec<String> {
+/// Returns the paths of the rejected fields, in order.
+fn rejected_fields(group: &str, spec: &Value) -> Vec<String> {
     match write(&format!("{group}.cluster.openmcp.cloud"), "ProviderConfig", spec.clone(), None) {
         Ok(_) => Vec::new(),
         Err(Denial::Invalid(errors)) => {
@@ -40,19 +40,20 @@ fn refused(group: &str, spec: &Value) -> Vec<String> {
 }
 
 #[test]
-fn configs_of_every_provider_in_the_process_are_judged_field_by_field() {
+fn validates_built_in_provider_configs() {
     let existing = |more: Value| {
         let mut spec = json!({"providerRef": "p", "kubeconfigRef": {"name": "k"}});
         spec.as_object_mut().expect("an object").extend(more.as_object().expect("an object").clone());
         ("existing", spec)
     };
-    let oidc = |member: &str, value: Value| {
+    let oidc = |field: &str, value: Value| {
         let mut oidc = json!({"issuer": "https://login.example.com/a", "clientID": "c", "usernamePrefix": "oidc:"});
-        oidc[member] = value;
+        oidc[field] = value;
         existing(json!({"oidc": oidc}))
     };
     let versions = |list: Value| ("kind", json!({"providerRef": "p", "versions": list}));
-    let check = |(group, spec): (&str, Value), expect: &[&str]| assert_eq!(refused(group, &spec), expect, "{spec}");
+    let check =
+        |(group, spec): (&str, Value), expect: &[&str]| assert_eq!(rejected_fields(group, &spec), expect, "{spec}");
 
     check(("local", json!({"providerRef": "p"})), &[]);
     check(("local", json!({"providerRef": "A"})), &["spec.providerRef"]);
@@ -90,29 +91,29 @@ fn configs_of_every_provider_in_the_process_are_judged_field_by_field() {
 }
 
 #[test]
-fn a_config_of_a_group_that_is_not_the_platforms_is_its_providers_to_judge() {
-    assert_eq!(refused("gardener", &json!({"providerRef": "A"})), Vec::<String>::new());
+fn skips_external_provider_configs() {
+    assert_eq!(rejected_fields("gardener", &json!({"providerRef": "A"})), Vec::<String>::new());
 }
 
 #[test]
-fn who_names_a_cluster_config_that_a_provider_does_not_have_is_warned() {
+fn warns_about_unsupported_cluster_config() {
     let mut snapshot = Snapshot::new();
     for (name, package) in [("local", "builtin:local"), ("far", "registry.example.com/far:v1")] {
         let provider = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterProvider",
             "metadata": {"name": name}, "spec": {"package": package}});
         snapshot.apply(Object::Provider(Arc::new(serde_json::from_value(provider).expect("a ClusterProvider"))));
     }
-    let warned = |provider: &str, config: Value| {
+    let warnings = |provider: &str, config: Value| {
         let mut spec =
             json!({"clusterProviderRef": {"name": provider, "profile": "q"}, "kubernetes": {}, "purposes": []});
         if !config.is_null() {
             spec["clusterConfigRef"] = config;
         }
-        write("cluster.openmcp.cloud", "Cluster", spec, Some(&snapshot)).expect("it may be stored").warnings
+        write("cluster.openmcp.cloud", "Cluster", spec, Some(&snapshot)).expect("admitted").warnings
     };
     let config = json!({"apiGroup": "local.cluster.openmcp.cloud", "kind": "ClusterConfig", "name": "c"});
-    let [said] = warned("local", config.clone()).try_into().expect("one warning");
-    assert!(said.starts_with("spec.clusterConfigRef: builtin:local has no ClusterConfigs"), "{said}");
-    assert_eq!(warned("local", Value::Null), Vec::<String>::new());
-    assert_eq!(warned("far", config), Vec::<String>::new());
+    let [warning] = warnings("local", config.clone()).try_into().expect("one warning");
+    assert!(warning.starts_with("spec.clusterConfigRef: builtin:local has no ClusterConfigs"), "{warning}");
+    assert_eq!(warnings("local", Value::Null), Vec::<String>::new());
+    assert_eq!(warnings("far", config), Vec::<String>::new());
 }

@@ -1,16 +1,16 @@
-//! What a provider of another process may write of definitions and of what operators write for it.
+//! Tests the restrictions on external providers' writes to CRDs and ProviderConfigs.
 
 use std::sync::Arc;
 
-use allotment_admission::{Caller, Config, Denial, Operation, Request, is_watched, review};
+use allotment_admission::{Caller, Config, Denial, Operation, Request, is_provider_restricted, review};
 use allotment_core::requests::{Object, Snapshot};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 const OWN: &str = "planes.cluster.openmcp.cloud";
-const DEFINITIONS: [&str; 3] = ["apiextensions.k8s.io", "CustomResourceDefinition", "customresourcedefinitions"];
+const CRDS: [&str; 3] = ["apiextensions.k8s.io", "CustomResourceDefinition", "customresourcedefinitions"];
 
-/// What is there: a provider of each kind of package.
+/// Returns a snapshot with one provider for each type of package.
 fn snapshot() -> Snapshot {
     let mut snapshot = Snapshot::new();
     for (name, package) in [
@@ -26,17 +26,17 @@ fn snapshot() -> Snapshot {
     snapshot
 }
 
-/// Why a write by that ClusterProvider is refused.
-fn refused(by: &str, of: [&str; 3], snapshot: Option<&Snapshot>, new: &Value, old: &Value) -> Option<String> {
-    let username = format!("system:serviceaccount:allot-system:provider-{by}");
+/// Returns the denial message for a write by the named ClusterProvider.
+fn denial(provider: &str, target: [&str; 3], snapshot: Option<&Snapshot>, new: &Value, old: &Value) -> Option<String> {
+    let username = format!("system:serviceaccount:allot-system:provider-{provider}");
     let caller = Caller { username, uid: "u".to_owned(), groups: Vec::new() };
     let operation = match (new, old) {
         (Value::Null, _) => Operation::Delete,
         (_, Value::Null) => Operation::Create,
         _ => Operation::Update,
     };
-    let [group, kind, resource] = of;
-    assert!(is_watched(group, resource), "{group} {resource} is not looked at");
+    let [group, kind, resource] = target;
+    assert!(is_provider_restricted(group, resource), "{group} {resource} is not restricted");
     let request = Request {
         operation,
         group,
@@ -53,102 +53,101 @@ fn refused(by: &str, of: [&str; 3], snapshot: Option<&Snapshot>, new: &Value, ol
     };
     match review(&Config::default(), snapshot, &request) {
         Ok(_) => None,
-        Err(Denial::Forbidden(why)) => Some(why),
+        Err(Denial::Forbidden(message)) => Some(message),
         Err(other) => panic!("{other}"),
     }
 }
 
 #[track_caller]
-fn check(answer: Option<String>, expect: Option<&str>, what: &str) {
-    match (answer, expect) {
+fn check(result: Option<String>, expect: Option<&str>, case: &str) {
+    match (result, expect) {
         (None, None) => {}
-        (Some(why), Some(part)) => assert!(why.contains(part), "{what}: {why}"),
-        (answer, _) => panic!("{what}: {answer:?}"),
+        (Some(message), Some(part)) => assert!(message.contains(part), "{case}: {message}"),
+        (result, _) => panic!("{case}: {result:?}"),
     }
 }
 
-fn definition(group: &str, plural: &str, kind: &str) -> Value {
+fn crd(group: &str, plural: &str, kind: &str) -> Value {
     json!({"metadata": {"name": format!("{plural}.{group}")},
         "spec": {"group": group, "names": {"plural": plural, "kind": kind}, "versions": []}})
 }
 
 #[test]
-fn a_provider_makes_and_changes_definitions_of_its_own_group_and_deletes_none() {
-    let there = snapshot();
-    let of = |group: &str| definition(group, "providerconfigs", "ProviderConfig");
+fn provider_may_write_crds_only_in_its_group() {
+    let cache = snapshot();
+    let crd_in = |group: &str| crd(group, "providerconfigs", "ProviderConfig");
     let other = "gardener.cluster.openmcp.cloud";
-    for (by, new, old, expect) in [
-        ("far", of(OWN), Value::Null, None),
-        ("near", of(OWN), Value::Null, None),
-        ("far", of(OWN), of(OWN), None),
-        ("far", definition(OWN, "landscapes", "Landscape"), Value::Null, None),
-        ("far", of(other), Value::Null, Some("is \"planes.cluster.openmcp.cloud\", by the name of its package")),
-        ("far", of(other), of(other), Some("its own group only")),
-        ("far", of(OWN), of(other), Some("its own group only")),
-        ("far", Value::Null, of(other), Some("deletes no definitions")),
-        ("far", Value::Null, of(OWN), Some("deletes no definitions")),
-        ("inside", of("local.cluster.openmcp.cloud"), Value::Null, Some("not of \"local.cluster.openmcp.cloud\"")),
-        ("inside", of(OWN), Value::Null, Some("its own group only")),
-        ("nameless", of(OWN), Value::Null, Some("its own group only")),
-        ("gone", of(OWN), Value::Null, Some("is not known")),
-        ("far", of("cluster.openmcp.cloud"), Value::Null, Some("not of \"cluster.openmcp.cloud\"")),
-        ("far", of("kind.cluster.openmcp.cloud"), Value::Null, Some("not of")),
-        ("far", of("a.planes.cluster.openmcp.cloud"), Value::Null, Some("its own group only")),
-        ("far", of("example.com"), Value::Null, Some("not of \"example.com\"")),
-        ("far", json!({"spec": {}}), Value::Null, Some("not of \"\"")),
+    for (provider, new, old, expect) in [
+        ("far", crd_in(OWN), Value::Null, None),
+        ("near", crd_in(OWN), Value::Null, None),
+        ("far", crd_in(OWN), crd_in(OWN), None),
+        ("far", crd(OWN, "landscapes", "Landscape"), Value::Null, None),
+        ("far", crd_in(other), Value::Null, Some("gives group \"planes.cluster.openmcp.cloud\"")),
+        ("far", crd_in(other), crd_in(other), Some("its own group only")),
+        ("far", crd_in(OWN), crd_in(other), Some("its own group only")),
+        ("far", Value::Null, crd_in(other), Some("may not delete CRDs")),
+        ("far", Value::Null, crd_in(OWN), Some("may not delete CRDs")),
+        ("inside", crd_in("local.cluster.openmcp.cloud"), Value::Null, Some("not in \"local.cluster.openmcp.cloud\"")),
+        ("inside", crd_in(OWN), Value::Null, Some("its own group only")),
+        ("nameless", crd_in(OWN), Value::Null, Some("its own group only")),
+        ("gone", crd_in(OWN), Value::Null, Some("unknown ClusterProvider")),
+        ("far", crd_in("cluster.openmcp.cloud"), Value::Null, Some("not in \"cluster.openmcp.cloud\"")),
+        ("far", crd_in("kind.cluster.openmcp.cloud"), Value::Null, Some("not in")),
+        ("far", crd_in("a.planes.cluster.openmcp.cloud"), Value::Null, Some("its own group only")),
+        ("far", crd_in("example.com"), Value::Null, Some("not in \"example.com\"")),
+        ("far", json!({"spec": {}}), Value::Null, Some("not in \"\"")),
     ] {
-        check(refused(by, DEFINITIONS, Some(&there), &new, &old), expect, &format!("{by} {new} {old}"));
+        check(denial(provider, CRDS, Some(&cache), &new, &old), expect, &format!("{provider} {new} {old}"));
     }
-    check(refused("far", DEFINITIONS, None, &of(OWN), &Value::Null), Some("try again"), "nothing is known yet");
+    check(denial("far", CRDS, None, &crd_in(OWN), &Value::Null), Some("retry the request"), "no snapshot");
 }
 
 #[test]
-fn what_operators_write_is_read_as_they_wrote_it() {
-    let there = snapshot();
+fn provider_crds_cannot_alter_provider_configs() {
+    let cache = snapshot();
     let with = |plural: &str, kind: &str, change: fn(&mut Value)| {
-        let mut definition = definition(OWN, plural, kind);
+        let mut crd = crd(OWN, plural, kind);
         let reference = json!({"type": "object", "properties": {"name": {"type": "string"}}});
-        // A member may be called `default`.
+        // A field may be named `default`.
         let spec = json!({"type": "object", "properties": {"providerRef": {"type": "string"}, "aSecretRef": reference,
             "default": {"type": "string"}, "list": {"type": "array", "items": {"type": "object", "properties": {}}}}});
         let status = json!({"type": "object", "properties": {"phase": {"type": "string", "default": "New"}}});
         let schema = json!({"type": "object", "properties": {"spec": spec, "status": status}});
-        definition["spec"]["versions"] =
+        crd["spec"]["versions"] =
             json!([{"name": "v1alpha0"}, {"name": "v1alpha1", "schema": {"openAPIV3Schema": schema}}]);
-        definition["spec"]["conversion"] = json!({"strategy": "None"});
-        change(&mut definition);
-        definition
+        crd["spec"]["conversion"] = json!({"strategy": "None"});
+        change(&mut crd);
+        crd
     };
-    fn spec(definition: &mut Value) -> &mut Value {
-        let schema = &mut definition["spec"]["versions"][1]["schema"]["openAPIV3Schema"];
+    fn spec(crd: &mut Value) -> &mut Value {
+        let schema = &mut crd["spec"]["versions"][1]["schema"]["openAPIV3Schema"];
         &mut schema["properties"]["spec"]
     }
-    let default =
-        |definition: &mut Value| spec(definition)["properties"]["aSecretRef"]["default"] = json!({"name": "k"});
-    let webhook = |definition: &mut Value| definition["spec"]["conversion"] = json!({"strategy": "Webhook"});
+    let default = |crd: &mut Value| spec(crd)["properties"]["aSecretRef"]["default"] = json!({"name": "k"});
+    let webhook = |crd: &mut Value| crd["spec"]["conversion"] = json!({"strategy": "Webhook"});
     for (plural, kind, change, expect) in [
         ("providerconfigs", "ProviderConfig", (|_| {}) as fn(&mut Value), None),
-        ("providerconfigs", "Foo", |_| {}, Some("go together")),
-        ("foos", "ProviderConfig", |_| {}, Some("go together")),
+        ("providerconfigs", "Foo", |_| {}, Some("must be used together")),
+        ("foos", "ProviderConfig", |_| {}, Some("must be used together")),
         ("providerconfigs", "ProviderConfig", default, Some("versions[1].schema.openAPIV3Schema.properties[spec]")),
-        ("providerconfigs", "ProviderConfig", |one| spec(one)["default"] = json!({}), Some(".default")),
+        ("providerconfigs", "ProviderConfig", |object| spec(object)["default"] = json!({}), Some(".default")),
         (
             "providerconfigs",
             "ProviderConfig",
-            |one| spec(one)["properties"]["list"]["items"]["properties"]["x"] = json!({"default": 1}),
+            |object| spec(object)["properties"]["list"]["items"]["properties"]["x"] = json!({"default": 1}),
             Some("properties[list].items.properties[x].default"),
         ),
         (
             "providerconfigs",
             "ProviderConfig",
-            |one| spec(one)["additionalProperties"] = json!({"default": "k"}),
+            |object| spec(object)["additionalProperties"] = json!({"default": "k"}),
             Some("additionalProperties.default"),
         ),
-        ("providerconfigs", "ProviderConfig", |one| spec(one)["status"] = json!({"default": "not looked at"}), None),
+        ("providerconfigs", "ProviderConfig", |object| spec(object)["status"] = json!({"default": "ignored"}), None),
         (
             "providerconfigs",
             "ProviderConfig",
-            |one| spec(one)["properties"]["status"] = json!({"default": "k"}),
+            |object| spec(object)["properties"]["status"] = json!({"default": "k"}),
             Some("properties[status].default"),
         ),
         ("providerconfigs", "ProviderConfig", webhook, Some("spec.conversion")),
@@ -157,35 +156,35 @@ fn what_operators_write_is_read_as_they_wrote_it() {
         (
             "foos",
             "Foo",
-            |one| one["metadata"]["ownerReferences"] = json!([{"uid": "gone"}]),
+            |object| object["metadata"]["ownerReferences"] = json!([{"uid": "gone"}]),
             Some("metadata.ownerReferences"),
         ),
     ] {
         let new = with(plural, kind, change);
-        check(refused("far", DEFINITIONS, Some(&there), &new, &Value::Null), expect, &new.to_string());
+        check(denial("far", CRDS, Some(&cache), &new, &Value::Null), expect, &new.to_string());
         let before = with("providerconfigs", "ProviderConfig", |_| {});
-        check(refused("far", DEFINITIONS, Some(&there), &new, &before), expect, &format!("changed to {new}"));
+        check(denial("far", CRDS, Some(&cache), &new, &before), expect, &format!("changed to {new}"));
     }
 }
 
 #[test]
-fn what_names_secrets_is_left_to_operators_whatever_its_kind_is_called() {
+fn provider_configs_are_protected_by_resource_name() {
     let config = |spec: Value| json!({"metadata": {"name": "x"}, "spec": spec});
     let (before, after) = (config(json!({"a": 1})), config(json!({"a": 2})));
-    let mut noted = before.clone();
-    noted["metadata"]["finalizers"] = json!(["example.com/x"]);
+    let mut with_finalizer = before.clone();
+    with_finalizer["metadata"]["finalizers"] = json!(["example.com/x"]);
     let mut owned = before.clone();
     owned["metadata"]["ownerReferences"] = json!([{"uid": "gone"}]);
     for kind in ["ProviderConfig", "Foo"] {
         for (new, old, expect) in [
-            (&noted, &before, None),
-            (&after, &before, Some("operators the rest")),
-            (&after, &Value::Null, Some("operators the rest")),
-            (&Value::Null, &before, Some("operators the rest")),
-            (&owned, &before, Some("operators the rest")),
+            (&with_finalizer, &before, None),
+            (&after, &before, Some("may only update the status and finalizers")),
+            (&after, &Value::Null, Some("may only update the status and finalizers")),
+            (&Value::Null, &before, Some("may only update the status and finalizers")),
+            (&owned, &before, Some("may only update the status and finalizers")),
         ] {
-            let answer = refused("far", [OWN, kind, "providerconfigs"], None, new, old);
-            check(answer, expect, &format!("{kind} {new} {old}"));
+            let result = denial("far", [OWN, kind, "providerconfigs"], None, new, old);
+            check(result, expect, &format!("{kind} {new} {old}"));
         }
     }
 }

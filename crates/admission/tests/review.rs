@@ -1,4 +1,4 @@
-//! What is refused, stamped and warned of, field by field.
+//! Tests mutation, validation and warnings in the requests area.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ fn caller(name: &str) -> Caller {
 }
 
 struct Write<'a> {
-    by: &'a str,
+    username: &'a str,
     kind: &'a str,
     subresource: &'a str,
     new: Value,
@@ -27,7 +27,7 @@ struct Write<'a> {
 impl<'a> Write<'a> {
     fn create(kind: &'a str, spec: Value) -> Self {
         let new = json!({"metadata": {"name": "x", "namespace": "ns"}, "spec": spec});
-        Write { by: "alice", kind, subresource: "", new, old: Value::Null, dry_run: false }
+        Write { username: "alice", kind, subresource: "", new, old: Value::Null, dry_run: false }
     }
 
     fn review(&self, snapshot: Option<&Snapshot>) -> Result<Reviewed, Denial> {
@@ -45,7 +45,7 @@ impl<'a> Write<'a> {
                 name: "x",
                 object: &self.new,
                 old_object: &self.old,
-                caller: &caller(self.by),
+                caller: &caller(self.username),
                 dry_run: self.dry_run,
                 now: Timestamp::UNIX_EPOCH,
             },
@@ -70,13 +70,13 @@ fn snapshot() -> Snapshot {
         "profiles": [{"name": "q", "supportedVersions": [{"version": "1.30.1", "deprecated": true}, {"version": "1.31.0"}],
             "supportedTraits": [{"trait": "a"}]}]}});
     snapshot.apply(Object::Provider(Arc::new(
-        serde_json::from_value(with_type(provider, "ClusterProvider")).expect("reads"),
+        serde_json::from_value(with_type(provider, "ClusterProvider")).expect("decodes"),
     )));
     let purpose = json!({"metadata": {"name": "w"}, "spec": {"traits": [{"trait": "a", "optional": true}]}});
-    snapshot.apply(Object::Purpose(Arc::new(serde_json::from_value(with_type(purpose, "Purpose")).expect("reads"))));
+    snapshot.apply(Object::Purpose(Arc::new(serde_json::from_value(with_type(purpose, "Purpose")).expect("decodes"))));
     let same = json!({"metadata": {"name": "e"}, "spec": {"traits": ["a", "b"]}});
     snapshot.apply(Object::Equivalence(Arc::new(
-        serde_json::from_value(with_type(same, "TraitEquivalence")).expect("reads"),
+        serde_json::from_value(with_type(same, "TraitEquivalence")).expect("decodes"),
     )));
     snapshot
 }
@@ -88,7 +88,7 @@ fn with_type(mut object: Value, kind: &str) -> Value {
 }
 
 #[test]
-fn wrong_fields_are_named_with_the_reason() {
+fn errors_name_field_and_reason() {
     let request = |more: Value| {
         let mut spec = json!({"purposes": ["w"]});
         for (key, value) in more.as_object().expect("fields") {
@@ -106,7 +106,7 @@ fn wrong_fields_are_named_with_the_reason() {
             &[&format!("spec.prefix: Invalid value: \"{bad}\": {prefix}")],
         );
     }
-    let version = "must be up to three numbers with dots between, such as 1, 1.30 or 1.30.2";
+    let version = "must be up to three numbers separated by dots, such as 1, 1.30 or 1.30.2";
     for bad in ["1.30.x", "latest", "1.2.3.4"] {
         invalid(
             "ClusterRequest",
@@ -152,7 +152,7 @@ fn wrong_fields_are_named_with_the_reason() {
     invalid(
         "Purpose",
         json!({"traits": [{"or": [a()]}]}),
-        &["spec.traits[0]: Forbidden: or, and, xor and not are for ClusterRequests"],
+        &["spec.traits[0]: Forbidden: or, and, xor and not are only allowed in ClusterRequests"],
     );
     invalid(
         "Purpose",
@@ -186,7 +186,7 @@ fn wrong_fields_are_named_with_the_reason() {
 }
 
 #[test]
-fn rules_of_ceilings_and_permissions_say_what_they_are_about() {
+fn rejects_incomplete_permission_rules() {
     let at = |field: &str, rest: &str| format!("spec.permissionCeiling[0].{field}: {rest}");
     for (rule, expect) in [
         (
@@ -219,7 +219,7 @@ fn rules_of_ceilings_and_permissions_say_what_they_are_about() {
 }
 
 #[test]
-fn types_inside_trait_expressions_are_checked_field_by_field() {
+fn validates_types_in_trait_expressions() {
     for (entry, expect) in [
         (json!("a"), "spec.traits[0]: Invalid value: string: must be an object"),
         (json!(["a"]), "spec.traits[0]: Invalid value: array: must be an object"),
@@ -247,7 +247,7 @@ fn types_inside_trait_expressions_are_checked_field_by_field() {
 }
 
 #[test]
-fn names_that_no_object_can_have_are_refused_where_they_are_referred_to() {
+fn rejects_invalid_names_in_references() {
     for (kind, spec, field) in [
         ("ClusterRequest", json!({"purposes": ["Mcp"]}), "spec.purposes[0]"),
         (
@@ -276,7 +276,7 @@ fn names_that_no_object_can_have_are_refused_where_they_are_referred_to() {
 }
 
 #[test]
-fn selectors_of_namespaces_are_checked() {
+fn validates_namespace_selectors() {
     for (requirement, field) in [
         (json!({"key": "a", "operator": "Is", "values": ["b"]}), "operator"),
         (json!({"key": "a", "operator": "In"}), "values"),
@@ -302,40 +302,40 @@ fn selectors_of_namespaces_are_checked() {
 }
 
 #[test]
-fn a_new_object_that_says_it_is_being_deleted_is_judged_and_stamped_all_the_same() {
+fn deletion_timestamp_on_create_does_not_bypass_admission() {
     let mut write = Write::create("AccessRequest", json!({"clusterRef": {"name": "c"}, "ttl": "x"}));
     write.new["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     assert!(matches!(write.review(None), Err(Denial::Invalid(_))));
-    write.new["spec"] = json!({"clusterRef": {"name": "c"}, "requestedBy": {"username": "somebody else"}});
-    let stored = write.review(None).expect("admitted").object.expect("stamped");
+    write.new["spec"] = json!({"clusterRef": {"name": "c"}, "requestedBy": {"username": "mallory"}});
+    let stored = write.review(None).expect("admitted").object.expect("mutated");
     assert_eq!(stored["spec"]["requestedBy"]["username"], "alice");
 }
 
 #[test]
-fn the_creator_is_stamped_whatever_was_sent_and_stays() {
+fn requested_by_is_set_on_create_and_immutable() {
     let spec = json!({"clusterRef": {"name": "c"}, "requestedBy": {"username": "root"}});
-    let created = Write::create("AccessRequest", spec).review(None).expect("admitted").object.expect("stamped");
-    let stamp = json!({"username": "alice", "uid": "u1", "groups": ["team"]});
-    assert_eq!(created["spec"]["requestedBy"], stamp);
+    let created = Write::create("AccessRequest", spec).review(None).expect("admitted").object.expect("mutated");
+    let creator = json!({"username": "alice", "uid": "u1", "groups": ["team"]});
+    assert_eq!(created["spec"]["requestedBy"], creator);
     let mut again = created.clone();
     again["spec"].as_object_mut().expect("a spec").remove("requestedBy");
     again["spec"]["ttl"] = json!("1h");
     let update =
-        |new: Value| Write { new, old: created.clone(), by: "bob", ..Write::create("AccessRequest", json!({})) };
-    let kept = update(again).review(None).expect("absence is no change").object.expect("put back");
-    assert_eq!(kept["spec"]["requestedBy"], stamp);
+        |new: Value| Write { new, old: created.clone(), username: "bob", ..Write::create("AccessRequest", json!({})) };
+    let kept = update(again).review(None).expect("absence is no change").object.expect("restored");
+    assert_eq!(kept["spec"]["requestedBy"], creator);
     let mut forged = created.clone();
     forged["spec"]["requestedBy"]["username"] = json!("bob");
     assert!(matches!(update(forged).review(None), Err(Denial::Invalid(_))));
 }
 
 #[test]
-fn what_is_the_platforms_is_written_by_the_platform_only() {
+fn only_platform_may_write_platform_fields() {
     let with = |patch: Value| {
         let mut object = json!({"metadata": {"name": "x", "namespace": "ns", "annotations": {}, "finalizers": []}, "spec": {
             "clusterProviderRef": {"name": "p", "profile": "q"}, "purposes": ["w"]}});
-        for (place, value) in patch.as_object().expect("places") {
-            *object.pointer_mut(place).expect(place) = value.clone();
+        for (pointer, value) in patch.as_object().expect("an object") {
+            *object.pointer_mut(pointer).expect(pointer) = value.clone();
         }
         object
     };
@@ -354,13 +354,13 @@ fn what_is_the_platforms_is_written_by_the_platform_only() {
         ("ClusterRequestGrant", "", with(json!({})), false),
     ];
     for (kind, subresource, new, expect) in cases {
-        for (by, allowed) in [("alice", expect), ("allotment", true)] {
-            let write = Write { by, subresource, new: new.clone(), ..Write::create(kind, json!({})) };
+        for (username, allowed) in [("alice", expect), ("allotment", true)] {
+            let write = Write { username, subresource, new: new.clone(), ..Write::create(kind, json!({})) };
             let result = write.review(None);
             assert_eq!(
                 !matches!(result, Err(Denial::Forbidden(_))),
                 allowed,
-                "{by} {kind} {subresource} {new}: {result:?}"
+                "{username} {kind} {subresource} {new}: {result:?}"
             );
         }
     }
@@ -388,8 +388,8 @@ fn what_is_the_platforms_is_written_by_the_platform_only() {
 }
 
 #[test]
-fn finalizers_of_the_platform_and_of_providers_are_not_for_others() {
-    for (finalizer, kind, theirs) in [
+fn users_may_not_change_reserved_finalizers() {
+    for (finalizer, kind, unreserved) in [
         ("cluster.openmcp.cloud/cluster", "Cluster", false),
         ("local.cluster.openmcp.cloud/plane", "Cluster", false),
         ("existing.cluster.openmcp.cloud/cluster", "Cluster", false),
@@ -403,38 +403,42 @@ fn finalizers_of_the_platform_and_of_providers_are_not_for_others() {
         ("cluster.openmcp.cloud.example.com/x", "Cluster", true),
         ("foregroundDeletion", "Cluster", true),
     ] {
-        let held = |list: Value| {
+        let with_finalizers = |list: Value| {
             json!({"metadata": {"name": "x", "namespace": "ns", "finalizers": list,
             "deletionTimestamp": "2027-01-01T00:00:00Z"}, "spec": {}})
         };
-        let (without, with) = (held(json!(["example.com/a"])), held(json!(["example.com/a", finalizer])));
-        for (by, new, old, allowed) in [
-            ("alice", &without, &with, theirs),
-            ("alice", &with, &without, theirs),
+        let (without, with) =
+            (with_finalizers(json!(["example.com/a"])), with_finalizers(json!(["example.com/a", finalizer])));
+        for (username, new, old, allowed) in [
+            ("alice", &without, &with, unreserved),
+            ("alice", &with, &without, unreserved),
             ("alice", &with, &with, true),
             ("allotment", &without, &with, true),
         ] {
-            let write = Write { by, new: new.clone(), old: old.clone(), ..Write::create(kind, json!({})) };
+            let write = Write { username, new: new.clone(), old: old.clone(), ..Write::create(kind, json!({})) };
             match write.review(None) {
-                Ok(_) => assert!(allowed, "{by} {kind} {finalizer}"),
-                Err(Denial::Forbidden(why)) => {
-                    assert!(!allowed && why.contains(finalizer) && why.contains("force-delete"), "{by}: {why}");
+                Ok(_) => assert!(allowed, "{username} {kind} {finalizer}"),
+                Err(Denial::Forbidden(message)) => {
+                    assert!(
+                        !allowed && message.contains(finalizer) && message.contains("force-delete"),
+                        "{username}: {message}"
+                    );
                 }
-                Err(other) => panic!("{by} {kind} {finalizer}: {other}"),
+                Err(other) => panic!("{username} {kind} {finalizer}: {other}"),
             }
         }
     }
 }
 
 #[test]
-fn where_a_cluster_stands_is_not_changed_by_others_once_the_platform_relies_on_it() {
+fn placement_fields_are_locked_once_cluster_is_used() {
     let spec = json!({"clusterProviderRef": {"name": "p", "profile": "q"}, "purposes": ["w"], "dedicated": true,
         "kubernetes": {"version": "1.30"}});
-    let by_hand = json!({"metadata": {"name": "x", "namespace": "ns"}, "spec": spec});
-    let mut made = by_hand.clone();
-    made["spec"]["deletionPolicy"] = json!("WhenIdle");
-    let mut taken = by_hand.clone();
-    taken["spec"]["tenants"] = json!([{"requestUID": "u", "namespace": "n", "name": "r", "prefix": ""}]);
+    let manual = json!({"metadata": {"name": "x", "namespace": "ns"}, "spec": spec});
+    let mut managed = manual.clone();
+    managed["spec"]["deletionPolicy"] = json!("WhenIdle");
+    let mut occupied = manual.clone();
+    occupied["spec"]["tenants"] = json!([{"requestUID": "u", "namespace": "n", "name": "r", "prefix": ""}]);
     for (field, value) in [
         ("dedicated", json!(false)),
         ("purposes", json!(["w", "v"])),
@@ -443,32 +447,35 @@ fn where_a_cluster_stands_is_not_changed_by_others_once_the_platform_relies_on_i
         ("clusterConfigRef", json!({"apiGroup": "a.b", "kind": "C", "name": "d"})),
         ("clusterProviderRef", json!({"name": "p", "profile": "other"})),
     ] {
-        for (old, by, allowed) in
-            [(&made, "alice", false), (&taken, "alice", false), (&taken, "allotment", field != "clusterProviderRef")]
-        {
+        for (old, username, allowed) in [
+            (&managed, "alice", false),
+            (&occupied, "alice", false),
+            (&occupied, "allotment", field != "clusterProviderRef"),
+        ] {
             let mut new = old.clone();
             new["spec"][field] = value.clone();
-            let write = Write { by, new, old: old.clone(), ..Write::create("Cluster", json!({})) };
-            let refused = write.review(None).is_err();
-            assert_eq!(refused, !allowed, "{by} changes {field} of {old}");
+            let write = Write { username, new, old: old.clone(), ..Write::create("Cluster", json!({})) };
+            let rejected = write.review(None).is_err();
+            assert_eq!(rejected, !allowed, "{username} changes {field} of {old}");
         }
-        let mut new = by_hand.clone();
+        let mut new = manual.clone();
         new["spec"][field] = value;
-        let write = Write { new, old: by_hand.clone(), ..Write::create("Cluster", json!({})) };
-        let refused = match write.review(None) {
+        let write = Write { new, old: manual.clone(), ..Write::create("Cluster", json!({})) };
+        let rejected = match write.review(None) {
             Ok(_) => None,
             Err(Denial::Invalid(errors)) => Some(errors.iter().map(ToString::to_string).collect::<Vec<_>>()),
             Err(other) => panic!("{field}: {other:?}"),
         };
-        let expect = (field == "clusterProviderRef")
-            .then(|| vec!["spec.clusterProviderRef: Forbidden: never changes; make another Cluster".to_owned()]);
-        assert_eq!(refused, expect, "{field}");
+        let expect = (field == "clusterProviderRef").then(|| {
+            vec!["spec.clusterProviderRef: Forbidden: field is immutable; create a new Cluster instead".to_owned()]
+        });
+        assert_eq!(rejected, expect, "{field}");
     }
 }
 
 #[test]
-fn a_grant_is_deleted_by_the_platform_and_by_what_cleans_up_only() {
-    for (by, kind, expect) in [
+fn only_platform_and_gc_may_delete_grants() {
+    for (username, kind, expect) in [
         ("alice", "ClusterRequestGrant", false),
         ("allotment", "ClusterRequestGrant", true),
         ("system:serviceaccount:kube-system:generic-garbage-collector", "ClusterRequestGrant", true),
@@ -488,44 +495,48 @@ fn a_grant_is_deleted_by_the_platform_and_by_what_cleans_up_only() {
             name: "x",
             object: &Value::Null,
             old_object: &json!({"metadata": {"name": "x", "namespace": "ns"}}),
-            caller: &caller(by),
+            caller: &caller(username),
             dry_run: false,
             now: Timestamp::UNIX_EPOCH,
         };
         let result = review(&config(), None, &request);
-        assert_eq!(result.is_ok(), expect, "{by} deletes a {kind}: {result:?}");
+        assert_eq!(result.is_ok(), expect, "{username} deletes a {kind}: {result:?}");
     }
 }
 
 #[test]
-fn a_grant_is_never_changed_not_even_by_the_platform() {
+fn grant_spec_is_immutable() {
     let grant = |prefix: &str| json!({"metadata": {"name": "x"}, "spec": {"prefix": prefix}});
-    let write =
-        Write { by: "allotment", old: grant("a"), new: grant("b"), ..Write::create("ClusterRequestGrant", json!({})) };
+    let write = Write {
+        username: "allotment",
+        old: grant("a"),
+        new: grant("b"),
+        ..Write::create("ClusterRequestGrant", json!({}))
+    };
     assert!(matches!(write.review(None), Err(Denial::Invalid(_))));
     let same = Write { new: grant("a"), ..write };
     assert_eq!(same.review(None), Ok(Reviewed::default()));
 }
 
 #[test]
-fn a_garbage_collector_takes_the_owner_off_a_grant_and_changes_nothing_else() {
+fn gc_may_orphan_grant_but_not_change_spec() {
     let grant = |prefix: &str, owners: Value| json!({"metadata": {"name": "x", "ownerReferences": owners}, "spec": {"prefix": prefix}});
     let owned = || json!([{"kind": "ClusterRequest", "name": "x", "uid": "u"}]);
     let collector = "system:serviceaccount:kube-system:generic-garbage-collector";
-    for (by, new, expect) in [
+    for (username, new, expect) in [
         (collector, grant("a", json!([])), true),
         (collector, grant("b", json!([])), false),
         ("alice", grant("a", json!([])), false),
     ] {
         let old = grant("a", owned());
-        let write = Write { by, old, new, ..Write::create("ClusterRequestGrant", json!({})) };
+        let write = Write { username, old, new, ..Write::create("ClusterRequestGrant", json!({})) };
         let result = write.review(None);
-        assert_eq!(result.is_ok(), expect, "{by}: {result:?}");
+        assert_eq!(result.is_ok(), expect, "{username}: {result:?}");
     }
 }
 
 #[test]
-fn what_is_probably_not_meant_is_warned_of() {
+fn warns_about_likely_mistakes() {
     let snapshot = snapshot();
     let warnings = |write: Write<'_>| write.review(Some(&snapshot)).expect("admitted").warnings;
     let request = |spec: Value| Write::create("ClusterRequest", spec);
@@ -541,11 +552,11 @@ fn what_is_probably_not_meant_is_warned_of() {
         ),
         (
             request(json!({"purposes": ["w"], "traits": [{"xor": [{"trait": "a"}, {"trait": "b"}]}]})),
-            vec!["spec.traits[0].xor: can never hold, since some of its traits mean the same"],
+            vec!["spec.traits[0].xor: can never hold, because some of its traits are equivalent"],
         ),
         (
             request(json!({"purposes": ["w"], "traits": [{"trait": "a", "negated": true}]})),
-            vec!["spec.traits: a wish is lost: a: purpose w prefers it"],
+            vec!["spec.traits: an optional trait is overridden: a: purpose w prefers it"],
         ),
         (
             request(json!({"purposes": ["w"], "kubernetes": {"version": "1.30.1"}})),
@@ -574,26 +585,28 @@ fn what_is_probably_not_meant_is_warned_of() {
         ),
         (
             Write::create("Purpose", json!({"dedicated": false})),
-            vec!["spec.permissionCeiling is unset: tenants of a shared Cluster may be granted whatever they ask for"],
+            vec![
+                "spec.permissionCeiling is unset: tenants of a shared Cluster can be granted any permission they request",
+            ],
         ),
         (Write::create("Purpose", json!({"dedicated": true})), vec![]),
     ] {
-        let shown = write.new.clone();
-        assert_eq!(warnings(write), expect, "{shown}");
+        let object = write.new.clone();
+        assert_eq!(warnings(write), expect, "{object}");
     }
     let waiting = json!({"metadata": {"name": "x", "uid": "u"}, "spec": {"purposes": ["no"]}});
     let again = Write { old: waiting, dry_run: true, ..request(json!({"purposes": ["w"]})) };
-    assert_eq!(warnings(again), ["would create a Cluster from p/q"], "a change that is tried out");
+    assert_eq!(warnings(again), ["would create a Cluster from p/q"], "dry-run update");
     let granted = json!({"metadata": {"name": "x"}, "spec": {"purposes": ["w"]}, "status": {"status": "Granted"}});
     let edit = Write { old: granted, ..request(json!({"purposes": ["w"], "priority": 3})) };
     assert_eq!(
         warnings(edit),
-        ["the request is granted already: a change of its spec changes neither Grant nor Cluster"]
+        ["the request is already granted: changing its spec does not affect the Grant or the Cluster"]
     );
 }
 
 #[test]
-fn the_sample_request_passes() {
+fn admits_sample_request() {
     let sample = json!({"kubernetes": {"version": "1.30"}, "dedicated": false, "purposes": ["platform", "onboarding"],
         "traits": [{"trait": "foo/bar/baz", "optional": true, "negated": false}], "prefix": "foo-"});
     assert_eq!(Write::create("ClusterRequest", sample).review(None), Ok(Reviewed::default()));

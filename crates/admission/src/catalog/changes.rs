@@ -1,4 +1,4 @@
-//! How an object has to be changed before it is stored: by small edits, so that nothing else in it is written anew.
+//! Mutations of catalog objects. They edit the JSON in place, so other fields keep their original text.
 
 use std::collections::BTreeSet;
 
@@ -7,35 +7,34 @@ use allotment_core::catalog::VersionKey;
 use allotment_machinery::apply::disown_absent;
 use allotment_machinery::json::{Map, Value};
 
-/// Where versions are.
+/// Paths of the fields that contain versions.
 const VERSIONS: [&[&str]; 2] = [&["spec", "kubernetes"], &["spec", "machineImages"]];
 
-/// Edits of one object.
+/// The mutations for one object.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Changes {
-    /// Puts the finalizer on.
+    /// Whether to add the catalog finalizer.
     pub(super) finalizer: bool,
-    /// What the annotation of removed versions has to say, or that it has to go.
+    /// New value of the removed-versions annotation. `Some(None)` removes the annotation.
     pub(super) removed: Option<Option<String>>,
-    /// Kubernetes versions that go.
+    /// Kubernetes versions to remove.
     pub(super) kubernetes: BTreeSet<String>,
-    /// Image versions that go.
+    /// Image versions to remove, as name and version.
     pub(super) images: BTreeSet<(String, String)>,
-    /// How the reference to a profile is written.
+    /// New values of `spec.cloudProfile` and `spec.cloudProfileName`.
     pub(super) reference: Option<(CloudProfileReference, Option<String>)>,
-    /// What whoever wrote it should know of them.
+    /// Warnings for the caller about these mutations.
     pub warnings: Vec<String>,
 }
 
 impl Changes {
-    /// Whether nothing has to be changed.
+    /// Returns whether there are no mutations and no warnings.
     pub fn is_empty(&self) -> bool {
         *self == Changes::default()
     }
 
-    /// Takes these versions out.
-    pub(super) fn take_out(&mut self, gone: &BTreeSet<VersionKey<'_>>) {
-        for key in gone {
+    pub(super) fn remove_versions(&mut self, versions: &BTreeSet<VersionKey<'_>>) {
+        for key in versions {
             match *key {
                 VersionKey::Kubernetes(version) => _ = self.kubernetes.insert(version.to_owned()),
                 VersionKey::Image(image, version) => _ = self.images.insert((image.to_owned(), version.to_owned())),
@@ -43,7 +42,7 @@ impl Changes {
         }
     }
 
-    /// Makes the edits. What is not of the form that they need stays: its fields are refused by the schema.
+    /// Applies the mutations. Skips fields of the wrong type, which schema validation rejects later.
     pub fn apply(&self, object: &mut Value) {
         let Some(object) = object.as_object_mut() else { return };
         if let Some(metadata) = object.object_mut("metadata") {
@@ -52,10 +51,10 @@ impl Changes {
         if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
             self.drop_kubernetes(spec);
             self.drop_images(spec);
-            self.refer(spec);
+            self.set_reference(spec);
         }
         if !self.kubernetes.is_empty() || !self.images.is_empty() {
-            // Whoever sent them would own them, and all others who apply them would be in conflict with it.
+            // Otherwise the caller would own the removed versions, and other field managers would get conflicts.
             disown_absent(object, &VERSIONS);
         }
     }
@@ -86,12 +85,13 @@ impl Changes {
     }
 
     fn drop_kubernetes(&self, spec: &mut Map) {
-        let goes = |entry: &Value| text(entry, "version").is_some_and(|version| self.kubernetes.contains(version));
+        let is_removed =
+            |entry: &Value| text(entry, "version").is_some_and(|version| self.kubernetes.contains(version));
         if self.kubernetes.is_empty() {
             return;
         }
         let Some(kubernetes) = spec.get_mut("kubernetes").and_then(Value::as_object_mut) else { return };
-        if retain(kubernetes, "versions", |entry| !goes(entry)) {
+        if retain(kubernetes, "versions", |entry| !is_removed(entry)) {
             kubernetes.remove("versions");
         }
         if kubernetes.is_empty() {
@@ -105,34 +105,34 @@ impl Changes {
         }
         let mut emptied = BTreeSet::new();
         let images = spec.get_mut("machineImages").and_then(Value::as_array_mut);
-        for (place, image) in images.into_iter().flatten().enumerate() {
+        for (index, image) in images.into_iter().flatten().enumerate() {
             let Some(name) = text(image, "name").map(str::to_owned) else { continue };
-            let stays = |entry: &Value| {
+            let keep = |entry: &Value| {
                 !text(entry, "version").is_some_and(|version| self.images.contains(&(name.clone(), version.to_owned())))
             };
-            if image.as_object_mut().is_some_and(|image| retain(image, "versions", stays)) {
-                emptied.insert(place);
+            if image.as_object_mut().is_some_and(|image| retain(image, "versions", keep)) {
+                emptied.insert(index);
             }
         }
-        let mut place = 0;
-        let stays = |_: &Value| {
-            place += 1;
-            !emptied.contains(&(place - 1))
+        let mut index = 0;
+        let keep = |_: &Value| {
+            index += 1;
+            !emptied.contains(&(index - 1))
         };
-        if retain(spec, "machineImages", stays) {
+        if retain(spec, "machineImages", keep) {
             spec.remove("machineImages");
         }
     }
 
-    fn refer(&self, spec: &mut Map) {
+    fn set_reference(&self, spec: &mut Map) {
         let Some((reference, legacy)) = &self.reference else { return };
         if spec.get("cloudProfile").is_some_and(Value::is_null) {
             spec.remove("cloudProfile");
         }
-        if let Some(member) = spec.object_mut("cloudProfile") {
-            member.insert("name", reference.name.as_str());
+        if let Some(field) = spec.object_mut("cloudProfile") {
+            field.insert("name", reference.name.as_str());
             if let Some(kind) = &reference.kind {
-                member.insert("kind", kind.as_str());
+                field.insert("kind", kind.as_str());
             }
         }
         match legacy {
@@ -150,14 +150,14 @@ fn drop_annotation(metadata: &mut Map) {
     }
 }
 
-fn text<'a>(object: &'a Value, member: &str) -> Option<&'a str> {
-    object.get(member).and_then(Value::as_str)
+fn text<'a>(object: &'a Value, field: &str) -> Option<&'a str> {
+    object.get(field).and_then(Value::as_str)
 }
 
-/// Keeps some items of a list; whether that left none of some.
-fn retain(object: &mut Map, member: &str, stays: impl FnMut(&Value) -> bool) -> bool {
-    let Some(items) = object.get_mut(member).and_then(Value::as_array_mut) else { return false };
+/// Filters a list field. Returns `true` if that removed its last item.
+fn retain(object: &mut Map, field: &str, keep: impl FnMut(&Value) -> bool) -> bool {
+    let Some(items) = object.get_mut(field).and_then(Value::as_array_mut) else { return false };
     let before = items.len();
-    items.retain(stays);
+    items.retain(keep);
     before > 0 && items.is_empty()
 }

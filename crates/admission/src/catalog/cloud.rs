@@ -1,5 +1,4 @@
-//! What is refused of a CloudProfile: beside its own fields what would make private profiles invalid, and what would take
-//! from Shoots what they use.
+//! CloudProfile validation, including the effects of a change on private profiles and Shoots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,220 +12,244 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::Value;
 use k8s_openapi::jiff::Timestamp;
 
-use super::lookups::{Facts, Family, Lookup};
-use super::messages::{dropped, named, unread};
-use super::request::{Case, Pair};
+use super::lookups::{Dependents, Lookup, LookupResults};
+use super::messages::{list, list_undecodable, removed_in_use};
+use super::request::{ParsedRequest, Specs};
 use crate::Denial;
 use crate::warnings::bounded;
 
-pub(super) fn wants(case: &Case<'_>, pair: &Pair<CloudProfileSpec>, facts: &Facts) -> Vec<Lookup> {
-    facts.lacking(pair.old.as_ref().map(|_| Lookup::Family(case.name().to_owned())))
+pub(super) fn required_lookups(
+    request: &ParsedRequest<'_>,
+    specs: &Specs<CloudProfileSpec>,
+    results: &LookupResults,
+) -> Vec<Lookup> {
+    results.missing(specs.old.as_ref().map(|_| Lookup::Family(request.name().to_owned())))
 }
 
-pub(super) fn judge(case: &Case<'_>, pair: &Pair<CloudProfileSpec>, facts: &Facts) -> Result<Vec<String>, Denial> {
-    let mut found = validate_cloud_profile(&pair.new, pair.old.as_ref(), case.write.now);
-    if !found.errors.is_empty() {
-        return Err(Denial::Invalid(found.errors));
+pub(super) fn validate(
+    request: &ParsedRequest<'_>,
+    specs: &Specs<CloudProfileSpec>,
+    results: &LookupResults,
+) -> Result<Vec<String>, Denial> {
+    let mut report = validate_cloud_profile(&specs.new, specs.old.as_ref(), request.write.now);
+    if !report.errors.is_empty() {
+        return Err(Denial::Invalid(report.errors));
     }
-    let (Some(old), Some(family)) = (&pair.old, facts.family(case.name())) else {
-        return Ok(bounded(found.warnings, found.unkept, ""));
+    let (Some(old), Some(dependents)) = (&specs.old, results.dependents(request.name())) else {
+        return Ok(bounded(report.warnings, report.unkept, ""));
     };
-    let (before, after) = (Parent::new(case.name(), old.clone()), Parent::new(case.name(), pair.new.clone()));
-    let mut errors = taken_from_shoots(&before, &after, family, case.write.now);
-    if let Some(broken) = broken_children(case, &before, &after, family) {
-        let accepted = case.write.object.at(&["metadata", "annotations", ACCEPT_CHILD_ERRORS]);
+    let (before, after) = (Parent::new(request.name(), old.clone()), Parent::new(request.name(), specs.new.clone()));
+    let mut errors = check_removed_versions(&before, &after, dependents, request.write.now);
+    if let Some(invalid) = invalidated_children(request, &before, &after, dependents) {
+        let accepted = request.write.object.at(&["metadata", "annotations", ACCEPT_CHILD_ERRORS]);
         if accepted.and_then(Value::as_str) == Some("true") {
-            // Before the others: it says most.
-            found.warnings.insert(0, format!("spec: makes {broken}"));
+            // Put the most important warning first, in case the list is truncated.
+            report.warnings.insert(0, format!("spec: makes {invalid}"));
         } else {
             let detail = format!(
-                "would make {broken}; change these before, or set annotation {ACCEPT_CHILD_ERRORS}: \"true\" to have them \
-                 say so in their conditions"
+                "would make {invalid}; update them first, or set annotation {ACCEPT_CHILD_ERRORS}: \"true\" to \
+                 accept the change and report the errors in their conditions"
             );
             errors.push(FieldError::forbidden(&Path::new("spec"), detail));
         }
     }
-    errors.extend(changed_type(old, &pair.new, family));
-    // Before the others: they say most.
-    let mut warnings = dropped_parts(old, &pair.new, family);
-    warnings.extend(passed_over(&before, &after, family));
-    warnings.extend(told_of_children(&before, &after, family, case.write.now));
-    warnings.append(&mut found.warnings);
-    if errors.is_empty() { Ok(bounded(warnings, found.unkept, "")) } else { Err(Denial::Invalid(errors)) }
+    errors.extend(check_type_change(old, &specs.new, dependents));
+    // Warnings about dependents come first, in case the list is truncated.
+    let mut warnings = removal_warnings(old, &specs.new, dependents);
+    warnings.extend(undecodable_warning(&before, &after, dependents));
+    warnings.extend(child_warnings(&before, &after, dependents, request.write.now));
+    warnings.append(&mut report.warnings);
+    if errors.is_empty() { Ok(bounded(warnings, report.unkept, "")) } else { Err(Denial::Invalid(errors)) }
 }
 
-/// That a profile is for another provider than those who use it.
-fn changed_type(old: &CloudProfileSpec, new: &CloudProfileSpec, family: &Family) -> Option<FieldError> {
+/// Rejects a change of the provider type while the profile has dependents.
+fn check_type_change(old: &CloudProfileSpec, new: &CloudProfileSpec, dependents: &Dependents) -> Option<FieldError> {
     if old.type_ == new.type_ || old.type_.is_empty() {
         return None;
     }
-    let children = family.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
+    let children = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
     let children: Vec<String> = children.map(|(key, _)| key.to_string()).collect();
     let shoots: Vec<&ObjectKey> =
-        family.shoots.iter().filter(|(_, shoot)| shoot.is_live()).map(|(key, _)| key).collect();
+        dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live()).map(|(key, _)| key).collect();
     let mut users = Vec::new();
-    if !children.is_empty() || !family.unread.is_empty() {
-        let unread = family.unread.iter().map(|key| format!("{key} (cannot be read)"));
-        users.push(format!("PrivateCloudProfiles {}", named(children.into_iter().chain(unread))));
+    if !children.is_empty() || !dependents.unread.is_empty() {
+        let unread = dependents.unread.iter().map(|key| format!("{key} (cannot be read)"));
+        users.push(format!("PrivateCloudProfiles {}", list(children.into_iter().chain(unread))));
     }
     if !shoots.is_empty() {
-        users.push(format!("Shoots {}", named(shoots)));
+        users.push(format!("Shoots {}", list(shoots)));
     }
     if users.is_empty() {
         return None;
     }
     let detail = format!(
-        "it is used by {}, for provider {:?}: make another CloudProfile for the new one, or delete these before",
+        "it is used by {}, for provider {:?}: create another CloudProfile for the new provider, or delete the \
+         dependents first",
         users.join(" and "),
         old.type_
     );
     Some(FieldError::invalid(&Path::new("spec").child("type"), &new.type_, detail))
 }
 
-/// Machine types, volume types and regions that go, and that Shoots use. That versions in use go is refused.
-fn dropped_parts(old: &CloudProfileSpec, new: &CloudProfileSpec, family: &Family) -> Vec<String> {
-    let has_itself = |shoot: &KeptShoot, part: Part, name: &str| {
+/// Warns about removed machine types, volume types and regions that Shoots use.
+fn removal_warnings(old: &CloudProfileSpec, new: &CloudProfileSpec, dependents: &Dependents) -> Vec<String> {
+    let child_defines = |shoot: &KeptShoot, part: Part, name: &str| {
         let Some(ProfileKey::Private(profile)) = &shoot.profile else { return false };
-        let Some(child) = child(family, profile) else { return false };
+        let Some(child) = child(dependents, profile) else { return false };
         match part {
             Part::MachineType => child.spec.machine_types.iter().any(|entry| entry.name == name),
             Part::VolumeType => child.spec.volume_types.iter().any(|entry| entry.name == name),
             Part::Region => child.spec.regions.iter().any(|entry| entry.name == name),
         }
     };
-    let shoots = family.shoots.iter().map(|(key, shoot)| (key, &**shoot));
-    let lost = dropped_in_use(old, new, shoots, has_itself, false);
-    lost.into_iter().take(MAX_ERRORS).map(|(path, users)| dropped(&path, &named(users))).collect()
+    let shoots = dependents.shoots.iter().map(|(key, shoot)| (key, &**shoot));
+    let lost = dropped_in_use(old, new, shoots, child_defines, false);
+    lost.into_iter().take(MAX_ERRORS).map(|(path, users)| removed_in_use(&path, &list(users))).collect()
 }
 
-/// Of whom it is not known whether they use a version that goes.
-fn passed_over(old: &Parent, new: &Parent, family: &Family) -> Option<String> {
-    let unclear = family.shoots.iter().filter(|(_, shoot)| shoot.is_live() && shoot.unclear.is_some());
-    let unclear: Vec<&ObjectKey> = family.unread.iter().chain(unclear.map(|(key, _)| key)).collect();
+/// Warns about undecodable dependents, which might use a removed version.
+fn undecodable_warning(old: &Parent, new: &Parent, dependents: &Dependents) -> Option<String> {
+    let unclear = dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live() && shoot.unclear.is_some());
+    let unclear: Vec<&ObjectKey> = dependents.unread.iter().chain(unclear.map(|(key, _)| key)).collect();
     if unclear.is_empty() || dropped_versions(old.spec(), new.spec()).is_empty() {
         return None;
     }
-    let whom = unread(unclear);
-    Some(format!("spec: it is not known whether they use one of the versions that are dropped: {whom}"))
+    let objects = list_undecodable(unclear);
+    Some(format!("spec: could not check whether these objects use a removed version: {objects}"))
 }
 
-/// What the change means to private profiles that stay valid.
-fn told_of_children(before: &Parent, after: &Parent, family: &Family, now: Timestamp) -> Vec<String> {
-    let live = family.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
+/// Warns about effects on private profiles that remain valid.
+fn child_warnings(before: &Parent, after: &Parent, dependents: &Dependents, now: Timestamp) -> Vec<String> {
+    let live = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
     let all = effects(before, after, live.map(|(key, child)| (key, &child.spec)), now);
-    let told = all.into_iter().take(MAX_ERRORS).map(|((path, effect), children)| {
-        let whose = named(children);
+    let warnings = all.into_iter().take(MAX_ERRORS).map(|((path, effect), children)| {
+        let names = list(children);
         match effect {
             Effect::Overruled => {
-                format!("{path}: PrivateCloudProfiles {whose} say otherwise, which does not count: this holds there too")
+                format!("{path}: overrides the different value in PrivateCloudProfiles {names}")
             }
             Effect::StandsAlone => format!(
-                "{path}: PrivateCloudProfiles {whose} have it of their own from now on, of which nothing holds but what they say"
+                "{path}: PrivateCloudProfiles {names} now define this entry themselves and inherit none of its \
+                 fields"
             ),
-            Effect::Goes => format!("{path}: PrivateCloudProfiles {whose} have it too, and it goes out of these now"),
+            Effect::Goes => format!("{path}: will also be removed from PrivateCloudProfiles {names}"),
             Effect::GivesLonger => {
-                format!("{path}: PrivateCloudProfiles {whose} give it for longer, and new Shoots on these may use it until then")
+                format!(
+                    "{path}: PrivateCloudProfiles {names} set a later expiration date; their new Shoots can use it \
+                 until then"
+                )
             }
         }
     });
-    told.collect()
+    warnings.collect()
 }
 
-/// Versions that go, and that live Shoots use.
-fn taken_from_shoots(old: &Parent, new: &Parent, family: &Family, now: Timestamp) -> Vec<FieldError> {
+/// Rejects the removal of versions that live Shoots use.
+fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, now: Timestamp) -> Vec<FieldError> {
     if dropped_versions(old.spec(), new.spec()).is_empty() {
         return Vec::new();
     }
-    let live = || family.shoots.iter().filter(|(_, shoot)| shoot.is_live());
+    let live = || dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live());
     let used: BTreeSet<VersionKey<'_>> = live().flat_map(|(_, shoot)| shoot.versions()).collect();
     let lost: BTreeSet<VersionKey<'_>> =
         used.into_iter().filter(|key| offers(old.spec(), key) && !offers(new.spec(), key)).collect();
     let mut users: BTreeMap<VersionKey<'_>, Vec<&ObjectKey>> = BTreeMap::new();
     for (shoot, uses) in live().flat_map(|(key, shoot)| shoot.versions().map(move |uses| ((key, shoot), uses))) {
         let (key, shoot) = shoot;
-        if lost.contains(&uses) && !finds_in_child(shoot, &uses, old, family, now) {
+        if lost.contains(&uses) && !is_provided_by_child(shoot, &uses, old, dependents, now) {
             users.entry(uses).or_default().push(key);
         }
     }
     users.into_iter().take(MAX_ERRORS).map(|(key, users)| in_use(&key, users)).collect()
 }
 
-/// That a version, or the last that a Shoot may mean by what it says, is in use.
+/// Builds the error for a version in use. `key` is partial if the Shoots specify a partial version or none.
 fn in_use(key: &VersionKey<'_>, users: Vec<&ObjectKey>) -> FieldError {
-    let (path, what) = match key {
+    let (path, subject) = match key {
         VersionKey::Image(image, "") => {
             (Path::new("spec").child("machineImages").key(image), "is used, without a version, by Shoots".to_owned())
         }
-        VersionKey::Kubernetes(version) if !is_whole(version) => (
+        VersionKey::Kubernetes(version) if !is_full_version(version) => (
             Path::new("spec").child("kubernetes").child("versions"),
-            format!("would have no version of {version} any more, which is used by Shoots"),
+            format!("would no longer offer version {version}, which is used by Shoots"),
         ),
         _ => (Path::new(&key.to_string()), "is used by Shoots".to_owned()),
     };
     let detail = format!(
-        "{what} {}: it can be dropped once they use another version or are gone; until then give it an expirationDate, so \
-         that no new Shoot takes it (what private profiles extend they still give)",
-        named(users)
+        "{subject} {}: update or delete them before removing it; until then, set an expirationDate so that new \
+         Shoots cannot use it (extensions in private profiles still apply)",
+        list(users)
     );
     FieldError::forbidden(&path, detail)
 }
 
-fn is_whole(version: &str) -> bool {
+fn is_full_version(version: &str) -> bool {
     version.split('.').count() > 2
 }
 
-/// Whether the private profile that a Shoot uses has an image's version itself, means the same by it, and keeps it.
-fn finds_in_child(shoot: &KeptShoot, key: &VersionKey<'_>, old: &Parent, family: &Family, now: Timestamp) -> bool {
+/// Returns whether the Shoot's private profile defines an equivalent image version itself and will keep it.
+fn is_provided_by_child(
+    shoot: &KeptShoot,
+    key: &VersionKey<'_>,
+    old: &Parent,
+    dependents: &Dependents,
+    now: Timestamp,
+) -> bool {
     let (Some(ProfileKey::Private(profile)), VersionKey::Image(image, version)) = (&shoot.profile, key) else {
         return false;
     };
-    child(family, profile).is_some_and(|child| stands_alone(old, &child.spec, image, version, now))
+    child(dependents, profile).is_some_and(|child| stands_alone(old, &child.spec, image, version, now))
 }
 
-fn child<'a>(family: &'a Family, key: &ObjectKey) -> Option<&'a KeptProfile> {
-    // They are in the order of their keys.
-    let place = family.children.binary_search_by(|(known, _)| known.cmp(key)).ok()?;
-    family.children.get(place).map(|(_, child)| &**child)
+fn child<'a>(dependents: &'a Dependents, key: &ObjectKey) -> Option<&'a KeptProfile> {
+    // The children are sorted by key.
+    let index = dependents.children.binary_search_by(|(candidate, _)| candidate.cmp(key)).ok()?;
+    dependents.children.get(index).map(|(_, child)| &**child)
 }
 
-/// The private profiles that a change makes invalid, each with its first fault.
-fn broken_children(case: &Case<'_>, before: &Parent, after: &Parent, family: &Family) -> Option<String> {
+/// Describes the private profiles that the change invalidates, with the first error of each.
+fn invalidated_children(
+    request: &ParsedRequest<'_>,
+    before: &Parent,
+    after: &Parent,
+    dependents: &Dependents,
+) -> Option<String> {
     let is_kubernetes = |key: &VersionKey<'_>| matches!(key, VersionKey::Kubernetes(_));
     let drops = dropped_versions(before.spec(), after.spec()).iter().any(is_kubernetes);
     let grows = after.bytes() > before.bytes();
     if !drops && !grows {
         return None;
     }
-    let outgrows = |child: &KeptProfile| {
-        let lacks = |parent: &Parent| lacks_room(&child.metadata, &child.spec, parent);
-        lacks(after).filter(|_| grows && lacks(before).is_none())
+    let exceeds_limit = |child: &KeptProfile| {
+        let size_error = |parent: &Parent| lacks_room(&child.metadata, &child.spec, parent);
+        size_error(after).filter(|_| grows && size_error(before).is_none())
     };
-    let live = family.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
-    let broken: Vec<String> = live
+    let live = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
+    let invalid: Vec<String> = live
         .filter_map(|(key, child)| {
-            let faults = faults_of_change(before, after, &child.spec, case.write.now);
-            faults.into_iter().next().or_else(|| outgrows(child)).map(|fault| format!("{key} ({fault})"))
+            let errors = faults_of_change(before, after, &child.spec, request.write.now);
+            errors.into_iter().next().or_else(|| exceeds_limit(child)).map(|error| format!("{key} ({error})"))
         })
         .collect();
-    let what = if broken.len() == 1 { "PrivateCloudProfile" } else { "PrivateCloudProfiles" };
-    (!broken.is_empty()).then(|| format!("{} {what} invalid: {}", broken.len(), named(broken)))
+    let subject = if invalid.len() == 1 { "PrivateCloudProfile" } else { "PrivateCloudProfiles" };
+    (!invalid.is_empty()).then(|| format!("{} {subject} invalid: {}", invalid.len(), list(invalid)))
 }
 
-/// Who uses it.
-pub(super) fn users(case: &Case<'_>, facts: &Facts) -> Option<String> {
-    let (name, family) = (case.name(), facts.family(case.name())?);
+/// Describes the objects that use the CloudProfile, if there are any.
+pub(super) fn describe_dependents(request: &ParsedRequest<'_>, results: &LookupResults) -> Option<String> {
+    let (name, dependents) = (request.name(), results.dependents(request.name())?);
     let itself = ProfileKey::Cloud(name.to_owned());
     let mut users = Vec::new();
-    if !family.children.is_empty() {
-        users.push(format!("PrivateCloudProfiles {}", named(family.children.iter().map(|(key, _)| key))));
+    if !dependents.children.is_empty() {
+        users.push(format!("PrivateCloudProfiles {}", list(dependents.children.iter().map(|(key, _)| key))));
     }
-    if !family.unread.is_empty() {
-        users.push(format!("PrivateCloudProfiles {}", unread(&family.unread)));
+    if !dependents.unread.is_empty() {
+        users.push(format!("PrivateCloudProfiles {}", list_undecodable(&dependents.unread)));
     }
-    let on_it = family.shoots.iter().filter(|(_, shoot)| shoot.may_use(&itself));
-    let mut shoots = on_it.map(|(key, shoot)| format!("{}/{}", key.namespace, shoot.shown())).peekable();
+    let direct = dependents.shoots.iter().filter(|(_, shoot)| shoot.may_use(&itself));
+    let mut shoots = direct.map(|(key, shoot)| format!("{}/{}", key.namespace, shoot.shown())).peekable();
     if shoots.peek().is_some() {
-        users.push(format!("Shoots {}", named(shoots)));
+        users.push(format!("Shoots {}", list(shoots)));
     }
     (!users.is_empty()).then(|| format!("CloudProfile {name:?} is used by {}", users.join(" and ")))
 }

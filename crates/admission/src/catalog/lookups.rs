@@ -1,4 +1,4 @@
-//! What a write is judged by beside itself: what has to be looked up, and what was found.
+//! The data that the catalog rules need in addition to the written object.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,86 +8,84 @@ use allotment_core::write::ObjectKey;
 
 use allotment_api::catalog::KeptProfile;
 
-/// One thing to look up.
+/// A query that the catalog rules ask their caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lookup {
-    /// The CloudProfile of that name, as it is now.
+    /// The latest version of the named CloudProfile.
     Profile(String),
-    /// The PrivateCloudProfile of that name in the write's namespace, as it is now.
+    /// The latest version of the named PrivateCloudProfile in the write's namespace.
     Private(String),
-    /// Who is made from, or uses, the CloudProfile of that name.
+    /// The dependents of the named CloudProfile.
     Family(String),
-    /// Who uses the PrivateCloudProfile of that name in the write's namespace.
+    /// The Shoots that use the named PrivateCloudProfile in the write's namespace.
     Users(String),
-    /// Whether the caller holds that verb on the private profile that is written.
+    /// Whether the caller has this verb on the PrivateCloudProfile being written.
     Allowed(Verb),
-    /// Whether the caller holds that verb on what the proposal of private profiles calls the resource, which is another
-    /// one: `privatecloudprofile` without a group.
+    /// Whether the caller has this verb on `privatecloudprofile` in the core group. Gardener's design proposal uses
+    /// that spelling. It grants nothing, so a denial points out the mistake.
     AllowedBySource(Verb),
 }
 
-/// Shoots by their keys.
-pub type Users = Vec<(ObjectKey, Arc<KeptShoot>)>;
+/// The Shoots that use a profile, with their keys.
+pub type DependentShoots = Vec<(ObjectKey, Arc<KeptShoot>)>;
 
-/// Who depends on a CloudProfile.
+/// The objects that depend on a CloudProfile.
 #[derive(Clone, Debug, Default)]
-pub struct Family {
-    /// The PrivateCloudProfiles that are made from it and can be read.
+pub struct Dependents {
+    /// Its decodable PrivateCloudProfiles, sorted by key.
     pub children: Vec<(ObjectKey, Arc<KeptProfile>)>,
-    /// Those that cannot be read and are made from it, or may be.
+    /// Undecodable PrivateCloudProfiles that may have it as their parent.
     pub unread: Vec<ObjectKey>,
-    /// The Shoots that use it or one of these, or may.
-    pub shoots: Users,
+    /// Shoots that use, or may use, the CloudProfile or one of its children.
+    pub shoots: DependentShoots,
 }
 
-impl Family {
-    /// The family of the CloudProfile of that name.
+impl Dependents {
+    /// Collects the dependents of the named CloudProfile.
     pub fn of(catalog: &Catalog, name: &str) -> Self {
         let children = catalog.children(name).map(|(key, child)| (key.clone(), child.clone())).collect();
         let shoots = catalog.shoots_of_family(name).map(|(key, shoot)| (key.clone(), shoot.clone())).collect();
         let unread = catalog.unread_children(name).map(|(key, _)| key.clone()).collect();
-        Family { children, unread, shoots }
+        Dependents { children, unread, shoots }
     }
 }
 
-/// What was found.
+/// The result of a [`Lookup`].
 #[derive(Clone, Debug)]
 pub enum Found {
-    /// A CloudProfile, or none.
+    /// The CloudProfile, if it exists.
     Profile(Option<Arc<Offer>>),
-    /// A PrivateCloudProfile, or none.
+    /// The PrivateCloudProfile, if it exists.
     Private(Option<Arc<KeptProfile>>),
-    /// A profile that is there and cannot be read, and why.
+    /// The decoding error of a profile that exists.
     Unread(String),
-    /// Who depends on a CloudProfile.
-    Family(Family),
-    /// Who uses a PrivateCloudProfile.
-    Users(Users),
-    /// Whether the caller may.
+    /// The dependents of a CloudProfile.
+    Family(Dependents),
+    /// The Shoots that use a PrivateCloudProfile.
+    Users(DependentShoots),
+    /// The authorization decision.
     Allowed(bool),
 }
 
-/// All that was found so far.
+/// The results of the catalog lookups performed so far.
 #[derive(Clone, Debug, Default)]
-pub struct Facts(BTreeMap<Lookup, Found>);
+pub struct LookupResults(BTreeMap<Lookup, Found>);
 
-impl Facts {
-    /// That was found.
+impl LookupResults {
+    /// Records the result of a lookup.
     pub fn put(&mut self, lookup: Lookup, found: Found) {
         self.0.insert(lookup, found);
     }
 
-    /// Those of `wanted` that were not looked up yet.
-    pub(super) fn lacking(&self, wanted: impl IntoIterator<Item = Lookup>) -> Vec<Lookup> {
-        wanted.into_iter().filter(|lookup| !self.0.contains_key(lookup)).collect()
+    /// Returns the lookups that have no result yet.
+    pub(super) fn missing(&self, required: impl IntoIterator<Item = Lookup>) -> Vec<Lookup> {
+        required.into_iter().filter(|lookup| !self.0.contains_key(lookup)).collect()
     }
 
-    /// Whether it was looked up.
     pub(super) fn has(&self, lookup: &Lookup) -> bool {
         self.0.contains_key(lookup)
     }
 
-    /// A CloudProfile that is there.
     pub(super) fn profile(&self, name: &str) -> Option<&Arc<Offer>> {
         match self.0.get(&Lookup::Profile(name.to_owned())) {
             Some(Found::Profile(profile)) => profile.as_ref(),
@@ -95,7 +93,6 @@ impl Facts {
         }
     }
 
-    /// A PrivateCloudProfile that is there.
     pub(super) fn private(&self, name: &str) -> Option<&Arc<KeptProfile>> {
         match self.0.get(&Lookup::Private(name.to_owned())) {
             Some(Found::Private(profile)) => profile.as_ref(),
@@ -103,23 +100,21 @@ impl Facts {
         }
     }
 
-    /// Why a profile cannot be read that is there, if that is so.
-    pub(super) fn why_unread(&self, lookup: &Lookup) -> Option<&str> {
+    /// Returns the decoding error if the profile exists but cannot be decoded.
+    pub(super) fn decode_error(&self, lookup: &Lookup) -> Option<&str> {
         match self.0.get(lookup) {
-            Some(Found::Unread(why)) => Some(why),
+            Some(Found::Unread(error)) => Some(error),
             _ => None,
         }
     }
 
-    /// Who depends on a CloudProfile.
-    pub(super) fn family(&self, name: &str) -> Option<&Family> {
+    pub(super) fn dependents(&self, name: &str) -> Option<&Dependents> {
         match self.0.get(&Lookup::Family(name.to_owned())) {
-            Some(Found::Family(family)) => Some(family),
+            Some(Found::Family(dependents)) => Some(dependents),
             _ => None,
         }
     }
 
-    /// Who uses a PrivateCloudProfile.
     pub(super) fn users(&self, name: &str) -> &[(ObjectKey, Arc<KeptShoot>)] {
         match self.0.get(&Lookup::Users(name.to_owned())) {
             Some(Found::Users(users)) => users,
@@ -127,14 +122,13 @@ impl Facts {
         }
     }
 
-    /// Whether the caller was found to be allowed that.
     pub(super) fn allows(&self, lookup: &Lookup) -> bool {
         matches!(self.0.get(lookup), Some(Found::Allowed(true)))
     }
 }
 
-/// Who uses the PrivateCloudProfile of that key.
-pub fn users_of(catalog: &Catalog, key: &ObjectKey) -> Users {
+/// Returns the Shoots that use the given PrivateCloudProfile.
+pub fn dependent_shoots(catalog: &Catalog, key: &ObjectKey) -> DependentShoots {
     let profile = ProfileKey::Private(key.clone());
     catalog.shoots_on(&profile).map(|(key, shoot)| (key.clone(), shoot.clone())).collect()
 }

@@ -1,13 +1,16 @@
-//! Admission of the catalog's kinds: CloudProfile, PrivateCloudProfile and Shoot.
+//! Admission rules for CloudProfiles, PrivateCloudProfiles and Shoots.
 //!
 //! # Flow
-//! A write is read at each stage, of which beside another API server each comes by itself, as far as that needs it
-//! ([`Case::read_to_change`], [`Case::read`], [`Case::read_to_complete`]). It says what has to be looked up ([`Case::wants`]), again and again
-//! until it knows all that it is judged by ([`Facts`]); then it says how the object has to be changed ([`Case::changes`]),
-//! or whether it may go on ([`Case::judge`]). Looking things up is left to others.
+//! An external API server sends a separate request for each stage, so the stages share no state. In each stage, the
+//! caller:
+//!
+//! 1. Parses the write with [`ParsedRequest::parse_for_mutation`], [`ParsedRequest::parse`] or [`ParsedRequest::parse_for_completion`].
+//! 2. Performs the [`ParsedRequest::required_lookups`] and adds the results to [`LookupResults`], until no more are required.
+//! 3. Calls [`ParsedRequest::changes`], [`ParsedRequest::validate`] or [`ParsedRequest::status`].
 
 mod changes;
 mod cloud;
+mod deprecated;
 mod lookups;
 mod messages;
 mod private;
@@ -15,5 +18,6 @@ mod request;
 mod shoot;
 
 pub use changes::Changes;
-pub use lookups::{Facts, Family, Found, Lookup, Users, users_of};
-pub use request::{Case, Stage, Write, is_judged};
+pub use deprecated::*;
+pub use lookups::{DependentShoots, Dependents, Found, Lookup, LookupResults, dependent_shoots};
+pub use request::{ParsedRequest, Stage, Write, handles_kind};

@@ -1,4 +1,4 @@
-//! What is refused of a PrivateCloudProfile.
+//! Admission rules for PrivateCloudProfiles.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -12,217 +12,234 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
-use super::lookups::{Facts, Lookup};
-use super::messages::{dropped, names};
-use super::request::{Case, PrivatePair, Stage};
+use super::lookups::{Lookup, LookupResults};
+use super::messages::{list_shoots, removed_in_use};
+use super::request::{ParsedRequest, PrivateSpecs, Stage};
 use crate::warnings::bounded;
 use crate::{Denial, Operation};
 
-/// Where warnings stand that have no room.
-const MORE: &str = "; what the parent holds against stands in status.conflicts";
+/// Hint appended to a truncated list of warnings.
+const TRUNCATION_HINT: &str = "; see status.conflicts for conflicts with the parent";
 
-/// A private profile that is written.
+/// A parsed write of a PrivateCloudProfile.
 #[derive(Debug)]
 pub(super) struct Private {
-    pub(super) pair: PrivatePair,
-    /// What was taken out of it before.
+    pub(super) specs: PrivateSpecs,
+    /// Versions that were removed earlier.
     pub(super) removed: Vec<RemovedVersion>,
-    /// The verbs that the caller needs, once they were compared: what is asked for and what is judged is the same.
+    /// The verbs that the caller needs. Computed once, so lookups and validation use the same set.
     verbs: OnceLock<Vec<Verb>>,
 }
 
 impl Private {
-    pub(super) fn new(pair: PrivatePair, removed: Vec<RemovedVersion>) -> Self {
-        Private { pair, removed, verbs: OnceLock::new() }
+    pub(super) fn new(specs: PrivateSpecs, removed: Vec<RemovedVersion>) -> Self {
+        Private { specs, removed, verbs: OnceLock::new() }
     }
 
-    pub(super) fn wants(&self, case: &Case<'_>, stage: Stage, facts: &Facts) -> Vec<Lookup> {
-        // Of what is new nothing can have expired before.
-        let is_new = case.write.operation == Operation::Create && stage != Stage::Complete;
+    pub(super) fn required_lookups(
+        &self,
+        request: &ParsedRequest<'_>,
+        stage: Stage,
+        results: &LookupResults,
+    ) -> Vec<Lookup> {
+        // A new profile has no expired versions to remove.
+        let is_new = request.write.operation == Operation::Create && stage != Stage::Complete;
         if is_new && stage == Stage::Mutate {
             return Vec::new();
         }
-        let parent = &self.pair.new.parent.name;
-        let mut wanted = Vec::new();
-        wanted.extend((!parent.is_empty()).then(|| Lookup::Profile(parent.clone())));
-        wanted.extend((!is_new).then(|| Lookup::Users(case.name().to_owned())));
-        let lacking = facts.lacking(wanted);
-        if stage != Stage::Validate || !lacking.is_empty() {
-            return lacking;
+        let parent = &self.specs.new.parent.name;
+        let mut required = Vec::new();
+        required.extend((!parent.is_empty()).then(|| Lookup::Profile(parent.clone())));
+        required.extend((!is_new).then(|| Lookup::Users(request.name().to_owned())));
+        let missing = results.missing(required);
+        if stage != Stage::Validate || !missing.is_empty() {
+            return missing;
         }
-        let mut wanted = Vec::new();
-        if !parent.is_empty() && facts.profile(parent).is_none() {
-            wanted.push(Lookup::Private(parent.clone()));
+        let mut required = Vec::new();
+        if !parent.is_empty() && results.profile(parent).is_none() {
+            required.push(Lookup::Private(parent.clone()));
         }
-        for verb in self.verbs(case, facts).iter().copied() {
-            let asked = Lookup::Allowed(verb);
-            if facts.has(&asked) && !facts.allows(&asked) {
-                wanted.push(Lookup::AllowedBySource(verb));
+        for verb in self.verbs(request, results).iter().copied() {
+            let lookup = Lookup::Allowed(verb);
+            if results.has(&lookup) && !results.allows(&lookup) {
+                required.push(Lookup::AllowedBySource(verb));
             }
-            wanted.push(asked);
+            required.push(lookup);
         }
-        facts.lacking(wanted)
+        results.missing(required)
     }
 
-    /// Calls `look` with what the write is judged by, if the parent is there.
+    /// Calls `read` with the inputs for validation. Returns `None` if the parent is missing.
     fn with_write<T>(
         &self,
-        case: &Case<'_>,
-        facts: &Facts,
-        look: impl FnOnce(&PrivateWrite<'_>, &Offer) -> T,
+        request: &ParsedRequest<'_>,
+        results: &LookupResults,
+        read: impl FnOnce(&PrivateWrite<'_>, &Offer) -> T,
     ) -> Option<T> {
-        self.with_write_of(case, facts, true, look)
+        self.with_write_options(request, results, true, read)
     }
 
-    /// The same, where it is not `heeds_users` as if nobody used it.
-    fn with_write_of<T>(
+    /// Works like [`Self::with_write`], but treats the profile as unused unless `consider_shoots` is set.
+    fn with_write_options<T>(
         &self,
-        case: &Case<'_>,
-        facts: &Facts,
-        heeds_users: bool,
-        look: impl FnOnce(&PrivateWrite<'_>, &Offer) -> T,
+        request: &ParsedRequest<'_>,
+        results: &LookupResults,
+        consider_shoots: bool,
+        read: impl FnOnce(&PrivateWrite<'_>, &Offer) -> T,
     ) -> Option<T> {
-        let offer = facts.profile(&self.pair.new.parent.name)?;
+        let profile = results.profile(&self.specs.new.parent.name)?;
         let in_use = |image: &str, version: &str| {
-            heeds_users && facts.users(case.name()).iter().any(|(_, shoot)| shoot.keeps_image(image, version))
+            consider_shoots && results.users(request.name()).iter().any(|(_, shoot)| shoot.keeps_image(image, version))
         };
         let write = PrivateWrite {
-            parent: &offer.parent,
-            old: self.pair.old.as_ref(),
+            parent: &profile.parent,
+            old: self.specs.old.as_ref(),
             removed: &self.removed,
             in_use: &in_use,
-            now: case.write.now,
+            now: request.write.now,
         };
-        Some(look(&write, offer))
+        Some(read(&write, profile))
     }
 
-    /// What has expired and is not new in this write.
-    pub(super) fn over(&self, case: &Case<'_>, facts: &Facts) -> BTreeSet<VersionKey<'_>> {
-        self.with_write(case, facts, |write, _| over(&self.pair.new, write)).unwrap_or_default()
+    /// Returns the expired versions in the new spec, except those that this write introduces.
+    pub(super) fn expired_versions(
+        &self,
+        request: &ParsedRequest<'_>,
+        results: &LookupResults,
+    ) -> BTreeSet<VersionKey<'_>> {
+        self.with_write(request, results, |write, _| over(&self.specs.new, write)).unwrap_or_default()
     }
 
-    /// What goes with this write of what was stored, since it expired.
-    pub(super) fn gone(&self, case: &Case<'_>, facts: &Facts, heeds_users: bool) -> Vec<RemovedVersion> {
-        let gone = |write: &PrivateWrite<'_>, _: &Offer| gone_with(&self.pair.new, write);
-        self.with_write_of(case, facts, heeds_users, gone).unwrap_or_default()
+    /// Returns the expired versions that this write removes from the stored object.
+    pub(super) fn removals(
+        &self,
+        request: &ParsedRequest<'_>,
+        results: &LookupResults,
+        consider_shoots: bool,
+    ) -> Vec<RemovedVersion> {
+        let removals = |write: &PrivateWrite<'_>, _: &Offer| gone_with(&self.specs.new, write);
+        self.with_write_options(request, results, consider_shoots, removals).unwrap_or_default()
     }
 
-    /// The verbs that the caller needs for what the write changes; to be asked once parent and users were looked up.
-    fn verbs(&self, case: &Case<'_>, facts: &Facts) -> &[Verb] {
-        self.verbs.get_or_init(|| self.compared(case, facts))
+    /// Returns the verbs that this change requires. Call it only after the parent and the Shoots were looked up.
+    fn verbs(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> &[Verb] {
+        self.verbs.get_or_init(|| self.required_verbs(request, results))
     }
 
-    fn compared(&self, case: &Case<'_>, facts: &Facts) -> Vec<Verb> {
-        let (new, old) = (&self.pair.new, self.pair.old.as_ref());
-        if case.platform {
+    fn required_verbs(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Vec<Verb> {
+        let (new, old) = (&self.specs.new, self.specs.old.as_ref());
+        if request.platform {
             return Vec::new();
         }
-        let compared = self.with_write(case, facts, |write, _| {
-            let (left, left_before) = (settled(new, write), old.and_then(|old| settled(old, write)));
-            needed(left_before.as_ref().or(old), left.as_ref().unwrap_or(new))
+        let required_verbs = self.with_write(request, results, |write, _| {
+            let (pruned, pruned_old) = (settled(new, write), old.and_then(|old| settled(old, write)));
+            needed(pruned_old.as_ref().or(old), pruned.as_ref().unwrap_or(new))
         });
-        compared.unwrap_or_else(|| needed(old, new))
+        required_verbs.unwrap_or_else(|| needed(old, new))
     }
 
-    pub(super) fn judge(&self, case: &Case<'_>, facts: &Facts) -> Result<Vec<String>, Denial> {
-        let needed = self.verbs(case, facts).iter().copied();
-        let lacking: Vec<Verb> = needed.filter(|verb| !facts.allows(&Lookup::Allowed(*verb))).collect();
-        if !lacking.is_empty() {
-            let has_source_rule = lacking.iter().any(|verb| facts.allows(&Lookup::AllowedBySource(*verb)));
-            return Err(Denial::Forbidden(denial(&case.write.caller.username, &lacking, has_source_rule)));
+    pub(super) fn validate(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Result<Vec<String>, Denial> {
+        let needed = self.verbs(request, results).iter().copied();
+        let missing: Vec<Verb> = needed.filter(|verb| !results.allows(&Lookup::Allowed(*verb))).collect();
+        if !missing.is_empty() {
+            let has_source_rule = missing.iter().any(|verb| results.allows(&Lookup::AllowedBySource(*verb)));
+            return Err(Denial::Forbidden(denial(&request.write.caller.username, &missing, has_source_rule)));
         }
-        let found = self.with_write(case, facts, |write, offer| {
-            let mut found = validate_private_profile(&self.pair.new, write);
-            // Who was there before it began to go stays changeable.
-            if offer.is_going() && case.write.operation == Operation::Create {
-                let name = offer.parent.name();
-                let detail = format!("CloudProfile {name:?} is being deleted: name another one");
-                found.errors.insert(0, FieldError::invalid(&parent(), name, detail));
+        let report = self.with_write(request, results, |write, profile| {
+            let mut report = validate_private_profile(&self.specs.new, write);
+            // Existing children of a terminating parent can still be updated.
+            if profile.is_going() && request.write.operation == Operation::Create {
+                let name = profile.parent.name();
+                let detail = format!("CloudProfile {name:?} is being deleted; choose another parent");
+                report.errors.insert(0, FieldError::invalid(&parent(), name, detail));
             }
-            if found.errors.is_empty() {
-                self.check_room(case, write, &mut found);
+            if report.errors.is_empty() {
+                self.check_size(request, write, &mut report);
             }
-            found
+            report
         });
-        match found {
-            None => Err(Denial::Invalid(vec![self.no_parent(case, facts)])),
-            Some(found) if !found.errors.is_empty() => Err(Denial::Invalid(found.errors)),
-            Some(found) => {
-                // What Shoots lose says most.
-                let mut warnings = self.dropped(case, facts);
-                warnings.extend(found.warnings);
-                Ok(bounded(warnings, found.unkept, MORE))
+        match report {
+            None => Err(Denial::Invalid(vec![self.parent_error(request, results)])),
+            Some(report) if !report.errors.is_empty() => Err(Denial::Invalid(report.errors)),
+            Some(report) => {
+                // Warnings about Shoots come first, in case the list is truncated.
+                let mut warnings = self.removal_warnings(request, results);
+                warnings.extend(report.warnings);
+                Ok(bounded(warnings, report.unkept, TRUNCATION_HINT))
             }
         }
     }
 
-    /// That there is room for what it is rendered to. Where there was none before, which a change of its parent may come to,
-    /// that is no reason to refuse.
-    fn check_room(&self, case: &Case<'_>, write: &PrivateWrite<'_>, found: &mut Found) {
-        let Some(metadata) = metadata(case.write.object) else { return };
-        let Some(error) = lacks_room(&metadata, &self.pair.new, write.parent) else { return };
-        match self.pair.old.as_ref().filter(|old| lacks_room(&metadata, old, write.parent).is_some()) {
-            Some(_) => found.warnings.push(format!("{error}; it was so before")),
-            None => found.errors.push(error),
+    /// Checks the size of the rendered profile. Only warns if it was already too large, which a change of the parent
+    /// can cause.
+    fn check_size(&self, request: &ParsedRequest<'_>, write: &PrivateWrite<'_>, report: &mut Found) {
+        let Some(metadata) = metadata(request.write.object) else { return };
+        let Some(error) = lacks_room(&metadata, &self.specs.new, write.parent) else { return };
+        match self.specs.old.as_ref().filter(|old| lacks_room(&metadata, old, write.parent).is_some()) {
+            Some(_) => report.warnings.push(format!("{error}; the stored profile already exceeded this limit")),
+            None => report.errors.push(error),
         }
     }
 
-    /// What of it goes with this write that Shoots use.
-    fn dropped(&self, case: &Case<'_>, facts: &Facts) -> Vec<String> {
-        let users = facts.users(case.name());
-        let offer = facts.profile(&self.pair.new.parent.name);
-        let (Some(old), Some(offer), false) = (&self.pair.old, offer, users.is_empty()) else { return Vec::new() };
-        let (before, after) = (render(&offer.parent, old).spec, render(&offer.parent, &self.pair.new).spec);
+    /// Warns about removed entries that Shoots use.
+    fn removal_warnings(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Vec<String> {
+        let users = results.users(request.name());
+        let profile = results.profile(&self.specs.new.parent.name);
+        let (Some(old), Some(profile), false) = (&self.specs.old, profile, users.is_empty()) else { return Vec::new() };
+        let (before, after) = (render(&profile.parent, old).spec, render(&profile.parent, &self.specs.new).spec);
         let shoots = users.iter().map(|user| (user, &*user.1));
         let lost = dropped_in_use(&before, &after, shoots, |_, _, _| false, true);
-        lost.into_iter().take(MAX_ERRORS).map(|(path, users)| dropped(&path, &names(users))).collect()
+        lost.into_iter().take(MAX_ERRORS).map(|(path, users)| removed_in_use(&path, &list_shoots(users))).collect()
     }
 
-    /// The status that the object gets by this write.
-    pub(super) fn status(&self, case: &Case<'_>, facts: &Facts) -> Option<PrivateCloudProfileStatus> {
-        let metadata = metadata(case.write.object)?;
-        let conditions = case.write.object.at(&["status", "conditions"]);
+    /// Returns the status to store with this write.
+    pub(super) fn status(
+        &self,
+        request: &ParsedRequest<'_>,
+        results: &LookupResults,
+    ) -> Option<PrivateCloudProfileStatus> {
+        let metadata = metadata(request.write.object)?;
+        let conditions = request.write.object.at(&["status", "conditions"]);
         let conditions: Option<Vec<Condition>> =
             conditions.and_then(|conditions| serde_json::from_slice(&conditions.to_vec()).ok());
-        let shoots: Vec<&KeptShoot> = facts.users(case.name()).iter().map(|(_, shoot)| &**shoot).collect();
+        let shoots: Vec<&KeptShoot> = results.users(request.name()).iter().map(|(_, shoot)| &**shoot).collect();
         Some(private_status(&PrivateView {
             metadata: &metadata,
             generation: metadata.generation,
-            spec: &self.pair.new,
+            spec: &self.specs.new,
             conditions: &conditions.unwrap_or_default(),
-            parent: facts.profile(&self.pair.new.parent.name).map(|offer| (&**offer).into()),
-            is_parent_unread: facts.why_unread(&Lookup::Profile(self.pair.new.parent.name.clone())).is_some(),
+            parent: results.profile(&self.specs.new.parent.name).map(|profile| (&**profile).into()),
+            is_parent_unread: results.decode_error(&Lookup::Profile(self.specs.new.parent.name.clone())).is_some(),
             shoots: &shoots,
-            now: case.write.now,
+            now: request.write.now,
         }))
     }
 
-    /// Why there is no parent.
-    fn no_parent(&self, case: &Case<'_>, facts: &Facts) -> FieldError {
-        let named = &self.pair.new.parent;
-        let unread = |lookup: Lookup| facts.why_unread(&lookup);
-        let unread_detail = unread(Lookup::Profile(named.name.clone())).map(|why| {
-            format!(
-                "the CloudProfile is there and cannot be read ({why}): ask an operator of the platform to put it right"
-            )
+    /// Builds the error for a parent that cannot be resolved.
+    fn parent_error(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> FieldError {
+        let reference = &self.specs.new.parent;
+        let decode_error = |lookup: Lookup| results.decode_error(&lookup);
+        let decode_detail = decode_error(Lookup::Profile(reference.name.clone())).map(|error| {
+            format!("the CloudProfile exists but cannot be decoded ({error}); ask a platform operator to repair it")
         });
-        // One of its own name is itself.
-        let is_private = named.name != case.name()
-            && (facts.private(&named.name).is_some() || unread(Lookup::Private(named.name.clone())).is_some());
-        let missing = "there is no CloudProfile of that name: make it before, or name another one";
-        let there = match &unread_detail {
+        // A private profile may share its parent's name. The lookup then finds the profile itself.
+        let is_private = reference.name != request.name()
+            && (results.private(&reference.name).is_some()
+                || decode_error(Lookup::Private(reference.name.clone())).is_some());
+        let missing = "there is no CloudProfile of that name; create it first or choose another parent";
+        let cause = match &decode_detail {
             Some(detail) => NoParent::Missing(detail),
-            None if is_private => NoParent::Private(case.write.namespace),
+            None if is_private => NoParent::Private(request.write.namespace),
             None => NoParent::Missing(missing),
         };
-        why_no_parent(named, self.pair.old.as_ref().map(|old| &old.parent), there)
+        why_no_parent(reference, self.specs.old.as_ref().map(|old| &old.parent), cause)
     }
 }
 
-/// The metadata of an object, without who owns what in it.
+/// Decodes an object's metadata without `managedFields`.
 fn metadata(object: &Value) -> Option<ObjectMeta> {
-    let members = object.get("metadata")?.as_object()?.iter().filter(|(name, _)| *name != "managedFields");
-    let kept: Map = members.map(|(name, value)| (name.to_owned(), value.clone())).collect();
+    let fields = object.get("metadata")?.as_object()?.iter().filter(|(name, _)| *name != "managedFields");
+    let kept: Map = fields.map(|(name, value)| (name.to_owned(), value.clone())).collect();
     serde_json::from_slice(&Value::Object(kept).to_vec()).ok()
 }
 
@@ -230,9 +247,9 @@ fn parent() -> Path {
     Path::new("spec").child("parent")
 }
 
-/// Who uses it.
-pub(super) fn users(case: &Case<'_>, facts: &Facts) -> Option<String> {
-    let (name, users) = (case.name(), facts.users(case.name()));
-    let shoots = || names(users);
+/// Describes the Shoots that use the profile, if there are any.
+pub(super) fn describe_dependents(request: &ParsedRequest<'_>, results: &LookupResults) -> Option<String> {
+    let (name, users) = (request.name(), results.users(request.name()));
+    let shoots = || list_shoots(users);
     (!users.is_empty()).then(|| format!("PrivateCloudProfile {name:?} is used by Shoots {}", shoots()))
 }

@@ -1,4 +1,4 @@
-//! One write, read: of which kind it is, what it changes, and what is to be done about it.
+//! Parsing of catalog writes, and the rules that the three kinds share.
 
 use allotment_api::catalog::{
     CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileSpec, PrivateCloudProfileStatus, REMOVED_VERSIONS,
@@ -11,27 +11,27 @@ use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
 use super::changes::Changes;
-use super::lookups::{Facts, Lookup};
+use super::lookups::{Lookup, LookupResults};
 use super::private::{self, Private};
 use super::{cloud, shoot};
 use crate::{Caller, Config, Denial, Operation};
 
 const PRIVATE: &str = "PrivateCloudProfile";
-/// Why a final object is refused that nobody put right before.
-const UNMADE: &str = "it is not as the platform makes every object of its kind (finalizer allotment.dev/catalog, annotation \
-     allotment.dev/removed-versions as it was, one way of naming the profile): the MutatingWebhookConfiguration of the \
-     platform is missing or overruled; ask its operator";
+/// Denial message for an object that bypassed mutating admission.
+const NOT_MUTATED: &str = "the object was not mutated as required (finalizer allotment.dev/catalog, preserved annotation \
+ allotment.dev/removed-versions, normalized profile reference): the platform's MutatingWebhookConfiguration is \
+ missing or overridden; contact a platform operator";
 
-/// A write of one of the catalog's kinds.
+/// A write under admission. Its JSON values preserve the original text of numbers.
 #[derive(Clone, Copy, Debug)]
 pub struct Write<'a> {
-    /// What is done.
+    /// The operation.
     pub operation: Operation,
     /// Kind of the object.
     pub kind: &'a str,
     /// The subresource written; empty for the object itself.
     pub subresource: &'a str,
-    /// Namespace; empty for CloudProfiles.
+    /// Namespace; empty for cluster-scoped objects.
     pub namespace: &'a str,
     /// Name; empty on a create with `generateName`.
     pub name: &'a str,
@@ -39,381 +39,395 @@ pub struct Write<'a> {
     pub object: &'a Value,
     /// The object as it is stored; null on create.
     pub old: &'a Value,
-    /// Who writes.
+    /// The authenticated user.
     pub caller: &'a Caller,
-    /// When.
+    /// The time of admission.
     pub now: Timestamp,
 }
 
-/// When it is looked at.
+/// A stage of admission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Before the schema: the object may be changed.
+    /// Runs before schema validation and may change the object.
     Mutate,
-    /// Once the object is final.
+    /// Runs on the final object and may reject it.
     Validate,
-    /// Once it is known to be stored as it is, but for what follows from it.
+    /// Runs after validation and adds derived fields, such as a status. Embedded mode only.
     Complete,
 }
 
-/// Whether writes of that kind are judged here.
-pub fn is_judged(group: &str, kind: &str) -> bool {
+/// Returns whether the catalog rules apply to this kind.
+pub fn handles_kind(group: &str, kind: &str) -> bool {
     group == GROUP && matches!(kind, "CloudProfile" | PRIVATE | "Shoot")
 }
 
-/// A write, read.
+/// A catalog write with its specs decoded.
 #[derive(Debug)]
-pub struct Case<'a> {
+pub struct ParsedRequest<'a> {
     pub(super) write: &'a Write<'a>,
-    /// Whether the caller is held to nothing that roles give.
+    /// Whether the caller is the platform or an administrator, and so exempt from permission checks.
     pub(super) platform: bool,
-    /// Whether the deletion of what is stored has begun.
-    is_going: bool,
+    is_terminating: bool,
     subject: Subject,
 }
 
-/// What is written. Where the object cannot be read, why.
+/// The decoded specs of a write, or the decoding error.
 #[derive(Debug)]
 enum Subject {
-    Cloud(Result<Box<Pair<CloudProfileSpec>>, FieldError>),
+    Cloud(Result<Box<Specs<CloudProfileSpec>>, FieldError>),
     Private(Result<Box<Private>, FieldError>),
-    Shoot(Result<Box<Pair<ShootSpec>>, FieldError>),
-    /// Its spec stays as it is.
+    Shoot(Result<Box<Specs<ShootSpec>>, FieldError>),
+    /// The write does not change the spec.
     Unchanged,
-    /// Its spec has no part in how it has to be changed, and was not read.
-    Unread,
-    /// It is to go.
+    /// The spec was not decoded, because mutation does not depend on it.
+    Skipped,
     Deletion,
 }
 
-/// A spec, and what was stored.
+/// The new spec and the stored spec.
 #[derive(Debug)]
-pub(super) struct Pair<S> {
+pub(super) struct Specs<S> {
     pub(super) new: S,
-    /// `None` for a create, and where what was stored cannot be read.
+    /// `None` on create, or if the stored spec cannot be decoded.
     pub(super) old: Option<S>,
-    /// Why what was stored cannot be read.
-    unread: Option<FieldError>,
+    /// The error from decoding the stored spec.
+    old_error: Option<FieldError>,
 }
 
-impl<S: DeserializeOwned> Pair<S> {
-    fn read(write: &Write<'_>) -> Result<Self, FieldError> {
-        let new = read(write.object)?;
-        let (old, unread) = match (!write.old.is_null()).then(|| read(write.old)).transpose() {
+impl<S: DeserializeOwned> Specs<S> {
+    fn parse(write: &Write<'_>) -> Result<Self, FieldError> {
+        let new = parse(write.object)?;
+        let (old, old_error) = match (!write.old.is_null()).then(|| parse(write.old)).transpose() {
             Ok(old) => (old, None),
             Err(error) => (None, Some(error)),
         };
-        Ok(Pair { new, old, unread })
+        Ok(Specs { new, old, old_error })
     }
 
-    /// The spec alone, as it is judged to be right.
-    fn read_new(write: &Write<'_>) -> Result<Self, FieldError> {
-        Ok(Pair { new: read(write.object)?, old: None, unread: None })
+    /// Decodes only the new spec, for a write that has passed validation.
+    fn parse_new(write: &Write<'_>) -> Result<Self, FieldError> {
+        Ok(Specs { new: parse(write.object)?, old: None, old_error: None })
     }
 }
 
-fn read<S: DeserializeOwned>(object: &Value) -> Result<S, FieldError> {
+fn parse<S: DeserializeOwned>(object: &Value) -> Result<S, FieldError> {
     let text = object.get("spec").filter(|spec| !spec.is_null()).map_or_else(|| b"{}".to_vec(), Value::to_vec);
     serde_json::from_slice(&text).map_err(|error| {
         let detail = error.to_string();
-        // Places in a text that nobody has seen say nothing.
+        // The position refers to re-encoded JSON, which the user never sees.
         let detail = detail.split(" at line ").next().unwrap_or_default().to_owned();
         FieldError::invalid(&Path::new("spec"), ShownValue::raw("object"), detail)
     })
 }
 
-impl<'a> Case<'a> {
-    /// Reads a write that is to be judged; nothing where there is nothing to be done about it.
+impl<'a> ParsedRequest<'a> {
+    /// Parses a write for [`Stage::Validate`]. Returns `None` if no rule applies to it.
     ///
     /// # Errors
-    /// The caller may not write that at all.
-    pub fn read(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
-        Case::read_by(config, write, Subject::read)
+    /// Denies writes to a subresource that only the platform may write.
+    pub fn parse(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
+        ParsedRequest::parse_with(config, write, Subject::parse)
     }
 
-    /// Reads of a write what its changes hang on ([`Stage::Mutate`]). It is not judged by that.
+    /// Parses only what [`Stage::Mutate`] needs. Do not use the result for validation.
     ///
     /// # Errors
-    /// As [`Case::read`].
-    pub fn read_to_change(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
-        Case::read_by(config, write, |write| match (write.kind, write.operation) {
-            // Of what is new nothing has expired before, and of a CloudProfile the platform takes that out alone.
-            ("CloudProfile", _) | (PRIVATE, Operation::Create) => Subject::Unread,
-            _ => Subject::read(write),
+    /// See [`ParsedRequest::parse`].
+    pub fn parse_for_mutation(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
+        ParsedRequest::parse_with(config, write, |write| match (write.kind, write.operation) {
+            // A new profile has no expired versions to remove. Only the controller removes them from a CloudProfile.
+            ("CloudProfile", _) | (PRIVATE, Operation::Create) => Subject::Skipped,
+            _ => Subject::parse(write),
         })
     }
 
-    fn read_by(
+    fn parse_with(
         config: &Config,
         write: &'a Write<'a>,
-        read: impl FnOnce(&Write<'_>) -> Subject,
+        parse: impl FnOnce(&Write<'_>) -> Subject,
     ) -> Result<Option<Self>, Denial> {
-        if !is_judged(GROUP, write.kind) || config.is_own(write.caller) {
+        if !handles_kind(GROUP, write.kind) || config.is_own(write.caller) {
             return Ok(None);
         }
         let platform = config.is_platform(write.caller);
         if !write.subresource.is_empty() {
-            let (what, kind) = (write.subresource, write.kind);
-            let why = format!("{what} of {kind} is written by the platform only: leave it out, and change the spec");
+            let (subresource, kind) = (write.subresource, write.kind);
+            let message = format!("only the platform may write the {subresource} of a {kind}; change the spec instead");
             return if platform || write.operation == Operation::Delete {
                 Ok(None)
             } else {
-                Err(Denial::Forbidden(why))
+                Err(Denial::Forbidden(message))
             };
         }
-        let is_going = write.old.at(&["metadata", "deletionTimestamp"]).is_some();
+        let is_terminating = write.old.at(&["metadata", "deletionTimestamp"]).is_some();
         let subject = match write.operation {
             Operation::Delete => Subject::Deletion,
             Operation::Update if write.object.get("spec") == write.old.get("spec") => Subject::Unchanged,
-            Operation::Create | Operation::Update => read(write),
+            Operation::Create | Operation::Update => parse(write),
         };
-        Ok(Some(Case { write, platform, is_going, subject }))
+        Ok(Some(ParsedRequest { write, platform, is_terminating, subject }))
     }
 
-    /// The same of a write that was judged, whoever writes; nothing where nothing follows from it.
-    pub fn read_to_complete(write: &'a Write<'a>) -> Option<Self> {
+    /// Parses a validated write by any caller for [`Stage::Complete`]. Returns `None` if there is no status to derive.
+    pub fn parse_for_completion(write: &'a Write<'a>) -> Option<Self> {
         let changes = match write.operation {
             Operation::Create => true,
             Operation::Update => write.object.get("spec") != write.old.get("spec"),
             Operation::Delete => false,
         };
         let is_stored = write.kind == PRIVATE && write.subresource.is_empty();
-        let subject = || Subject::Private(Pair::read_new(write).map(|pair| Box::new(Private::new(pair, Vec::new()))));
-        (changes && is_stored).then(|| Case { write, platform: true, is_going: false, subject: subject() })
+        let subject =
+            || Subject::Private(Specs::parse_new(write).map(|specs| Box::new(Private::new(specs, Vec::new()))));
+        (changes && is_stored).then(|| ParsedRequest {
+            write,
+            platform: true,
+            is_terminating: false,
+            subject: subject(),
+        })
     }
 
-    /// The status that a private profile gets by the write itself.
-    pub fn status(&self, facts: &Facts) -> Option<PrivateCloudProfileStatus> {
+    /// Returns the status to store with a PrivateCloudProfile in the same write.
+    pub fn status(&self, results: &LookupResults) -> Option<PrivateCloudProfileStatus> {
         match &self.subject {
-            Subject::Private(Ok(private)) => private.status(self, facts),
+            Subject::Private(Ok(private)) => private.status(self, results),
             _ => None,
         }
     }
 
-    /// What has to be looked up before [`Case::changes`], [`Case::judge`] or [`Case::status`] may be asked, as far as is known by now.
-    pub fn wants(&self, stage: Stage, facts: &Facts) -> Vec<Lookup> {
-        let mut wanted = match &self.subject {
-            Subject::Private(Ok(private)) => private.wants(self, stage, facts),
-            Subject::Cloud(Ok(pair)) if stage == Stage::Validate => cloud::wants(self, pair, facts),
-            Subject::Shoot(Ok(pair)) if stage == Stage::Validate => shoot::wants(pair, facts),
+    /// Returns the lookups that `stage` still needs, given the results so far.
+    pub fn required_lookups(&self, stage: Stage, results: &LookupResults) -> Vec<Lookup> {
+        let mut required = match &self.subject {
+            Subject::Private(Ok(private)) => private.required_lookups(self, stage, results),
+            Subject::Cloud(Ok(specs)) if stage == Stage::Validate => cloud::required_lookups(self, specs, results),
+            Subject::Shoot(Ok(specs)) if stage == Stage::Validate => shoot::required_lookups(specs, results),
             _ => Vec::new(),
         };
-        if stage == Stage::Validate && (self.is_deletion() || self.is_let_go()) {
-            wanted.extend(facts.lacking(match self.write.kind {
+        if stage == Stage::Validate && (self.is_deletion() || self.removes_finalizer()) {
+            required.extend(results.missing(match self.write.kind {
                 "CloudProfile" => Some(Lookup::Family(self.name().to_owned())),
                 PRIVATE => Some(Lookup::Users(self.name().to_owned())),
                 _ => None,
             }));
         }
-        wanted
+        required
     }
 
-    /// Whether it is to go. What is looked up for that is told, and decides nothing.
+    /// Returns whether this is a deletion. Lookups for a deletion only produce warnings.
     pub fn is_deletion(&self) -> bool {
         matches!(self.subject, Subject::Deletion)
     }
 
-    /// Whether what waits for its users is to wait no longer.
-    fn is_let_go(&self) -> bool {
-        self.is_going
+    /// Returns whether the write removes the catalog finalizer from a terminating profile.
+    fn removes_finalizer(&self) -> bool {
+        self.is_terminating
             && self.write.kind != "Shoot"
             && has_finalizer(self.write.old)
             && !has_finalizer(self.write.object)
     }
 
-    /// How the object has to be changed.
-    pub fn changes(&self, facts: &Facts) -> Changes {
+    /// Returns the mutations to apply to the object.
+    pub fn changes(&self, results: &LookupResults) -> Changes {
         let mut changes = self.required();
         if self.is_deletion() {
             return changes;
         }
         if self.write.kind == PRIVATE {
-            self.put_removed(facts, &mut changes);
+            self.record_removals(results, &mut changes);
         }
         if let Subject::Private(Ok(private)) = &self.subject {
-            changes.take_out(&private.over(self, facts));
+            changes.remove_versions(&private.expired_versions(self, results));
         }
         changes
     }
 
-    /// Those of the changes without which nothing is stored, since others rely on them.
+    /// Returns the mutations that other components rely on. Validation rejects an object without them.
     fn required(&self) -> Changes {
         let mut changes = Changes::default();
         if self.is_deletion() {
             return changes;
         }
         if self.write.kind != "Shoot" {
-            // What goes gets nothing more that holds it up.
-            changes.finalizer = !self.is_going && !has_finalizer(self.write.object);
+            // A terminating object must not gain a finalizer.
+            changes.finalizer = !self.is_terminating && !has_finalizer(self.write.object);
         }
-        if let Subject::Shoot(Ok(pair)) = &self.subject {
-            // What is wrong with a reference is told of the final object.
-            let meant = reference(&pair.new, pair.old.as_ref()).ok().map(|meant| written(&meant));
-            changes.reference = meant.filter(|(reference, legacy)| {
-                pair.new.cloud_profile.as_ref() != Some(reference) || pair.new.cloud_profile_name != *legacy
+        if let Subject::Shoot(Ok(specs)) = &self.subject {
+            // Validation reports an invalid reference later.
+            let desired = reference(&specs.new, specs.old.as_ref()).ok().map(|desired| written(&desired));
+            changes.reference = desired.filter(|(reference, legacy)| {
+                specs.new.cloud_profile.as_ref() != Some(reference) || specs.new.cloud_profile_name != *legacy
             });
         }
         changes
     }
 
-    /// Whether the write may go on, with warnings for the caller.
+    /// Validates the write and returns warnings for the caller.
     ///
     /// # Errors
-    /// It may not.
-    pub fn judge(&self, facts: &Facts) -> Result<Vec<String>, Denial> {
+    /// Returns the denial if the object is invalid or the caller lacks a permission.
+    pub fn validate(&self, results: &LookupResults) -> Result<Vec<String>, Denial> {
         if self.is_deletion() {
-            let waits = |used: String| format!("{used}: it goes when the last of them is gone");
-            return Ok(self.users(facts).map(waits).into_iter().collect());
+            let warning = |usage: String| format!("{usage}: deletion will complete when no dependents remain");
+            return Ok(self.describe_dependents(results).map(warning).into_iter().collect());
         }
-        let mut warnings: Vec<String> = self.check_stored()?.into_iter().collect();
-        if !self.required().is_empty() || !self.is_removed_right(facts) {
-            return Err(Denial::Forbidden(UNMADE.to_owned()));
+        let mut warnings: Vec<String> = self.check_decoded()?.into_iter().collect();
+        if !self.required().is_empty() || !self.is_removal_record_valid(results) {
+            return Err(Denial::Forbidden(NOT_MUTATED.to_owned()));
         }
-        warnings.extend(self.check_let_go(facts)?);
+        warnings.extend(self.check_finalizer_removal(results)?);
         warnings.extend(match &self.subject {
-            Subject::Cloud(Ok(pair)) => cloud::judge(self, pair, facts)?,
-            Subject::Private(Ok(private)) => private.judge(self, facts)?,
-            Subject::Shoot(Ok(pair)) => shoot::judge(self, pair, facts)?,
+            Subject::Cloud(Ok(specs)) => cloud::validate(self, specs, results)?,
+            Subject::Private(Ok(private)) => private.validate(self, results)?,
+            Subject::Shoot(Ok(specs)) => shoot::validate(self, specs, results)?,
             _ => Vec::new(),
         });
         Ok(warnings)
     }
 
-    /// That what is written can be read, and what it changes.
-    fn check_stored(&self) -> Result<Option<String>, Denial> {
-        let unread = match &self.subject {
+    /// Checks that the new and the stored spec were decoded. An administrator may replace an undecodable stored spec,
+    /// and gets a warning.
+    fn check_decoded(&self) -> Result<Option<String>, Denial> {
+        let old_error = match &self.subject {
             Subject::Cloud(Err(error)) | Subject::Private(Err(error)) | Subject::Shoot(Err(error)) => {
                 return Err(Denial::Invalid(vec![error.clone()]));
             }
-            Subject::Cloud(Ok(pair)) => &pair.unread,
-            Subject::Private(Ok(private)) => &private.pair.unread,
-            Subject::Shoot(Ok(pair)) => &pair.unread,
+            Subject::Cloud(Ok(specs)) => &specs.old_error,
+            Subject::Private(Ok(private)) => &private.specs.old_error,
+            Subject::Shoot(Ok(specs)) => &specs.old_error,
             Subject::Unchanged | Subject::Deletion => &None,
-            // Nobody judges what was not read.
-            Subject::Unread => return Err(Denial::Forbidden(UNMADE.to_owned())),
+            // Fail closed if the request was parsed for mutation only.
+            Subject::Skipped => return Err(Denial::Forbidden(NOT_MUTATED.to_owned())),
         };
-        let Some(error) = unread else { return Ok(None) };
-        let what = format!("what is stored cannot be read ({}), so it is not known what this changes", error.detail);
+        let Some(error) = old_error else { return Ok(None) };
+        let problem = format!("cannot compare with the stored spec, which cannot be decoded ({})", error.detail);
         if self.platform {
-            return Ok(Some(format!("spec: {what}: it was judged as if it were new")));
+            return Ok(Some(format!("spec: {problem}; validated as a new object")));
         }
-        let detail = format!("{what}: ask an operator of the platform to put it right");
+        let detail = format!("{problem}; ask a platform operator to repair it");
         Err(Denial::Invalid(vec![FieldError::forbidden(&Path::new("spec"), detail)]))
     }
 
-    /// That nobody takes the finalizer off what is in use; an administrator is told what it means.
-    fn check_let_go(&self, facts: &Facts) -> Result<Option<String>, Denial> {
-        let Some(used) = self.is_let_go().then(|| self.users(facts)).flatten() else { return Ok(None) };
+    /// Denies removing the finalizer from a profile that is in use. An administrator gets a warning instead.
+    fn check_finalizer_removal(&self, results: &LookupResults) -> Result<Option<String>, Denial> {
+        let Some(usage) = self.removes_finalizer().then(|| self.describe_dependents(results)).flatten() else {
+            return Ok(None);
+        };
         if self.platform {
-            return Ok(Some(format!("{used}, and without finalizer {FINALIZER} it goes in spite of that")));
+            return Ok(Some(format!("{usage}, but will be deleted anyway without finalizer {FINALIZER}")));
         }
         Err(Denial::Forbidden(format!(
-            "metadata.finalizers: {used}: its deletion waits, and the platform takes {FINALIZER} off when the last of them \
-             is gone; leave it on"
+            "metadata.finalizers: {usage}: do not remove {FINALIZER}; the platform removes it when no dependents \
+             remain"
         )))
     }
 
-    /// Who uses what is written.
-    fn users(&self, facts: &Facts) -> Option<String> {
+    /// Describes the objects that use this profile, if there are any.
+    fn describe_dependents(&self, results: &LookupResults) -> Option<String> {
         match self.write.kind {
-            "CloudProfile" => cloud::users(self, facts),
-            PRIVATE => private::users(self, facts),
+            "CloudProfile" => cloud::describe_dependents(self, results),
+            PRIVATE => private::describe_dependents(self, results),
             _ => None,
         }
     }
 
-    /// Name of the object. That of a collection's deletion, and one that is made up, stand in the object alone.
+    /// Returns the object's name. For `deletecollection` and `generateName`, only the object's metadata has it.
     pub fn name(&self) -> &str {
-        let named = |object: &'a Value| object.at(&["metadata", "name"]).and_then(Value::as_str);
+        let name_of = |object: &'a Value| object.at(&["metadata", "name"]).and_then(Value::as_str);
         match self.write.name {
-            "" => named(self.write.old).or_else(|| named(self.write.object)).unwrap_or_default(),
+            "" => name_of(self.write.old).or_else(|| name_of(self.write.object)).unwrap_or_default(),
             name => name,
         }
     }
 
-    /// Has the annotation of removed versions say what it said, and what this write takes out since it expired.
-    fn put_removed(&self, facts: &Facts, changes: &mut Changes) {
-        let (have, had) = (removed_text(self.write.object), removed_text(self.write.old));
-        let gone = self.gone(facts, true);
-        let meant = match gone.is_empty() {
-            true => had.map(str::to_owned),
-            false => serde_json::to_string(&removed_versions(&removed_list(had), &gone)).ok(),
+    /// Sets the removed-versions annotation to its stored value plus the expired versions that this write removes.
+    fn record_removals(&self, results: &LookupResults, changes: &mut Changes) {
+        let (new, old) = (removal_annotation(self.write.object), removal_annotation(self.write.old));
+        let removals = self.removals(results, true);
+        let desired = match removals.is_empty() {
+            true => old.map(str::to_owned),
+            false => serde_json::to_string(&removed_versions(&parse_removals(old), &removals)).ok(),
         };
-        if have == meant.as_deref() {
+        if new == desired.as_deref() {
             return;
         }
-        if meant.is_none() {
+        if desired.is_none() {
             changes.warnings.push(format!(
-                "metadata.annotations[{REMOVED_VERSIONS}] is written by the platform only, and was left out: nothing was \
-                 taken out of this PrivateCloudProfile"
+                "metadata.annotations[{REMOVED_VERSIONS}] may only be set by the platform and was ignored: no \
+                 version was removed from this PrivateCloudProfile"
             ));
         }
-        changes.removed = Some(meant);
+        changes.removed = Some(desired);
     }
 
-    /// Whether the annotation says what it said, and no more than what this write takes out. At what time that was seen first
-    /// is left open, and who came to use it since.
-    fn is_removed_right(&self, facts: &Facts) -> bool {
-        let (have, had) = (removed_text(self.write.object), removed_text(self.write.old));
-        if have == had || self.write.kind != PRIVATE {
+    /// Returns whether the removed-versions annotation adds only versions that this write removes.
+    ///
+    /// Ignores removal times and dependent Shoots, because both can change between mutation and validation.
+    fn is_removal_record_valid(&self, results: &LookupResults) -> bool {
+        let (new, old) = (removal_annotation(self.write.object), removal_annotation(self.write.old));
+        if new == old || self.write.kind != PRIVATE {
             return true;
         }
-        let gone = self.gone(facts, false);
+        let removals = self.removals(results, false);
         let same = |left: &RemovedVersion, right: &RemovedVersion| {
             let dates = (&left.expired_at, &left.own_date) == (&right.expired_at, &right.own_date);
             dates && (&left.path, &left.version) == (&right.path, &right.version)
         };
-        let (have, had) = (removed_list(have), removed_list(had));
+        let (new, old) = (parse_removals(new), parse_removals(old));
         let added: Vec<RemovedVersion> =
-            have.iter().filter(|one| gone.iter().any(|gone| same(gone, one))).cloned().collect();
-        !have.is_empty() && (have == removed_versions(&had, &added) || have == overfull(&had, added, gone))
+            new.iter().filter(|entry| removals.iter().any(|removal| same(removal, entry))).cloned().collect();
+        !new.is_empty() && (new == removed_versions(&old, &added) || new == truncated_record(&old, added, removals))
     }
 
-    /// What this write takes out of what was stored, since it expired.
-    fn gone(&self, facts: &Facts, heeds_users: bool) -> Vec<RemovedVersion> {
+    /// Returns the expired versions that this write removes from the stored object.
+    fn removals(&self, results: &LookupResults, consider_shoots: bool) -> Vec<RemovedVersion> {
         match &self.subject {
-            Subject::Private(Ok(private)) => private.gone(self, facts, heeds_users),
+            Subject::Private(Ok(private)) => private.removals(self, results, consider_shoots),
             _ => Vec::new(),
         }
     }
 }
 
 impl Subject {
-    fn read(write: &Write<'_>) -> Self {
+    fn parse(write: &Write<'_>) -> Self {
         match write.kind {
-            "CloudProfile" => Subject::Cloud(Pair::read(write).map(Box::new)),
+            "CloudProfile" => Subject::Cloud(Specs::parse(write).map(Box::new)),
             PRIVATE => Subject::Private(
-                Pair::read(write).map(|pair| Box::new(Private::new(pair, removed_list(removed_text(write.old))))),
+                Specs::parse(write)
+                    .map(|specs| Box::new(Private::new(specs, parse_removals(removal_annotation(write.old))))),
             ),
-            _ => Subject::Shoot(Pair::read(write).map(Box::new)),
+            _ => Subject::Shoot(Specs::parse(write).map(Box::new)),
         }
     }
 }
 
-/// What a private profile and what was stored of it say, for those who make its status.
-pub(super) type PrivatePair = Pair<PrivateCloudProfileSpec>;
+pub(super) type PrivateSpecs = Specs<PrivateCloudProfileSpec>;
 
-fn removed_text(object: &Value) -> Option<&str> {
+fn removal_annotation(object: &Value) -> Option<&str> {
     object.at(&["metadata", "annotations", REMOVED_VERSIONS]).and_then(Value::as_str)
 }
 
-/// What is noted where a write takes out more than there is room for: the first of it by path, and nothing of what went before,
-/// though that might fit beside them. By `added` it is known how many these are; of the rest it is enough that one does not fit.
-fn overfull(had: &[RemovedVersion], mut added: Vec<RemovedVersion>, gone: Vec<RemovedVersion>) -> Vec<RemovedVersion> {
+/// Returns the expected annotation entries when a write removes more versions than the annotation can hold.
+///
+/// The annotation then lists the first removals by path, which are `added`. It keeps no earlier entries, even if they
+/// would fit. Adding one removal that does not fit is enough to reproduce that result.
+fn truncated_record(
+    old: &[RemovedVersion],
+    mut added: Vec<RemovedVersion>,
+    removals: Vec<RemovedVersion>,
+) -> Vec<RemovedVersion> {
     let Some(last) = added.iter().max_by(|left, right| left.path.cmp(&right.path)).cloned() else { return Vec::new() };
-    let rest = gone.into_iter().filter(|one| one.path > last.path);
-    let longest = rest.max_by_key(|one| one.path.len() + one.version.len() + one.expired_at.text().len());
+    let rest = removals.into_iter().filter(|entry| entry.path > last.path);
+    let longest = rest.max_by_key(|entry| entry.path.len() + entry.version.len() + entry.expired_at.text().len());
     let Some(longest) = longest else { return Vec::new() };
     added.push(RemovedVersion { removed_at: last.removed_at, ..longest });
-    removed_versions(had, &added)
+    removed_versions(old, &added)
 }
 
-/// What the annotation says; nothing where it cannot be read.
-fn removed_list(text: Option<&str>) -> Vec<RemovedVersion> {
+/// Decodes the removed-versions annotation. A malformed value counts as empty.
+fn parse_removals(text: Option<&str>) -> Vec<RemovedVersion> {
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
 fn has_finalizer(object: &Value) -> bool {
     let finalizers = object.at(&["metadata", "finalizers"]).and_then(Value::as_array).unwrap_or_default();
-    finalizers.iter().any(|one| one.as_str() == Some(FINALIZER))
+    finalizers.iter().any(|entry| entry.as_str() == Some(FINALIZER))
 }

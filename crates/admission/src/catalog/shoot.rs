@@ -1,4 +1,4 @@
-//! What is refused of a Shoot: which profile it may name, and what it may use of it.
+//! Shoot validation: the profile reference, and the entries that the Shoot uses from that profile.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -9,22 +9,23 @@ use allotment_core::catalog::{
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 
-use super::lookups::{Facts, Lookup};
-use super::request::{Case, Pair};
+use super::lookups::{Lookup, LookupResults};
+use super::request::{ParsedRequest, Specs};
 use crate::Denial;
 
-pub(super) fn wants(pair: &Pair<ShootSpec>, facts: &Facts) -> Vec<Lookup> {
-    let meant = reference(&pair.new, pair.old.as_ref()).ok();
-    let before = before(pair).filter(|before| meant.as_ref() != Some(before));
-    let mut wanted = Vec::new();
-    if let Some(meant) = meant {
-        let private = (meant.kind == ProfileKind::PrivateCloudProfile).then(|| facts.private(&meant.name)).flatten();
-        wanted.extend(private.map(|private| Lookup::Profile(private.spec.parent.name.clone())));
-        wanted.push(lookup(meant));
+pub(super) fn required_lookups(specs: &Specs<ShootSpec>, results: &LookupResults) -> Vec<Lookup> {
+    let desired = reference(&specs.new, specs.old.as_ref()).ok();
+    let previous = previous(specs).filter(|previous| desired.as_ref() != Some(previous));
+    let mut required = Vec::new();
+    if let Some(desired) = desired {
+        let private =
+            (desired.kind == ProfileKind::PrivateCloudProfile).then(|| results.private(&desired.name)).flatten();
+        required.extend(private.map(|private| Lookup::Profile(private.spec.parent.name.clone())));
+        required.push(lookup(desired));
     }
-    // Of the profile of before only which one it is made from.
-    wanted.extend(before.filter(|before| before.kind == ProfileKind::PrivateCloudProfile).map(lookup));
-    facts.lacking(wanted)
+    // The previous profile is only needed to find its parent.
+    required.extend(previous.filter(|previous| previous.kind == ProfileKind::PrivateCloudProfile).map(lookup));
+    results.missing(required)
 }
 
 fn lookup(reference: Reference) -> Lookup {
@@ -34,54 +35,61 @@ fn lookup(reference: Reference) -> Lookup {
     }
 }
 
-/// The profile that was stored.
-fn before(pair: &Pair<ShootSpec>) -> Option<Reference> {
-    pair.old.as_ref().and_then(used_profile)
+/// Returns the profile reference of the stored Shoot.
+fn previous(specs: &Specs<ShootSpec>) -> Option<Reference> {
+    specs.old.as_ref().and_then(used_profile)
 }
 
-/// What a profile offers.
+/// The rendered profile that a Shoot refers to.
 struct Target<'a> {
     spec: Cow<'a, CloudProfileSpec>,
-    /// Whether that ends.
-    going: Option<Going>,
+    /// Set if the profile or its parent is terminating.
+    terminating: Option<Going>,
 }
 
-/// What `reference` offers, or why it offers nothing.
-fn target<'a>(case: &Case<'_>, reference: &Reference, facts: &'a Facts) -> Result<Target<'a>, String> {
-    if let Some(why) = facts.why_unread(&lookup(reference.clone())) {
-        return Err(format!("{reference} is there and cannot be read ({why})"));
+/// Resolves and renders the referenced profile. The error is a message for the user.
+fn target<'a>(
+    request: &ParsedRequest<'_>,
+    reference: &Reference,
+    results: &'a LookupResults,
+) -> Result<Target<'a>, String> {
+    if let Some(reason) = results.decode_error(&lookup(reference.clone())) {
+        return Err(format!("{reference} exists but cannot be decoded ({reason})"));
     }
     match reference.kind {
         ProfileKind::CloudProfile => {
-            let offer = facts.profile(&reference.name).ok_or("there is no CloudProfile of that name")?;
-            let going = Going::of(reference, None, offer);
-            Ok(Target { spec: Cow::Borrowed(offer.parent.spec()), going })
+            let profile = results.profile(&reference.name).ok_or("there is no CloudProfile of that name")?;
+            let terminating = Going::of(reference, None, profile);
+            Ok(Target { spec: Cow::Borrowed(profile.parent.spec()), terminating })
         }
         ProfileKind::PrivateCloudProfile => {
-            let namespace = case.write.namespace;
-            let private = facts.private(&reference.name);
+            let namespace = request.write.namespace;
+            let private = results.private(&reference.name);
             let private = private
                 .ok_or_else(|| format!("there is no PrivateCloudProfile of that name in namespace {namespace:?}"))?;
             let parent = &private.spec.parent.name;
-            if let Some(why) = facts.why_unread(&Lookup::Profile(parent.clone())) {
-                return Err(format!("CloudProfile {parent:?}, which it is made from, cannot be read ({why})"));
+            if let Some(reason) = results.decode_error(&Lookup::Profile(parent.clone())) {
+                return Err(format!("its parent CloudProfile {parent:?} cannot be decoded ({reason})"));
             }
-            let offer = facts
-                .profile(parent)
-                .ok_or_else(|| format!("CloudProfile {parent:?}, which it is made from, is not there"))?;
-            let going = Going::of(reference, Some(&private.metadata), offer);
-            Ok(Target { spec: Cow::Owned(render(&offer.parent, &private.spec).spec), going })
+            let profile =
+                results.profile(parent).ok_or_else(|| format!("its parent CloudProfile {parent:?} does not exist"))?;
+            let terminating = Going::of(reference, Some(&private.metadata), profile);
+            Ok(Target { spec: Cow::Owned(render(&profile.parent, &private.spec).spec), terminating })
         }
     }
 }
 
-pub(super) fn judge(case: &Case<'_>, pair: &Pair<ShootSpec>, facts: &Facts) -> Result<Vec<String>, Denial> {
-    let meant = reference(&pair.new, pair.old.as_ref()).map_err(|error| Denial::Invalid(vec![error]))?;
-    let before = before(pair);
-    let errors = if before.as_ref() == Some(&meant) {
-        check_kept(case, pair, &meant, facts)
+pub(super) fn validate(
+    request: &ParsedRequest<'_>,
+    specs: &Specs<ShootSpec>,
+    results: &LookupResults,
+) -> Result<Vec<String>, Denial> {
+    let desired = reference(&specs.new, specs.old.as_ref()).map_err(|error| Denial::Invalid(vec![error]))?;
+    let previous = previous(specs);
+    let errors = if previous.as_ref() == Some(&desired) {
+        check_same_profile(request, specs, &desired, results)
     } else {
-        check_new(case, pair, before.as_ref(), &meant, facts)
+        check_new_profile(request, specs, previous.as_ref(), &desired, results)
     };
     if errors.is_empty() { Ok(Vec::new()) } else { Err(Denial::Invalid(errors)) }
 }
@@ -90,46 +98,53 @@ fn path() -> Path {
     Path::new("spec").child("cloudProfile").child("name")
 }
 
-/// What a Shoot newly uses of the profile that it had.
-fn check_kept(case: &Case<'_>, pair: &Pair<ShootSpec>, meant: &Reference, facts: &Facts) -> Vec<FieldError> {
-    let old = pair.old.as_ref();
-    match target(case, meant, facts) {
-        Ok(target) => check_usage(&pair.new, old, &target.spec, meant, case.write.now),
-        // What stays as it was needs no profile.
-        Err(why) => {
-            let asked = check_usage(&pair.new, old, &CloudProfileSpec::default(), meant, case.write.now);
-            let Some(first) = asked.first() else { return Vec::new() };
-            let detail = format!("{why}, so {} can only stay as it was", first.path);
-            vec![FieldError::invalid(&path(), &meant.name, detail)]
+/// Validates the changed fields of a Shoot that keeps its profile.
+fn check_same_profile(
+    request: &ParsedRequest<'_>,
+    specs: &Specs<ShootSpec>,
+    desired: &Reference,
+    results: &LookupResults,
+) -> Vec<FieldError> {
+    let old = specs.old.as_ref();
+    match target(request, desired, results) {
+        Ok(target) => check_usage(&specs.new, old, &target.spec, desired, request.write.now),
+        // Unchanged fields stay valid without a profile.
+        Err(reason) => {
+            let errors = check_usage(&specs.new, old, &CloudProfileSpec::default(), desired, request.write.now);
+            let Some(first) = errors.first() else { return Vec::new() };
+            let detail = format!("{reason}, so {} cannot be changed", first.path);
+            vec![FieldError::invalid(&path(), &desired.name, detail)]
         }
     }
 }
 
-/// What a Shoot uses of a profile that it comes to, be it the first or another one.
-fn check_new(
-    case: &Case<'_>,
-    pair: &Pair<ShootSpec>,
-    before: Option<&Reference>,
-    meant: &Reference,
-    facts: &Facts,
+/// Validates a Shoot that is new or switches to another profile.
+fn check_new_profile(
+    request: &ParsedRequest<'_>,
+    specs: &Specs<ShootSpec>,
+    previous: Option<&Reference>,
+    desired: &Reference,
+    results: &LookupResults,
 ) -> Vec<FieldError> {
-    let refuse = |detail: String| vec![FieldError::invalid(&path(), &meant.name, detail)];
-    let target = match target(case, meant, facts) {
+    let reject = |detail: String| vec![FieldError::invalid(&path(), &desired.name, detail)];
+    let target = match target(request, desired, results) {
         Ok(target) => target,
-        Err(why) => return refuse(format!("{why}: have it made or put right before, or name another profile")),
+        Err(reason) => return reject(format!("{reason}; create or repair the profile first, or choose another one")),
     };
-    if let Some(going) = &target.going {
-        return refuse(format!("{going}: name another profile"));
+    if let Some(terminating) = &target.terminating {
+        return reject(format!("{terminating}; choose another profile"));
     }
-    let Some(before) = before else { return check_usage(&pair.new, None, &target.spec, meant, case.write.now) };
-    let parent_of = |name: &str| facts.private(name).map(|private| private.spec.parent.name.clone());
-    if let Err(error) = check_switch(before, meant, parent_of) {
-        return refuse(error.to_string());
+    let Some(previous) = previous else {
+        return check_usage(&specs.new, None, &target.spec, desired, request.write.now);
+    };
+    let parent_of = |name: &str| results.private(name).map(|private| private.spec.parent.name.clone());
+    if let Err(error) = check_switch(previous, desired, parent_of) {
+        return reject(error.to_string());
     }
-    let mut errors = check_switch_usage(&pair.new, &target.spec, meant);
-    let changed = check_usage(&pair.new, pair.old.as_ref(), &target.spec, meant, case.write.now);
-    let told: BTreeSet<String> = errors.iter().map(|error| error.path.to_string()).collect();
-    errors.extend(changed.into_iter().filter(|error| !told.contains(&error.path.to_string())));
+    let mut errors = check_switch_usage(&specs.new, &target.spec, desired);
+    let changed = check_usage(&specs.new, specs.old.as_ref(), &target.spec, desired, request.write.now);
+    let reported: BTreeSet<String> = errors.iter().map(|error| error.path.to_string()).collect();
+    errors.extend(changed.into_iter().filter(|error| !reported.contains(&error.path.to_string())));
     errors.truncate(MAX_ERRORS);
     errors
 }

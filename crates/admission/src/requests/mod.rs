@@ -11,5 +11,7 @@ mod selectors;
 mod traits;
 mod validate;
 
-pub use providers::is_watched;
-pub use review::{Caller, Concerns, Config, Denial, Operation, Request, Reviewed, concerns, review, stamp};
+pub use providers::is_provider_restricted;
+pub use review::{
+    Caller, Config, Denial, Operation, Request, RequiredStages, Reviewed, mutate, required_stages, review,
+};

@@ -1,4 +1,4 @@
-//! Who created an AccessRequest: stamped at creation whatever was sent, never changed after.
+//! Records the creator of an AccessRequest in the immutable field `spec.requestedBy`.
 
 use allotment_api::requests::RequestedBy;
 use allotment_machinery::field::{FieldError, Path};
@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::review::{Denial, Operation, Request};
 
-/// Puts the creator into `spec.requestedBy`. The platform may copy one that was stamped before.
+/// Sets `spec.requestedBy` on create and preserves it on update. Only the platform may supply its own value, to copy an
+/// existing request.
 pub(crate) fn requested_by(request: &Request<'_>, platform: bool, object: &mut Value) -> Result<(), Denial> {
     if !object["spec"].is_object() {
         return Ok(());
@@ -15,19 +16,19 @@ pub(crate) fn requested_by(request: &Request<'_>, platform: bool, object: &mut V
     if request.operation == Operation::Create {
         if !(platform && sent.is_object()) {
             let caller = request.caller;
-            let stamp = RequestedBy {
+            let creator = RequestedBy {
                 username: caller.username.clone(),
                 uid: caller.uid.clone(),
                 groups: caller.groups.clone(),
             };
-            object["spec"]["requestedBy"] = json!(stamp);
+            object["spec"]["requestedBy"] = json!(creator);
         }
         return Ok(());
     }
     let stored = request.old_object["spec"]["requestedBy"].clone();
     if !sent.is_null() && sent != stored {
         let path = Path::new("spec").child("requestedBy");
-        return Err(Denial::Invalid(vec![FieldError::forbidden(&path, "is stamped at creation and never changes")]));
+        return Err(Denial::Invalid(vec![FieldError::forbidden(&path, "is set at creation and is immutable")]));
     }
     if sent.is_null() && !stored.is_null() {
         object["spec"]["requestedBy"] = stored;

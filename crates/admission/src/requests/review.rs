@@ -1,4 +1,4 @@
-//! The one entry: a write to one of our kinds, reviewed.
+//! Entry points for mutating and validating the kinds of the requests area.
 
 use std::collections::BTreeSet;
 
@@ -11,29 +11,29 @@ use serde_json::Value;
 use super::{ownership, provider_crds, providers, validate};
 use crate::warnings::bounded;
 
-/// What is done to the object.
+/// The operation of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// It is made.
+    /// Creates the object.
     Create,
-    /// It is changed.
+    /// Updates or patches the object.
     Update,
-    /// It is deleted.
+    /// Deletes the object.
     Delete,
 }
 
-/// Who writes.
+/// The authenticated user of a write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
     /// User name.
     pub username: String,
-    /// UID, where authentication gives one.
+    /// UID; empty if the authenticator provides none.
     pub uid: String,
     /// Groups.
     pub groups: Vec<String>,
 }
 
-/// Who counts as the platform.
+/// The identities that admission treats as the platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
     /// User names of the platform's own identities: its controllers and providers, such as
@@ -44,17 +44,17 @@ pub struct Config {
 /// A write under review.
 #[derive(Clone, Debug)]
 pub struct Request<'a> {
-    /// What is done.
+    /// The operation.
     pub operation: Operation,
     /// API group of the object.
     pub group: &'a str,
     /// Kind of the object.
     pub kind: &'a str,
-    /// Its plural name, which leads to it; in groups that others define it need not be that of the kind.
+    /// Plural resource name. In third-party groups it can be unrelated to the kind.
     pub resource: &'a str,
-    /// The subresource written, `status`; empty for the object itself.
+    /// The subresource, such as `status`; empty for the object itself.
     pub subresource: &'a str,
-    /// Namespace; empty for objects of the whole cluster.
+    /// Namespace; empty for cluster-scoped objects.
     pub namespace: &'a str,
     /// Name; empty on a create with `generateName`.
     pub name: &'a str,
@@ -62,27 +62,27 @@ pub struct Request<'a> {
     pub object: &'a Value,
     /// The object as it is stored; null on create.
     pub old_object: &'a Value,
-    /// Who writes.
+    /// The authenticated user.
     pub caller: &'a Caller,
-    /// Nothing will be stored: the answer to a ClusterRequest tells what would be decided.
+    /// Whether this is a dry run. The warnings for a ClusterRequest then predict the scheduling decision.
     pub dry_run: bool,
     /// The time of the review.
     pub now: Timestamp,
 }
 
-/// A write that may go on.
+/// The result of admitting a write.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Reviewed {
-    /// The object to store instead, where it was changed.
+    /// The mutated object, if admission changed it.
     pub object: Option<Value>,
-    /// What is probably not meant.
+    /// Warnings about likely mistakes.
     pub warnings: Vec<String>,
 }
 
-/// A write that may not go on.
+/// The reason for rejecting a write.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denial {
-    /// Fields are wrong: 422, reason `Invalid`, one cause per field.
+    /// Invalid fields: 422, reason `Invalid`, one cause per field.
     #[error("{} is invalid", .0.first().map(ToString::to_string).unwrap_or_default())]
     Invalid(Vec<FieldError>),
     /// The caller may not do this: 403, reason `Forbidden`.
@@ -90,52 +90,55 @@ pub enum Denial {
     Forbidden(String),
 }
 
-/// Whether [`stamp`] and [`review`] have anything to do with a write, as far as is known without its objects: of the
-/// platform's own writes most are not judged, and to show them costs more than the rest.
-pub fn concerns(config: &Config, caller: &Caller, kind: &str, subresource: &str) -> Concerns {
+/// Returns whether [`mutate`] and [`review`] need to see a write.
+///
+/// Most of the platform's own writes need neither, so the caller can skip the costly conversion of their objects.
+pub fn required_stages(config: &Config, caller: &Caller, kind: &str, subresource: &str) -> RequiredStages {
     let platform = config.is_platform(caller);
-    Concerns {
+    RequiredStages {
         stamp: !platform || (kind == "AccessRequest" && subresource.is_empty()),
         review: !platform || (subresource.is_empty() && !(config.is_own(caller) && is_scheduled(kind))),
     }
 }
 
-/// The kinds that the platform writes as it decides, many times for each request: what it writes there was decided on the same
-/// snapshot that a review would look at.
+/// Returns whether the scheduler writes this kind. Its writes are frequent and come from the same snapshot that
+/// validation would read.
 fn is_scheduled(kind: &str) -> bool {
     matches!(kind, "Cluster" | "ClusterRequest" | "ClusterRequestGrant")
 }
 
-/// What has to be done about a write; see [`concerns`].
+/// The admission stages that a write needs; see [`required_stages`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Concerns {
-    /// [`stamp`] may change or refuse it.
+pub struct RequiredStages {
+    /// [`mutate`] may change or reject the write.
     pub stamp: bool,
-    /// [`review`] may refuse it or warn of it.
+    /// [`review`] may reject the write or return warnings.
     pub review: bool,
 }
 
-/// Stamps a write before the API server judges its fields by their schema: the object to store instead,
-/// where it has to be changed. Refuses what the caller may not write.
-pub fn stamp(config: &Config, request: &Request<'_>) -> Result<Option<Value>, Denial> {
+/// Runs mutating admission, before schema validation. Returns the object if it was changed.
+///
+/// # Errors
+/// Denies changes that the caller may not make.
+pub fn mutate(config: &Config, request: &Request<'_>) -> Result<Option<Value>, Denial> {
     let platform = config.is_platform(request.caller);
     if !platform && request.group == names::GROUP && request.operation == Operation::Delete {
         ownership::check_deletion(request)?;
     }
     let provider = config.provider_of(request.caller);
-    let judged = provider.and_then(|provider| providers::check(request, provider)).transpose()?;
-    if !is_ours(request) {
+    let provider_decision = provider.and_then(|provider| providers::check(request, provider)).transpose()?;
+    if !stores_platform_kind(request) {
         return Ok(None);
     }
     match provider {
-        _ if judged.is_some() => {}
+        _ if provider_decision.is_some() => {}
         Some(provider) if request.kind == "AccessRequest" && request.operation == Operation::Update => {
             ownership::check_provider(request, provider)?;
         }
         _ if !platform => ownership::check(request)?,
         _ => {}
     }
-    if !is_judged(request) || request.kind != "AccessRequest" {
+    if !validates_spec(request) || request.kind != "AccessRequest" {
         return Ok(None);
     }
     let mut object = request.object.clone();
@@ -143,56 +146,58 @@ pub fn stamp(config: &Config, request: &Request<'_>) -> Result<Option<Value>, De
     Ok((object != *request.object).then_some(object))
 }
 
-/// Reviews a write, after [`stamp`]; to be called once the fields are of the types that the schema says,
-/// so that errors of type are the schema's, which names each field. `snapshot` is what the scheduler
-/// sees, for warnings that need other objects; without one these are left out. Whose a group is only it tells, so
-/// without one no provider writes definitions.
+/// Runs [`mutate`] and validates the result. Call it after schema validation, which reports type errors by field.
+///
+/// `snapshot` is the scheduler's cache. Without it, warnings that depend on other objects are omitted. Providers then
+/// cannot write CRDs either, because their API group is unknown.
+///
+/// # Errors
+/// Denies invalid objects and changes that the caller may not make.
 pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_>) -> Result<Reviewed, Denial> {
-    let stamped = stamp(config, request)?;
-    if let Some(provider) = config.provider_of(request.caller).filter(|_| provider_crds::is_one(request)) {
+    let mutated = mutate(config, request)?;
+    if let Some(provider) = config.provider_of(request.caller).filter(|_| provider_crds::is_crd(request)) {
         provider_crds::check_group(request, provider, snapshot)?;
     }
-    if !is_ours(request) || !is_judged(request) {
+    if !stores_platform_kind(request) || !validates_spec(request) {
         return Ok(Reviewed::default());
     }
-    let object = stamped.as_ref().unwrap_or(request.object);
-    // What was stored once is not judged again: rules that came later must not lock its owner out.
+    let object = mutated.as_ref().unwrap_or(request.object);
+    // Skip an unchanged spec, so that newer rules cannot block updates of a stored object.
     let unchanged = request.operation == Operation::Update && object["spec"] == request.old_object["spec"];
-    let mut found = Found::default();
+    let mut report = Report::default();
     if !unchanged {
-        validate::check(request, object, snapshot, &mut found);
+        validate::check(request, object, snapshot, &mut report);
     }
-    if !found.errors.is_empty() {
-        return Err(Denial::Invalid(found.errors));
+    if !report.errors.is_empty() {
+        return Err(Denial::Invalid(report.errors));
     }
-    Ok(Reviewed { object: stamped, warnings: bounded(found.warnings, 0, "") })
+    Ok(Reviewed { object: mutated, warnings: bounded(report.warnings, 0, "") })
 }
 
-fn is_ours(request: &Request<'_>) -> bool {
+fn stores_platform_kind(request: &Request<'_>) -> bool {
     names::is_judged_group(request.group) && request.operation != Operation::Delete
 }
 
-/// Whether the spec is judged: not with a subresource, and not once the stored object is being deleted,
-/// since finalizers have to be able to go whatever it says. What a new object says of its deletion
-/// counts for nothing: the API server drops it.
-fn is_judged(request: &Request<'_>) -> bool {
+/// Returns whether to validate the spec. Skips subresources, and terminating objects so that finalizers can always be
+/// removed. Only the stored `deletionTimestamp` counts: the API server drops one that a client sends.
+fn validates_spec(request: &Request<'_>) -> bool {
     request.subresource.is_empty() && request.old_object["metadata"].get("deletionTimestamp").is_none()
 }
 
-/// What a review found.
+/// The errors and warnings collected during validation.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct Report {
     pub(crate) errors: Vec<FieldError>,
     pub(crate) warnings: Vec<String>,
 }
 
 impl Config {
-    /// The ClusterProvider that writes, if one does.
+    /// Returns the name of the ClusterProvider that the caller acts for, if any.
     fn provider_of<'a>(&self, caller: &'a Caller) -> Option<&'a str> {
         names::provider_of_user(&caller.username).filter(|_| !self.is_platform(caller))
     }
 
-    /// Whether it is the platform itself, not an administrator.
+    /// Returns whether the caller is one of the platform's own identities. Administrators are not.
     pub(crate) fn is_own(&self, caller: &Caller) -> bool {
         self.platform_users.contains(&caller.username)
     }

@@ -1,9 +1,11 @@
-//! Profiles and Shoots that are there, and what becomes of a write.
+//! An in-memory catalog that runs writes through all admission stages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use allotment_admission::catalog::{Case, Facts, Family, Found, Lookup, Stage, Write, users_of};
+use allotment_admission::catalog::{
+    Dependents, Found, Lookup, LookupResults, ParsedRequest, Stage, Write, dependent_shoots,
+};
 use allotment_admission::{Caller, Config, Denial, Operation};
 use allotment_api::catalog::{CloudProfile, KeptProfile, Parts, RemovedVersion, Shoot, Stored};
 use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey, UnreadProfile, Verb};
@@ -22,9 +24,9 @@ pub(crate) fn typed<T: DeserializeOwned>(object: &Value) -> T {
     serde_json::from_slice(&object.to_vec()).expect("an object of the kind")
 }
 
-/// What there is.
+/// The stored objects and the users' permissions.
 #[derive(Default)]
-pub(crate) struct World {
+pub(crate) struct Fixture {
     pub(crate) catalog: Catalog,
     pub(crate) verbs: BTreeMap<String, Vec<Verb>>,
     pub(crate) source_verbs: BTreeMap<String, Vec<Verb>>,
@@ -33,7 +35,7 @@ pub(crate) struct World {
     pub(crate) shoots: BTreeMap<(String, String), Value>,
 }
 
-impl World {
+impl Fixture {
     pub(crate) fn profile(mut self, object: Value) -> Self {
         let name = text(&object, &["metadata", "name"]);
         self.catalog.set_profile(&name, Some(Arc::new(Offer::new(typed::<CloudProfile>(&object)))));
@@ -42,9 +44,9 @@ impl World {
     }
 
     pub(crate) fn private(mut self, object: Value) -> Self {
-        let kept: KeptProfile = typed(&object);
-        let key = ObjectKey::of(&kept.metadata);
-        self.catalog.set_private(&key, Some(Arc::new(kept)));
+        let profile: KeptProfile = typed(&object);
+        let key = ObjectKey::of(&profile.metadata);
+        self.catalog.set_private(&key, Some(Arc::new(profile)));
         self.private.insert((key.namespace, key.name), object);
         self
     }
@@ -57,9 +59,11 @@ impl World {
         self
     }
 
-    /// An object of which the spec cannot be read.
-    pub(crate) fn unread<K: Parts>(mut self, kind: &str, object: Value) -> Self {
-        let Stored::Unread(unread) = typed::<Stored<K>>(&object) else { panic!("it can be read: {object}") };
+    /// Adds an object whose spec cannot be decoded.
+    pub(crate) fn undecodable<K: Parts>(mut self, kind: &str, object: Value) -> Self {
+        let Stored::Unread(unread) = typed::<Stored<K>>(&object) else {
+            panic!("expected an undecodable object: {object}")
+        };
         let key = ObjectKey::of(&unread.metadata);
         match kind {
             "CloudProfile" => self.catalog.set_unread_profile(&key.name, Arc::new(UnreadProfile::read(*unread))),
@@ -74,7 +78,7 @@ impl World {
         self
     }
 
-    pub(crate) fn look(&self, lookup: &Lookup, user: &str, namespace: &str) -> Found {
+    pub(crate) fn resolve(&self, lookup: &Lookup, user: &str, namespace: &str) -> Found {
         let holds = |verbs: &BTreeMap<String, Vec<Verb>>, verb: &Verb| {
             Found::Allowed(verbs.get(user).is_some_and(|held| held.contains(verb)))
         };
@@ -90,37 +94,49 @@ impl World {
         match lookup {
             Lookup::Profile(name) => Found::Profile(self.catalog.profile(name).cloned()),
             Lookup::Private(name) => Found::Private(self.catalog.private(&ObjectKey::new(namespace, name)).cloned()),
-            Lookup::Family(name) => Found::Family(Family::of(&self.catalog, name)),
-            Lookup::Users(name) => Found::Users(users_of(&self.catalog, &ObjectKey::new(namespace, name))),
+            Lookup::Family(name) => Found::Family(Dependents::of(&self.catalog, name)),
+            Lookup::Users(name) => Found::Users(dependent_shoots(&self.catalog, &ObjectKey::new(namespace, name))),
             Lookup::Allowed(verb) => holds(&self.verbs, verb),
             Lookup::AllowedBySource(verb) => holds(&self.source_verbs, verb),
         }
     }
 
-    pub(crate) fn facts(&self, case: &Case<'_>, stage: Stage, user: &str, namespace: &str) -> Facts {
-        let mut facts = Facts::default();
+    pub(crate) fn results(
+        &self,
+        request: &ParsedRequest<'_>,
+        stage: Stage,
+        user: &str,
+        namespace: &str,
+    ) -> LookupResults {
+        let mut results = LookupResults::default();
         for _ in 0..6 {
-            let wanted = case.wants(stage, &facts);
-            if wanted.is_empty() {
-                return facts;
+            let required = request.required_lookups(stage, &results);
+            if required.is_empty() {
+                return results;
             }
-            for lookup in wanted {
-                let found = self.look(&lookup, user, namespace);
-                facts.put(lookup, found);
+            for lookup in required {
+                let found = self.resolve(&lookup, user, namespace);
+                results.put(lookup, found);
             }
         }
-        panic!("it never knows enough");
+        panic!("too many rounds of lookups");
     }
 
-    /// What is stored of it, and the warnings.
-    pub(crate) fn write(&self, by: &str, kind: &str, old: &Value, new: &Value) -> Result<(Value, Vec<String>), Denial> {
-        self.write_at(NOW, by, kind, "", old, new)
+    /// Admits a write and returns the object to store and the warnings.
+    pub(crate) fn write(
+        &self,
+        username: &str,
+        kind: &str,
+        old: &Value,
+        new: &Value,
+    ) -> Result<(Value, Vec<String>), Denial> {
+        self.write_at(NOW, username, kind, "", old, new)
     }
 
     pub(crate) fn write_at(
         &self,
         now: &str,
-        by: &str,
+        username: &str,
         kind: &str,
         subresource: &str,
         old: &Value,
@@ -131,8 +147,8 @@ impl World {
             (true, false) => Operation::Create,
             (false, false) => Operation::Update,
         };
-        let groups = if by == "root" { vec!["system:masters".to_owned()] } else { Vec::new() };
-        let caller = Caller { username: by.to_owned(), uid: String::new(), groups };
+        let groups = if username == "root" { vec!["system:masters".to_owned()] } else { Vec::new() };
+        let caller = Caller { username: username.to_owned(), uid: String::new(), groups };
         let name = text(if new.is_null() { old } else { new }, &["metadata", "name"]);
         let mut object = new.clone();
         let config = Config { platform_users: ["platform".to_owned()].into() };
@@ -142,36 +158,37 @@ impl World {
         let base =
             Write { operation, kind, subresource, namespace, name: &name, object: new, old, caller: &caller, now };
         let mut warnings = Vec::new();
-        if let Some(case) = Case::read_to_change(&config, &base)? {
-            let changes = case.changes(&self.facts(&case, Stage::Mutate, by, namespace));
-            let whole = Case::read(&config, &base)?.expect("it is judged");
-            let by_whole = whole.changes(&self.facts(&whole, Stage::Mutate, by, namespace));
-            assert_eq!(changes, by_whole, "what was not read has no part in it");
+        if let Some(request) = ParsedRequest::parse_for_mutation(&config, &base)? {
+            let changes = request.changes(&self.results(&request, Stage::Mutate, username, namespace));
+            let full = ParsedRequest::parse(&config, &base)?.expect("the rules apply");
+            let full_changes = full.changes(&self.results(&full, Stage::Mutate, username, namespace));
+            assert_eq!(changes, full_changes, "partial parsing must yield the same mutations");
             changes.apply(&mut object);
             warnings.extend(changes.warnings);
         }
-        // Beside another API server time passes between the two.
+        // With an external API server, time passes between mutation and validation.
         let last = Write { object: &object, now: now + SignedDuration::from_secs(1), ..base };
-        if let Some(case) = Case::read(&config, &last)? {
-            warnings.extend(case.judge(&self.facts(&case, Stage::Validate, by, namespace))?);
+        if let Some(request) = ParsedRequest::parse(&config, &last)? {
+            warnings.extend(request.validate(&self.results(&request, Stage::Validate, username, namespace))?);
         }
-        if let Some(case) = Case::read_to_complete(&last) {
-            let status = case.status(&self.facts(&case, Stage::Complete, by, namespace)).expect("a status");
-            let noted = text(&object, &["metadata", "annotations", REMOVED]);
-            let noted: Vec<RemovedVersion> = serde_json::from_str(&noted).unwrap_or_default();
-            assert_eq!(status.removed, noted, "the status says what the annotation does");
+        if let Some(request) = ParsedRequest::parse_for_completion(&last) {
+            let status =
+                request.status(&self.results(&request, Stage::Complete, username, namespace)).expect("a status");
+            let recorded = text(&object, &["metadata", "annotations", REMOVED]);
+            let recorded: Vec<RemovedVersion> = serde_json::from_str(&recorded).unwrap_or_default();
+            assert_eq!(status.removed, recorded, "the status must match the annotation");
         }
         Ok((object, warnings))
     }
 
     #[track_caller]
-    pub(crate) fn refused(&self, by: &str, kind: &str, old: &Value, new: &Value, expect: &[&str]) {
-        let said = match self.write(by, kind, old, new).expect_err("refused") {
+    pub(crate) fn assert_denied(&self, username: &str, kind: &str, old: &Value, new: &Value, expect: &[&str]) {
+        let actual = match self.write(username, kind, old, new).expect_err("denied") {
             Denial::Invalid(errors) => errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"),
-            Denial::Forbidden(why) => format!("403: {why}"),
+            Denial::Forbidden(message) => format!("403: {message}"),
         };
         for part in expect {
-            assert!(said.contains(part), "{part:?} is not in {said:?}");
+            assert!(actual.contains(part), "{part:?} is not in {actual:?}");
         }
     }
 }
@@ -206,9 +223,9 @@ pub(crate) fn parent() -> Value {
 }
 
 pub(crate) fn private(spec: serde_json::Value) -> Value {
-    let mut whole = serde_json::json!({"parent": "central"});
-    whole.as_object_mut().expect("an object").extend(spec.as_object().expect("an object").clone());
-    object("PrivateCloudProfile", "team", "mine", whole)
+    let mut full = serde_json::json!({"parent": "central"});
+    full.as_object_mut().expect("an object").extend(spec.as_object().expect("an object").clone());
+    object("PrivateCloudProfile", "team", "mine", full)
 }
 
 pub(crate) fn types(name: &str) -> serde_json::Value {
@@ -237,15 +254,14 @@ pub(crate) fn on_mine() -> serde_json::Value {
     serde_json::json!({"kind": "PrivateCloudProfile", "name": "mine"})
 }
 
-pub(crate) fn going(object: &Value) -> Value {
+pub(crate) fn terminating(object: &Value) -> Value {
     let mut object = object.clone();
     let metadata = object.get_mut("metadata").and_then(Value::as_object_mut).expect("metadata");
     metadata.insert("deletionTimestamp", NOW);
     object
 }
 
-/// Without finalizers.
-pub(crate) fn let_go(object: &Value) -> Value {
+pub(crate) fn without_finalizers(object: &Value) -> Value {
     let mut object = object.clone();
     object.get_mut("metadata").and_then(Value::as_object_mut).expect("metadata").remove("finalizers");
     object

@@ -1,4 +1,4 @@
-//! Writes of CloudProfiles, PrivateCloudProfiles and Shoots: what is looked up, changed, refused and warned of.
+//! Tests admission of CloudProfiles, PrivateCloudProfiles and Shoots.
 
 mod cloud;
 mod fixture;

@@ -1,20 +1,20 @@
-//! What is refused of Shoots, and how they name their profile.
+//! Tests Shoot validation and the normalization of profile references.
 
 use allotment_machinery::json::{Value, parse};
 
 use crate::fixture::*;
 
 #[test]
-fn both_ways_of_naming_a_cloud_profile_say_the_same() {
-    let world = World::default().profile(parent()).private(private(serde_json::json!({})));
+fn normalizes_both_reference_forms() {
+    let fixture = Fixture::default().profile(parent()).private(private(serde_json::json!({})));
     let stored = |old: &Value, spec: serde_json::Value| {
         let mut new = shoot("s", on_central(), "1.30.1");
-        let members = new.get_mut("spec").and_then(Value::as_object_mut).expect("a spec");
-        members.remove("cloudProfile");
+        let fields = new.get_mut("spec").and_then(Value::as_object_mut).expect("a spec");
+        fields.remove("cloudProfile");
         for (name, text) in spec.as_object().expect("an object") {
-            members.insert(name.as_str(), value(text.clone()));
+            fields.insert(name.as_str(), value(text.clone()));
         }
-        let (written, _) = world.write("alice", "Shoot", old, &new).expect("accepted");
+        let (written, _) = fixture.write("alice", "Shoot", old, &new).expect("accepted");
         serde_json::json!([
             typed::<serde_json::Value>(written.at(&["spec", "cloudProfile"]).expect("one")),
             written.at(&["spec", "cloudProfileName"]).and_then(Value::as_str)
@@ -40,40 +40,53 @@ fn both_ways_of_naming_a_cloud_profile_say_the_same() {
         both
     );
 
-    let mut torn = shoot("s", on_mine(), "1.30.1");
-    torn.get_mut("spec").and_then(Value::as_object_mut).expect("a spec").insert("cloudProfileName", "central");
-    world.refused("alice", "Shoot", &Value::Null, &torn, &["spec.cloudProfile.name", "set one of the two"]);
+    let mut conflicting = shoot("s", on_mine(), "1.30.1");
+    conflicting.get_mut("spec").and_then(Value::as_object_mut).expect("a spec").insert("cloudProfileName", "central");
+    fixture.assert_denied(
+        "alice",
+        "Shoot",
+        &Value::Null,
+        &conflicting,
+        &["spec.cloudProfile.name", "set one of the two"],
+    );
 }
 
 #[test]
-fn a_shoot_names_a_profile_that_is_there_to_stay() {
-    let world = World::default().profile(going(&parent())).private(going(&private(serde_json::json!({}))));
+fn requires_live_profile() {
+    let fixture =
+        Fixture::default().profile(terminating(&parent())).private(terminating(&private(serde_json::json!({}))));
     let new = |profile: serde_json::Value| shoot("s", profile, "1.30.1");
-    world.refused(
+    fixture.assert_denied(
         "alice",
         "Shoot",
         &Value::Null,
         &new(on_central()),
         &["spec.cloudProfile.name", "CloudProfile \"central\" is being deleted"],
     );
-    world.refused("alice", "Shoot", &Value::Null, &new(on_mine()), &["PrivateCloudProfile \"mine\" is being deleted"]);
-    let none = World::default().private(private(serde_json::json!({})));
-    none.refused("alice", "Shoot", &Value::Null, &new(on_central()), &["there is no CloudProfile of that name"]);
-    none.refused(
+    fixture.assert_denied(
         "alice",
         "Shoot",
         &Value::Null,
         &new(on_mine()),
-        &["CloudProfile \"central\", which it is made from, is not there"],
+        &["PrivateCloudProfile \"mine\" is being deleted"],
     );
-    none.refused(
+    let none = Fixture::default().private(private(serde_json::json!({})));
+    none.assert_denied("alice", "Shoot", &Value::Null, &new(on_central()), &["there is no CloudProfile of that name"]);
+    none.assert_denied(
+        "alice",
+        "Shoot",
+        &Value::Null,
+        &new(on_mine()),
+        &["its parent CloudProfile \"central\" does not exist"],
+    );
+    none.assert_denied(
         "alice",
         "Shoot",
         &Value::Null,
         &new(serde_json::json!({"kind": "PrivateCloudProfile", "name": "x"})),
         &["no PrivateCloudProfile of that name in namespace \"team\""],
     );
-    none.refused(
+    none.assert_denied(
         "alice",
         "Shoot",
         &Value::Null,
@@ -83,26 +96,28 @@ fn a_shoot_names_a_profile_that_is_there_to_stay() {
 }
 
 #[test]
-fn what_a_shoot_has_stays_usable_whatever_becomes_of_its_profile() {
+fn unchanged_fields_stay_valid_without_profile() {
     let old = shoot("s", on_central(), "1.29.0");
     let mut relabelled = old.clone();
     relabelled.get_mut("spec").and_then(Value::as_object_mut).expect("a spec").insert("purpose", "testing");
-    for world in [World::default(), World::default().profile(parent()), World::default().profile(going(&parent()))] {
-        assert!(world.write("alice", "Shoot", &old, &relabelled).is_ok());
-        assert!(world.write("alice", "Shoot", &old, &Value::Null).is_ok());
+    for fixture in
+        [Fixture::default(), Fixture::default().profile(parent()), Fixture::default().profile(terminating(&parent()))]
+    {
+        assert!(fixture.write("alice", "Shoot", &old, &relabelled).is_ok());
+        assert!(fixture.write("alice", "Shoot", &old, &Value::Null).is_ok());
     }
     let newer = shoot("s", on_central(), "1.31.0");
-    assert!(World::default().profile(parent()).write("alice", "Shoot", &old, &newer).is_ok());
-    World::default().refused(
+    assert!(Fixture::default().profile(parent()).write("alice", "Shoot", &old, &newer).is_ok());
+    Fixture::default().assert_denied(
         "alice",
         "Shoot",
         &old,
         &newer,
-        &["there is no CloudProfile of that name, so spec.kubernetes.version can only stay"],
+        &["there is no CloudProfile of that name, so spec.kubernetes.version cannot be changed"],
     );
     let unknown = shoot("s", on_central(), "1.28.0");
-    World::default().profile(parent()).refused("alice", "Shoot", &old, &unknown, &["spec.kubernetes.version"]);
-    let error = World::default().profile(parent()).write_at(
+    Fixture::default().profile(parent()).assert_denied("alice", "Shoot", &old, &unknown, &["spec.kubernetes.version"]);
+    let error = Fixture::default().profile(parent()).write_at(
         "2026-07-01T00:00:00Z",
         "alice",
         "Shoot",
@@ -114,12 +129,12 @@ fn what_a_shoot_has_stays_usable_whatever_becomes_of_its_profile() {
 }
 
 #[test]
-fn a_shoot_changes_within_a_family_only_and_takes_along_what_it_uses() {
+fn switching_profiles_requires_same_parent_and_used_entries() {
     let mut second = parent_spec();
     second["machineTypes"][0]["name"] = serde_json::json!("other");
     let sibling = object("PrivateCloudProfile", "team", "sibling", serde_json::json!({"parent": "central"}));
     let foreign = object("PrivateCloudProfile", "team", "foreign", serde_json::json!({"parent": "second"}));
-    let world = World::default()
+    let fixture = Fixture::default()
         .profile(parent())
         .profile(object("CloudProfile", "", "second", second))
         .private(private(types("large")))
@@ -130,35 +145,35 @@ fn a_shoot_changes_within_a_family_only_and_takes_along_what_it_uses() {
     let (parent, mine, sibling) =
         (on("CloudProfile", "central"), on("PrivateCloudProfile", "mine"), on("PrivateCloudProfile", "sibling"));
     for (from, to) in [(&parent, &mine), (&mine, &parent), (&mine, &sibling)] {
-        assert!(world.write("alice", "Shoot", &named(from.clone()), &named(to.clone())).is_ok(), "{from} {to}");
+        assert!(fixture.write("alice", "Shoot", &named(from.clone()), &named(to.clone())).is_ok(), "{from} {to}");
     }
     for to in [on("CloudProfile", "second"), on("PrivateCloudProfile", "foreign")] {
         let expect = ["spec.cloudProfile.name", "of CloudProfile \"central\"", "of CloudProfile \"second\""];
-        world.refused("alice", "Shoot", &named(mine.clone()), &named(to), &expect);
+        fixture.assert_denied("alice", "Shoot", &named(mine.clone()), &named(to), &expect);
     }
     let large = |profile: &serde_json::Value| {
         let text = shoot("s", profile.clone(), "1.30.1").to_string().replace("\"small\"", "\"large\"");
         parse(text.as_bytes()).expect("JSON")
     };
-    world.refused("alice", "Shoot", &large(&mine), &large(&sibling), &["machine type \"large\"", "sibling"]);
+    fixture.assert_denied("alice", "Shoot", &large(&mine), &large(&sibling), &["machine type \"large\"", "sibling"]);
     // A write that changes only the legacy field is a change of the reference.
     let mut by_legacy = shoot("s", on_central(), "1.30.1");
     by_legacy.get_mut("spec").and_then(Value::as_object_mut).expect("a spec").insert("cloudProfileName", "second");
-    world.refused("alice", "Shoot", &shoot("s", on_central(), "1.30.1"), &by_legacy, &["cannot change"]);
+    fixture.assert_denied("alice", "Shoot", &shoot("s", on_central(), "1.30.1"), &by_legacy, &["cannot change"]);
 }
 
 #[test]
-fn nobody_comes_to_a_private_profile_whose_parent_goes() {
-    let world = World::default().profile(going(&parent())).private(private(serde_json::json!({})));
+fn rejects_new_shoot_when_parent_is_terminating() {
+    let fixture = Fixture::default().profile(terminating(&parent())).private(private(serde_json::json!({})));
     let expect = ["CloudProfile \"central\", which PrivateCloudProfile \"mine\" is made from, is being deleted"];
-    world.refused("alice", "Shoot", &Value::Null, &shoot("s", on_mine(), "1.31.0"), &expect);
-    // Who was there before stays changeable.
+    fixture.assert_denied("alice", "Shoot", &Value::Null, &shoot("s", on_mine(), "1.31.0"), &expect);
+    // Existing Shoots can still be updated.
     let (old, new) = (shoot("s", on_mine(), "1.30.1"), shoot("s", on_mine(), "1.31.0"));
-    assert!(world.write("alice", "Shoot", &old, &new).is_ok());
+    assert!(fixture.write("alice", "Shoot", &old, &new).is_ok());
 }
 
-/// Names that API servers would take for `name`, or for something else that is there, if they stood in a path.
-fn not_names(name: &str) -> Vec<String> {
+/// Returns invalid names that would resolve to `name` or another object in a URL path.
+fn invalid_names(name: &str) -> Vec<String> {
     let suffixes = ["?", "?x=1", "#x", "/", "/status", " ", "\n"].map(|suffix| format!("{name}{suffix}"));
     let first = name.bytes().next().expect("a name");
     let others = [format!("%{first:x}{}", &name[1..]), format!("../team/{name}"), ".".to_owned(), "..".to_owned()];
@@ -166,36 +181,36 @@ fn not_names(name: &str) -> Vec<String> {
 }
 
 #[test]
-fn names_that_no_profile_can_have_are_refused_where_they_are_new() {
-    let world = World::default().profile(parent()).private(private(serde_json::json!({})));
+fn rejects_new_invalid_profile_names() {
+    let fixture = Fixture::default().profile(parent()).private(private(serde_json::json!({})));
     let rule = "a lowercase RFC 1123 subdomain must consist of";
-    for name in not_names("central") {
+    for name in invalid_names("central") {
         let new = shoot("s", serde_json::json!({"name": name}), "1.30.1");
         let expect = [format!("spec.cloudProfile.name: Invalid value: {name:?}: {rule}")];
-        world.refused("alice", "Shoot", &Value::Null, &new, &[&expect[0]]);
+        fixture.assert_denied("alice", "Shoot", &Value::Null, &new, &[&expect[0]]);
         let mut by_legacy = new.clone();
         let spec = by_legacy.get_mut("spec").and_then(Value::as_object_mut).expect("a spec");
         spec.remove("cloudProfile");
         spec.insert("cloudProfileName", name.as_str());
         let expect = [format!("spec.cloudProfileName: Invalid value: {name:?}: {rule}")];
-        world.refused("alice", "Shoot", &Value::Null, &by_legacy, &[&expect[0]]);
+        fixture.assert_denied("alice", "Shoot", &Value::Null, &by_legacy, &[&expect[0]]);
 
-        // What was stored while nothing judged it can be changed elsewhere, put right and deleted.
-        assert!(world.write("alice", "Shoot", &new, &let_go(&new)).is_ok(), "{name}");
-        assert!(world.write("alice", "Shoot", &new, &Value::Null).is_ok(), "{name}");
+        // An object that was stored without admission can still be updated and deleted.
+        assert!(fixture.write("alice", "Shoot", &new, &without_finalizers(&new)).is_ok(), "{name}");
+        assert!(fixture.write("alice", "Shoot", &new, &Value::Null).is_ok(), "{name}");
         let mut relabelled = new.clone();
         relabelled.get_mut("spec").and_then(Value::as_object_mut).expect("a spec").insert("purpose", "testing");
-        assert!(world.write("alice", "Shoot", &new, &relabelled).is_ok(), "{name}");
+        assert!(fixture.write("alice", "Shoot", &new, &relabelled).is_ok(), "{name}");
 
         let own = object("PrivateCloudProfile", "team", "other", serde_json::json!({"parent": name}));
         let expect = format!("spec.parent: Invalid value: {name:?}: {rule}");
-        world.refused("alice", "PrivateCloudProfile", &Value::Null, &own, &[&expect]);
-        assert!(world.write("alice", "PrivateCloudProfile", &own, &Value::Null).is_ok(), "{name}");
-        assert!(world.write("platform", "PrivateCloudProfile", &own, &let_go(&own)).is_ok(), "{name}");
+        fixture.assert_denied("alice", "PrivateCloudProfile", &Value::Null, &own, &[&expect]);
+        assert!(fixture.write("alice", "PrivateCloudProfile", &own, &Value::Null).is_ok(), "{name}");
+        assert!(fixture.write("platform", "PrivateCloudProfile", &own, &without_finalizers(&own)).is_ok(), "{name}");
     }
-    for name in not_names("mine") {
+    for name in invalid_names("mine") {
         let profile = serde_json::json!({"kind": "PrivateCloudProfile", "name": name});
         let expect = format!("spec.cloudProfile.name: Invalid value: {name:?}: {rule}");
-        world.refused("alice", "Shoot", &Value::Null, &shoot("s", profile, "1.30.1"), &[&expect]);
+        fixture.assert_denied("alice", "Shoot", &Value::Null, &shoot("s", profile, "1.30.1"), &[&expect]);
     }
 }
