@@ -1,6 +1,7 @@
-//! Bugs that can be planted, to see that the simulation finds them. Each is a layer between the API server
-//! and its store, or between the controllers and the API server, so that what is shipped knows nothing of
-//! it: one that breaks a promise, or breaks it in the name of the part that would.
+//! Injected bugs, which prove that the simulation detects invariant violations.
+//!
+//! Each bug is a layer between the API server and its store, or between the controllers and the API server. It mimics a
+//! defect in one component, so production code needs no hooks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +14,7 @@ use allotment_store::{
 
 use bytes::Bytes;
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 
 const CLUSTERS: &str = "clusters.cluster.openmcp.cloud";
 const GRANTS: &str = "clusterrequestgrants.cluster.openmcp.cloud";
@@ -23,46 +24,46 @@ const PRIVATE_PROFILES: &str = "privatecloudprofiles.core.gardener.cloud";
 const PURPOSES: &str = "purposes.cluster.openmcp.cloud";
 const BINDINGS: [&str; 2] = ["rolebindings.rbac.authorization.k8s.io", "clusterrolebindings.rbac.authorization.k8s.io"];
 
-/// A bug.
+/// A bug that the simulation can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Controllers write Clusters without saying which version they saw.
+    /// Controllers update Clusters without a resourceVersion precondition.
     LostUpdate,
-    /// A second Grant of a name replaces the first.
+    /// Creating a Grant overwrites an existing one with the same name.
     DoubleGrant,
-    /// Bindings inside Clusters are forgotten rather than deleted.
+    /// Role bindings in target clusters lose their labels instead of being deleted.
     RevokeForgotten,
-    /// A controller's read of a ClusterRequest answers as if it were not there yet.
+    /// A controller's GET of a ClusterRequest returns 404.
     StaleRead,
-    /// Now and then a watch leaves an event out.
+    /// Watches occasionally drop an event.
     EventDropped,
-    /// Now and then the write of a Cluster is acknowledged and not done.
+    /// A Cluster write is occasionally acknowledged but not stored.
     WriteForgotten,
-    /// A Grant is kept only after its request's status said Granted.
+    /// A Grant is stored only after its request's status reports Granted.
     StatusBeforeGrant,
-    /// An AccessRequest that is deleted goes at once, finalizer or not.
+    /// Deleting an AccessRequest ignores its finalizers.
     FinalizerDropped,
     /// The newest tenant of a shared Cluster gets the prefix of the oldest.
     PrefixShared,
     /// Purposes are read as if they allowed one tenant more.
     RoomMiscounted,
-    /// The Secret of a revoked access is forgotten rather than deleted.
+    /// The Secret of a revoked AccessRequest is not deleted.
     TokenKept,
-    /// What takes away a tenant's room takes away the record of its prefix too.
+    /// Releasing a tenant also removes the record of its prefix.
     QuarantineForgotten,
-    /// A private profile that is deleted goes at once, finalizer or not.
+    /// Deleting a private profile ignores its finalizers.
     ProfileFinalizerDropped,
-    /// Now and then the write of a private profile is acknowledged and not done.
+    /// A private profile update is occasionally acknowledged but not stored.
     RenderingForgotten,
 }
 
 impl Bug {
-    /// Whether it is one of the catalog, which runs of its own are about.
-    pub fn is_of_the_catalog(self) -> bool {
+    /// Returns whether the bug needs the catalog scenario.
+    pub fn affects_catalog(self) -> bool {
         matches!(self, Bug::ProfileFinalizerDropped | Bug::RenderingForgotten)
     }
 
-    /// All of them.
+    /// All bugs.
     pub const ALL: [Bug; 14] = [
         Bug::LostUpdate,
         Bug::DoubleGrant,
@@ -81,32 +82,32 @@ impl Bug {
     ];
 }
 
-/// A bug at work.
+/// The state of an active bug.
 #[derive(Debug)]
-pub(crate) struct Planted {
+pub(crate) struct InjectedBug {
     bug: Bug,
-    chance: Mutex<Chance>,
-    /// Writes that were acknowledged and wait to be done.
+    rng: Mutex<Rng>,
+    /// Writes that were acknowledged but are not stored yet.
     held: Mutex<BTreeMap<Key, Encoded>>,
 }
 
-impl Planted {
-    pub(crate) fn new(bug: Bug, chance: Chance) -> Self {
-        Planted { bug, chance: Mutex::new(chance), held: Mutex::default() }
+impl InjectedBug {
+    pub(crate) fn new(bug: Bug, rng: Rng) -> Self {
+        InjectedBug { bug, rng: Mutex::new(rng), held: Mutex::default() }
     }
 
-    fn strikes(&self, of_thousand: u64) -> bool {
-        self.chance.lock().unwrap_or_else(PoisonError::into_inner).strikes(of_thousand)
+    fn per_mille(&self, rate: u64) -> bool {
+        self.rng.lock().unwrap_or_else(PoisonError::into_inner).per_mille(rate)
     }
 
-    /// Does `write`, or what the bug makes of it.
+    /// Commits `write` as altered by the bug.
     pub(crate) async fn commit(&self, memory: &Memory, write: Write) -> Result<Outcome, StoreError> {
         match (self.bug, write) {
-            (Bug::DoubleGrant, Write::Put { key, expect: Expect::Absent, body }) if is(&key, GRANTS) => {
+            (Bug::DoubleGrant, Write::Put { key, expect: Expect::Absent, body }) if is_resource(&key, GRANTS) => {
                 replace(memory, key, Expect::Absent, body).await
             }
             (Bug::RevokeForgotten, Write::Delete { key, expect, .. })
-                if BINDINGS.iter().any(|binding| is(&key, binding)) && key.name.starts_with("access-") =>
+                if BINDINGS.iter().any(|binding| is_resource(&key, binding)) && key.name.starts_with("access-") =>
             {
                 let Some(entry) = memory.get(&key).await? else { return Err(StoreError::Conflict { current: None }) };
                 let unlabelled = altered(&entry.body(), |object| {
@@ -116,34 +117,38 @@ impl Planted {
                 });
                 memory.commit(Write::Put { key, expect: Expect::Revision(expect), body: unlabelled }).await
             }
-            (Bug::TokenKept, Write::Delete { key, .. }) if is(&key, "secrets") && key.name.ends_with("-kubeconfig") => {
+            (Bug::TokenKept, Write::Delete { key, .. })
+                if is_resource(&key, "secrets") && key.name.ends_with("-kubeconfig") =>
+            {
                 let entry = memory.get(&key).await?;
                 Ok(Outcome { revision: memory.revision().await?, entry })
             }
-            (Bug::WriteForgotten, Write::Put { key, body, .. }) if is(&key, CLUSTERS) && self.strikes(100) => {
+            (Bug::WriteForgotten, Write::Put { key, body, .. })
+                if is_resource(&key, CLUSTERS) && self.per_mille(100) =>
+            {
                 fabricated(memory, &key, &body).await
             }
             (Bug::StatusBeforeGrant, Write::Put { key, expect, body }) => self.hold(memory, key, expect, body).await,
             (Bug::RenderingForgotten, Write::Put { key, expect: Expect::Revision(_), body })
-                if is(&key, PRIVATE_PROFILES) && self.strikes(100) =>
+                if is_resource(&key, PRIVATE_PROFILES) && self.per_mille(100) =>
             {
                 fabricated(memory, &key, &body).await
             }
             (Bug::ProfileFinalizerDropped, Write::Put { key, expect: Expect::Revision(expect), body })
-                if is(&key, PRIVATE_PROFILES) && parsed(&body.bytes).at_deletion() =>
+                if is_resource(&key, PRIVATE_PROFILES) && parsed(&body.bytes).is_terminating() =>
             {
                 memory.commit(Write::Delete { key, expect, last: None }).await
             }
             (Bug::FinalizerDropped, Write::Put { key, expect: Expect::Revision(expect), body })
-                if is(&key, ACCESS) && parsed(&body.bytes).at_deletion() =>
+                if is_resource(&key, ACCESS) && parsed(&body.bytes).is_terminating() =>
             {
                 memory.commit(Write::Delete { key, expect, last: None }).await
             }
-            (Bug::PrefixShared, Write::Put { key, expect, body }) if is(&key, CLUSTERS) => {
+            (Bug::PrefixShared, Write::Put { key, expect, body }) if is_resource(&key, CLUSTERS) => {
                 let body = altered(&body.bytes, share_prefix);
                 memory.commit(Write::Put { key, expect, body }).await
             }
-            (Bug::QuarantineForgotten, Write::Put { key, expect, body }) if is(&key, CLUSTERS) => {
+            (Bug::QuarantineForgotten, Write::Put { key, expect, body }) if is_resource(&key, CLUSTERS) => {
                 let body = altered(&body.bytes, forget_released);
                 memory.commit(Write::Put { key, expect, body }).await
             }
@@ -151,39 +156,39 @@ impl Planted {
         }
     }
 
-    /// Grants are acknowledged and held until a ClusterRequest has been written.
+    /// Acknowledges Grants, but delays storing them until a ClusterRequest is written.
     async fn hold(&self, memory: &Memory, key: Key, expect: Expect, body: Encoded) -> Result<Outcome, StoreError> {
-        if is(&key, GRANTS) && (expect == Expect::Absent || self.held(&key).is_some()) {
+        if is_resource(&key, GRANTS) && (expect == Expect::Absent || self.held(&key).is_some()) {
             let outcome = fabricated(memory, &key, &body).await;
             self.held.lock().unwrap_or_else(PoisonError::into_inner).insert(key, body);
             return outcome;
         }
-        let flush = is(&key, REQUESTS);
+        let flush = is_resource(&key, REQUESTS);
         let outcome = memory.commit(Write::Put { key, expect, body }).await;
         if flush {
             let held = std::mem::take(&mut *self.held.lock().unwrap_or_else(PoisonError::into_inner));
             for (key, body) in held {
-                // One that is there by now is as good.
+                // A conflict means that the Grant exists by now.
                 let _ = memory.commit(Write::Put { key, expect: Expect::Absent, body }).await;
             }
         }
         outcome
     }
 
-    /// What is acknowledged under `key` and not done yet.
+    /// Returns the delayed write for `key`, if any.
     pub(crate) fn held(&self, key: &Key) -> Option<Encoded> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
 
-    /// Whether a controller's request is answered as if its object were not there.
+    /// Returns whether a controller's request should get a false 404.
     pub(crate) fn hides(&self, method: &http::Method, path: &str) -> bool {
         self.bug == Bug::StaleRead && method == http::Method::GET && path.contains("/clusterrequests/")
     }
 
-    /// What a controller sends as the body of a request.
-    pub(crate) fn sent(&self, path: &str, body: Bytes) -> Bytes {
-        let of_cluster = path.contains("/clusters/") && !path.ends_with("/status");
-        if self.bug != Bug::LostUpdate || !of_cluster {
+    /// Alters the body of a controller's request.
+    pub(crate) fn alter_request(&self, path: &str, body: Bytes) -> Bytes {
+        let is_cluster = path.contains("/clusters/") && !path.ends_with("/status");
+        if self.bug != Bug::LostUpdate || !is_cluster {
             return body;
         }
         let Ok(mut object) = serde_json::from_slice::<serde_json::Value>(&body) else { return body };
@@ -193,33 +198,33 @@ impl Planted {
         object.to_string().into()
     }
 
-    /// What lists and watches say of an object.
-    pub(crate) fn listed(&self, entry: Arc<Entry>) -> Arc<Entry> {
+    /// Alters an object that a list or watch returns.
+    pub(crate) fn alter_entry(&self, entry: Arc<Entry>) -> Arc<Entry> {
         if self.bug != Bug::RoomMiscounted || entry.resource.as_str() != PURPOSES {
             return entry;
         }
         let body = altered(&entry.body(), |object| {
             let spec = object.object_mut("spec");
             if let Some(spec) = spec
-                && let Some(most) = spec.get("maxTenants").and_then(Value::as_i64)
+                && let Some(max) = spec.get("maxTenants").and_then(Value::as_i64)
             {
-                spec.insert("maxTenants", most + 1);
+                spec.insert("maxTenants", max + 1);
             }
         });
-        Arc::new(at(&entry, entry.revision, &body))
+        Arc::new(with_body(&entry, entry.revision, &body))
     }
 
-    /// What a watch delivers of an event; nothing where it leaves it out.
-    pub(crate) fn watched(&self, event: Arc<Event>) -> Option<Arc<Event>> {
+    /// Alters a watch event, or returns `None` to drop it.
+    pub(crate) fn alter_event(&self, event: Arc<Event>) -> Option<Arc<Event>> {
         match self.bug {
             Bug::EventDropped if event.entry.resource.as_str().ends_with(".cluster.openmcp.cloud") => {
-                (!self.strikes(30)).then_some(event)
+                (!self.per_mille(30)).then_some(event)
             }
             Bug::RoomMiscounted if event.kind != EventKind::Deleted => Some(Arc::new(Event {
                 tenant: event.tenant.clone(),
                 revision: event.revision,
                 kind: event.kind,
-                entry: self.listed(event.entry.clone()),
+                entry: self.alter_entry(event.entry.clone()),
                 previous: event.previous.clone(),
             })),
             _ => Some(event),
@@ -227,36 +232,36 @@ impl Planted {
     }
 }
 
-fn is(key: &Key, resource: &str) -> bool {
+fn is_resource(key: &Key, resource: &str) -> bool {
     key.resource.as_str() == resource
 }
 
-/// Writes, and if something else is there, over it.
+/// Writes an object, overwriting the stored one on conflict.
 async fn replace(memory: &Memory, key: Key, expect: Expect, body: Encoded) -> Result<Outcome, StoreError> {
     match memory.commit(Write::Put { key: key.clone(), expect, body: body.clone() }).await {
         Err(StoreError::Conflict { current: Some(current) }) => {
             memory.commit(Write::Put { key, expect: Expect::Revision(current.revision), body }).await
         }
-        answer => answer,
+        result => result,
     }
 }
 
-/// The reply to a write that is not done.
+/// Returns a successful outcome without storing anything.
 async fn fabricated(memory: &Memory, key: &Key, body: &Encoded) -> Result<Outcome, StoreError> {
     let revision = Revision(memory.revision().await?.0 + 1);
     Ok(Outcome { revision, entry: Some(Arc::new(phantom(key, revision, body))) })
 }
 
-/// An object that is not there, as if it were.
+/// Builds an entry for an object that is not stored.
 pub(crate) fn phantom(key: &Key, revision: Revision, body: &Encoded) -> Entry {
     Entry::of(key.clone(), revision, body.clone())
 }
 
-fn at(entry: &Entry, revision: Revision, body: &Encoded) -> Entry {
+fn with_body(entry: &Entry, revision: Revision, body: &Encoded) -> Entry {
     phantom(&entry.key(&Tenant::platform()), revision, body)
 }
 
-/// A stored object, changed.
+/// Decodes, changes and re-encodes a stored object.
 fn altered(body: &[u8], change: impl FnOnce(&mut Map)) -> Encoded {
     let mut object = parsed(body).0;
     change(&mut object);
@@ -273,7 +278,7 @@ fn parsed(body: &[u8]) -> Parsed {
 }
 
 impl Parsed {
-    fn at_deletion(&self) -> bool {
+    fn is_terminating(&self) -> bool {
         self.0.get("metadata").is_some_and(|metadata| metadata.get("deletionTimestamp").is_some())
     }
 }

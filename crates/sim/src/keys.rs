@@ -1,15 +1,15 @@
-//! Keys from a fixed set: making them takes time, and what they are decides nothing.
+//! A fixed set of private keys. Generating keys is slow, and their values do not affect a run.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use allotment_pki::{KeySource, PkiError, PrivateKey};
 
-/// Made for tests and used nowhere else.
+/// Test keys that are used nowhere else.
 const PEM: &str = include_str!("keys.pem");
 const END: &str = "-----END PRIVATE KEY-----\n";
 
-/// Hands out the keys of the set, one after the other, again and again.
+/// A key source that cycles through the fixed set.
 #[derive(Debug, Default)]
 pub(crate) struct FixedKeys {
     next: AtomicUsize,
@@ -19,7 +19,7 @@ fn keys() -> &'static [PrivateKey] {
     static KEYS: OnceLock<Vec<PrivateKey>> = OnceLock::new();
     KEYS.get_or_init(|| {
         let texts = PEM.split_inclusive(END);
-        texts.map(|text| PrivateKey::from_pem(text).expect("the keys of the set are whole")).collect()
+        texts.map(|text| PrivateKey::from_pem(text).expect("the embedded keys are valid")).collect()
     })
 }
 

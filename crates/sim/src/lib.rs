@@ -1,12 +1,14 @@
-//! The whole platform in one process on a paused clock, seeded: for tests only.
+//! Deterministic simulation of the whole platform, for tests only.
 //!
-//! One thread, one seed, one trace: [`run`] gives a closure a thread of its own, a tokio runtime whose clock
-//! moves only when everything waits, and a random source that the seed decides, down to the one that the
-//! standard library's hash maps read. What it cannot decide are tokio's own dice, so nothing that it runs may
-//! throw them: no `select!` without `biased`, no `sync::watch` that several wait on.
+//! A seed always produces the same trace. [`run`] provides a dedicated thread, a tokio runtime with a paused clock, and
+//! a seeded random source that also keys the standard library's hash maps.
+//!
+//! The seed does not control tokio's internal randomness. Simulated code must therefore use only `biased` `select!`,
+//! and must not share a `sync::watch` between several waiters.
 
 mod bugs;
 mod catalog;
+mod deprecated;
 mod invariants;
 mod keys;
 mod model;
@@ -23,7 +25,8 @@ mod trace;
 mod workload;
 
 pub use bugs::Bug;
-pub use rng::{Chance, SeededEntropy};
+pub use deprecated::*;
+pub use rng::{Rng, SeededEntropy};
 pub use simulation::{Outcome, simulate, simulate_catalog};
 pub use thread::run;
 pub use time::SimulatedClock;

@@ -1,4 +1,4 @@
-//! What the judge knows: the platform's objects and what lies inside the Clusters, as the writes told.
+//! A model of the platform and its target clusters, reconstructed from the store's writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,26 +11,26 @@ use k8s_openapi::api::core::v1::{Namespace, Secret};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::catalog::Shelf;
+use crate::catalog::CatalogModel;
 
-/// How an object was and how it is.
+/// An object before and after a write.
 pub(crate) struct Change<T> {
     pub(crate) key: ObjectKey,
     pub(crate) before: Option<T>,
     pub(crate) after: Option<T>,
 }
 
-/// An object inside a Cluster.
+/// The key of an object in a target cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Inside {
+pub(crate) struct RemoteKey {
     pub(crate) tenant: String,
     pub(crate) resource: String,
     pub(crate) key: ObjectKey,
 }
 
-/// Everything that invariants are about.
+/// The state that the invariants inspect.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct Model {
     pub(crate) clusters: BTreeMap<ObjectKey, Cluster>,
     pub(crate) requests: BTreeMap<ObjectKey, ClusterRequest>,
     pub(crate) grants: BTreeMap<ObjectKey, ClusterRequestGrant>,
@@ -39,25 +39,25 @@ pub(crate) struct Known {
     /// The platform's Secrets: those of AccessRequests and the records of control planes.
     pub(crate) secrets: BTreeMap<ObjectKey, Secret>,
     pub(crate) purposes: BTreeMap<ObjectKey, Purpose>,
-    /// What each Purpose allowed, since when.
+    /// History of each Purpose's `maxTenants`.
     pub(crate) limits: BTreeMap<String, Vec<(Timestamp, Option<i32>)>>,
-    /// Who ever was a tenant of what: UIDs of Cluster and ClusterRequest.
+    /// Every placement so far, as Cluster UID and ClusterRequest UID.
     pub(crate) tenancies: BTreeSet<(String, String)>,
-    /// What each AccessRequest, by UID, ever asked for.
-    pub(crate) asked: BTreeMap<String, Vec<Permission>>,
-    /// Since when each AccessRequest, by UID, has been Granted in which Cluster, by UID.
+    /// Every permission that each AccessRequest has requested, by its UID.
+    pub(crate) requested: BTreeMap<String, Vec<Permission>>,
+    /// Cluster UID and grant time of each granted AccessRequest, by its UID.
     pub(crate) granted_since: BTreeMap<String, (String, Timestamp)>,
-    /// What the platform's access control made inside Clusters, with its content.
-    pub(crate) inside: BTreeMap<Inside, Value>,
-    /// Every object of a whole Cluster: key space, resource, name.
-    pub(crate) wide: BTreeSet<(String, String, String)>,
+    /// The objects that the access controller created in target clusters.
+    pub(crate) remote: BTreeMap<RemoteKey, Value>,
+    /// Cluster-scoped objects in target clusters: storage tenant, resource and name.
+    pub(crate) cluster_scoped: BTreeSet<(String, String, String)>,
     /// Profiles and Shoots.
-    pub(crate) shelf: Shelf,
+    pub(crate) catalog: CatalogModel,
     /// UIDs of Grants that were forged.
     pub(crate) forged: BTreeSet<String>,
 }
 
-/// The object that an event tells of, in its place. Objects that cannot be read are a violation.
+/// Applies an event to `objects`. An undecodable object is a violation.
 pub(crate) fn change<T: DeserializeOwned + Clone>(
     objects: &mut BTreeMap<ObjectKey, T>,
     event: &Event,
@@ -69,71 +69,72 @@ pub(crate) fn change<T: DeserializeOwned + Clone>(
         return Ok(Change { key, before, after: None });
     }
     let after: T = serde_json::from_slice(&event.entry.body())
-        .map_err(|error| format!("{} {key} cannot be read: {error}", event.entry.resource.as_str()))?;
+        .map_err(|error| format!("{} {key} cannot be decoded: {error}", event.entry.resource.as_str()))?;
     objects.insert(key.clone(), after.clone());
     Ok(Change { key, before, after: Some(after) })
 }
 
-impl Known {
-    /// Takes in an object of a Cluster, if it is of the platform's making.
-    pub(crate) fn learn_inside(&mut self, event: &Event) -> Option<Value> {
+impl Model {
+    /// Applies an event from a target cluster. Returns the object if the access controller wrote it.
+    pub(crate) fn apply_remote(&mut self, event: &Event) -> Option<Value> {
         if event.entry.namespace.is_empty() {
             let (tenant, resource) = (event.tenant.as_str().to_owned(), event.entry.resource.as_str().to_owned());
             let name = (tenant, resource, event.entry.name.to_string());
             match event.kind {
-                EventKind::Deleted => self.wide.remove(&name),
-                EventKind::Added | EventKind::Modified => self.wide.insert(name),
+                EventKind::Deleted => self.cluster_scoped.remove(&name),
+                EventKind::Added | EventKind::Modified => self.cluster_scoped.insert(name),
             };
         }
-        let ours = event.entry.name.starts_with("access-");
-        if !ours {
+        let is_managed = event.entry.name.starts_with("access-");
+        if !is_managed {
             return None;
         }
-        let place = Inside {
+        let location = RemoteKey {
             tenant: event.tenant.as_str().to_owned(),
             resource: event.entry.resource.as_str().to_owned(),
             key: ObjectKey::new(&*event.entry.namespace, &*event.entry.name),
         };
         if event.kind == EventKind::Deleted {
-            self.inside.remove(&place);
+            self.remote.remove(&location);
             return None;
         }
         let object: Value = serde_json::from_slice(&event.entry.body()).ok()?;
-        self.inside.insert(place, object.clone());
+        self.remote.insert(location, object.clone());
         Some(object)
     }
 
-    /// Forgets a Cluster's inside.
-    pub(crate) fn dropped(&mut self, tenant: &str) {
-        self.inside.retain(|place, _| place.tenant != tenant);
-        self.wide.retain(|(of, ..)| of != tenant);
+    /// Removes the objects of a deleted storage tenant.
+    pub(crate) fn remove_tenant(&mut self, tenant: &str) {
+        self.remote.retain(|location, _| location.tenant != tenant);
+        self.cluster_scoped.retain(|(owner, ..)| owner != tenant);
     }
 
-    /// The Cluster of that UID.
     pub(crate) fn cluster(&self, uid: &str) -> Option<(&ObjectKey, &Cluster)> {
         self.clusters.iter().find(|(_, cluster)| cluster.metadata.uid.as_deref() == Some(uid))
     }
 
-    /// Clusters in which that request has room.
-    pub(crate) fn homes<'a>(&'a self, request_uid: &'a str) -> impl Iterator<Item = (&'a ObjectKey, &'a Cluster)> {
+    /// Returns the Clusters where the request is an active tenant.
+    pub(crate) fn placements<'a>(&'a self, request_uid: &'a str) -> impl Iterator<Item = (&'a ObjectKey, &'a Cluster)> {
         self.clusters.iter().filter(move |(_, cluster)| {
             cluster.spec.tenants.iter().any(|tenant| tenant.request_uid == request_uid && !tenant.released)
         })
     }
 
-    /// The key space that serves a Cluster, by the record of its control plane.
-    pub(crate) fn plane(&self, cluster_uid: &str) -> Option<String> {
-        self.planes().find(|(uid, _)| uid == cluster_uid).map(|(_, tenant)| tenant)
+    /// Returns the storage tenant in a Cluster's control plane record.
+    pub(crate) fn storage_tenant(&self, cluster_uid: &str) -> Option<String> {
+        self.control_planes().find(|(uid, _)| uid == cluster_uid).map(|(_, tenant)| tenant)
     }
 
-    /// Whether the name of an object of that whole Cluster begins with the prefix.
-    pub(crate) fn begins_with(&self, cluster_uid: &str, prefix: &str) -> bool {
-        let plane = self.plane(cluster_uid);
-        self.wide.iter().any(|(tenant, _, name)| Some(tenant) == plane.as_ref() && name.starts_with(prefix))
+    /// Returns whether a cluster-scoped object in the Cluster has a name with this prefix.
+    pub(crate) fn uses_prefix(&self, cluster_uid: &str, prefix: &str) -> bool {
+        let storage_tenant = self.storage_tenant(cluster_uid);
+        self.cluster_scoped
+            .iter()
+            .any(|(tenant, _, name)| Some(tenant) == storage_tenant.as_ref() && name.starts_with(prefix))
     }
 
-    /// Every recorded control plane: the Cluster's UID and the key space.
-    pub(crate) fn planes(&self) -> impl Iterator<Item = (String, String)> {
+    /// Returns the Cluster UID and storage tenant of every recorded control plane.
+    pub(crate) fn control_planes(&self) -> impl Iterator<Item = (String, String)> {
         let records = self.secrets.iter().filter(|(key, _)| key.namespace == names::PLANES_NAMESPACE);
         records.filter_map(|(_, secret)| {
             let uid = secret.metadata.labels.as_ref()?.get("cluster.openmcp.cloud/cluster-uid")?.clone();

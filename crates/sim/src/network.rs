@@ -1,4 +1,5 @@
-//! The way between the controllers and the API: calls and replies are lost, and watches break off.
+//! A faulty network between the controllers and the API server. It loses requests and responses and disconnects
+//! watches.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,111 +12,109 @@ use http_body_util::{BodyExt, StreamBody};
 use kube::Client;
 use kube::client::Body;
 
-use crate::bugs::Planted;
-use crate::rng::Chance;
+use crate::bugs::InjectedBug;
+use crate::rng::Rng;
 
-/// What goes wrong on the way, of 1,000.
+/// Fault rates, per 1,000.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Losses {
-    /// Calls that do not arrive.
+    /// Requests that never reach the server.
     pub(crate) calls: u64,
-    /// Replies that do not arrive: the call was carried out.
+    /// Responses that are lost after the server handled the request.
     pub(crate) replies: u64,
-    /// Events after which a watch breaks off.
+    /// Events at which a watch disconnects.
     pub(crate) watches: u64,
 }
 
-/// A way with losses, shared by all calls that go over it.
+/// A lossy network that several clients share.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
-    state: Arc<Mutex<(Chance, Losses)>>,
-    planted: Option<Arc<Planted>>,
+    state: Arc<Mutex<(Rng, Losses)>>,
+    injected: Option<Arc<InjectedBug>>,
 }
 
-/// The body of a reply that arrives.
-type Carried = UnsyncBoxBody<Bytes, <Body as http_body::Body>::Error>;
+type ResponseBody = UnsyncBoxBody<Bytes, <Body as http_body::Body>::Error>;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Lost(&'static str);
 
 impl Network {
-    pub(crate) fn new(chance: Chance) -> Self {
-        Network { state: Arc::new(Mutex::new((chance, Losses::default()))), planted: None }
+    pub(crate) fn new(rng: Rng) -> Self {
+        Network { state: Arc::new(Mutex::new((rng, Losses::default()))), injected: None }
     }
 
-    /// Lets a bug alter what is sent from now on.
-    pub(crate) fn plant(&mut self, planted: Arc<Planted>) {
-        self.planted = Some(planted);
+    /// Lets a bug alter all later requests.
+    pub(crate) fn inject(&mut self, injected: Arc<InjectedBug>) {
+        self.injected = Some(injected);
     }
 
-    /// Changes what goes wrong from now on.
     pub(crate) fn set_losses(&self, losses: Losses) {
         self.lock().1 = losses;
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, (Chance, Losses)> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, (Rng, Losses)> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn strikes(&self, which: impl FnOnce(&Losses) -> u64) -> bool {
+    fn per_mille(&self, select_rate: impl FnOnce(&Losses) -> u64) -> bool {
         let mut state = self.lock();
-        let of_thousand = which(&state.1);
-        of_thousand > 0 && state.0.strikes(of_thousand)
+        let rate = select_rate(&state.1);
+        rate > 0 && state.0.per_mille(rate)
     }
 
-    /// `client` as it is reached over this way.
-    pub(crate) fn between(&self, client: Client) -> Client {
+    /// Returns a client that sends its requests through this network.
+    pub(crate) fn wrap(&self, client: Client) -> Client {
         let network = self.clone();
         Client::new(
             tower::service_fn(move |request: Request<Body>| {
                 let (client, network) = (client.clone(), network.clone());
-                async move { network.carry(client, request).await }
+                async move { network.forward(client, request).await }
             }),
             "default",
         )
     }
 
-    async fn carry(&self, client: Client, request: Request<Body>) -> Result<Response<Carried>, kube::Error> {
-        let lost = |what| kube::Error::Service(Box::new(Lost(what)));
-        if self.strikes(|losses| losses.calls) {
-            return Err(lost("the call was lost"));
+    async fn forward(&self, client: Client, request: Request<Body>) -> Result<Response<ResponseBody>, kube::Error> {
+        let lost = |message| kube::Error::Service(Box::new(Lost(message)));
+        if self.per_mille(|losses| losses.calls) {
+            return Err(lost("the request was lost"));
         }
         let watches = request.uri().query().is_some_and(|query| query.contains("watch=true"));
-        if self.planted.as_ref().is_some_and(|planted| planted.hides(request.method(), request.uri().path())) {
+        if self.injected.as_ref().is_some_and(|injected| injected.hides(request.method(), request.uri().path())) {
             return Ok(not_found());
         }
-        let reply = client.send(self.altered(request).await?).await?;
-        if self.strikes(|losses| losses.replies) {
-            return Err(lost("the reply was lost"));
+        let response = client.send(self.altered(request).await?).await?;
+        if self.per_mille(|losses| losses.replies) {
+            return Err(lost("the response was lost"));
         }
-        Ok(if watches { reply.map(|body| self.breaking(body)) } else { reply.map(BodyExt::boxed_unsync) })
+        Ok(if watches { response.map(|body| self.with_disconnects(body)) } else { response.map(BodyExt::boxed_unsync) })
     }
 
     async fn altered(&self, request: Request<Body>) -> Result<Request<Body>, kube::Error> {
-        let Some(planted) = &self.planted else { return Ok(request) };
+        let Some(injected) = &self.injected else { return Ok(request) };
         let (head, body) = request.into_parts();
         let body = body.collect_bytes().await?;
-        let body = planted.sent(head.uri.path(), body);
+        let body = injected.alter_request(head.uri.path(), body);
         Ok(Request::from_parts(head, Body::from(body)))
     }
 
-    /// A stream that ends before its end.
-    fn breaking(&self, body: Body) -> Carried {
+    /// Wraps a watch stream so that it can end early.
+    fn with_disconnects(&self, body: Body) -> ResponseBody {
         let network = self.clone();
         let frames = body.into_data_stream().take_while(move |_| {
-            let whole = !network.strikes(|losses| losses.watches);
-            std::future::ready(whole)
+            let connected = !network.per_mille(|losses| losses.watches);
+            std::future::ready(connected)
         });
         let frames = frames.map(|chunk| chunk.map(Frame::data));
         StreamBody::new(frames).boxed_unsync()
     }
 }
 
-/// What an API server answers of an object that is not there.
-fn not_found() -> Response<Carried> {
+/// Returns the API server's 404 response.
+fn not_found() -> Response<ResponseBody> {
     const STATUS: &str = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"NotFound","code":404}"#;
-    let mut reply = Response::new(Body::from(STATUS.as_bytes().to_vec()).boxed_unsync());
-    *reply.status_mut() = http::StatusCode::NOT_FOUND;
-    reply
+    let mut response = Response::new(Body::from(STATUS.as_bytes().to_vec()).boxed_unsync());
+    *response.status_mut() = http::StatusCode::NOT_FOUND;
+    response
 }

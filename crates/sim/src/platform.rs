@@ -1,5 +1,5 @@
-//! The platform of a simulation: one store, over it a process that can be killed and started again, in
-//! it controllers in several instances, each of which can be killed alone.
+//! The simulated platform: a store, a process that can crash and restart, and controller instances that can crash
+//! individually.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,24 +15,24 @@ use allotment_store::{Faults, HistoryLimits, Memory, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
-use crate::bugs::{Bug, Planted};
-use crate::invariants::Judge;
+use crate::bugs::{Bug, InjectedBug};
+use crate::invariants::InvariantChecker;
 use crate::keys::FixedKeys;
 use crate::network::{Losses, Network};
-use crate::rng::{Chance, SeededEntropy};
-use crate::store::{Attachment, Fuse};
+use crate::rng::{Rng, SeededEntropy};
+use crate::store::{CrashTimer, ProcessStore};
 use crate::time::SimulatedClock;
 
-/// Instances of the controllers that run side by side.
+/// Number of controller instances that run concurrently.
 const INSTANCES: usize = 2;
-/// How long tokens last: short, so that renewals happen within a run.
+/// Token lifetime, short enough for renewals to happen within a run.
 pub(crate) const TOKEN_LIFETIME: Duration = Duration::from_secs(20 * 60);
 const PROVISIONING_DEADLINE: Duration = Duration::from_secs(30 * 60);
 const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 const URL: &str = "https://127.0.0.1:7443";
-/// How long to wait before a start that failed is tried again.
-const START_AGAIN: Duration = Duration::from_millis(100);
-/// Where the streams of a seed go.
+/// Delay before retrying a failed start.
+const RESTART_DELAY: Duration = Duration::from_millis(100);
+/// Random streams of the platform's components.
 mod stream {
     pub(super) const STORE: u64 = 2;
     pub(super) const NAMES: u64 = 3;
@@ -40,7 +40,7 @@ mod stream {
     pub(super) const BUG: u64 = 5;
 }
 
-/// What goes wrong while the workload runs.
+/// Store faults while the workload runs.
 const FAULTS: Faults = Faults {
     delay: Duration::from_millis(3),
     unavailable: 5,
@@ -49,8 +49,8 @@ const FAULTS: Faults = Faults {
     stale: Duration::from_millis(60),
     compactions: 5,
 };
-/// When nothing goes wrong calls still take time: what goes round in circles must not stop the clock.
-const PEACE: Faults = Faults {
+/// Store behaviour without faults. Operations still take time, so that a busy loop cannot stop the clock.
+const NO_FAULTS: Faults = Faults {
     delay: Duration::from_micros(500),
     unavailable: 0,
     lost_requests: 0,
@@ -66,88 +66,87 @@ struct Instance {
     controllers: Arc<Controllers>,
 }
 
-/// One run of the process.
+/// The process, from one start to the next crash.
 struct Process {
     landscape: Landscape,
-    dead: CancellationToken,
+    crashed: CancellationToken,
     instances: Vec<Instance>,
 }
 
-/// The platform.
-pub(crate) struct World {
+pub(crate) struct Platform {
     memory: Memory,
-    pub(crate) judge: Arc<Judge>,
+    pub(crate) checker: Arc<InvariantChecker>,
     seams: Seams,
     keys: Arc<FixedKeys>,
     authority: CertificateAuthority,
     service_account_key: PrivateKey,
     created: jiff::Timestamp,
-    fuse: Arc<Fuse>,
+    crash_timer: Arc<CrashTimer>,
     network: Network,
-    planted: Option<Arc<Planted>>,
-    /// Whether controllers look after the catalog; their lists and watches are steps of the store that other runs lack.
+    injected: Option<Arc<InjectedBug>>,
+    /// Whether the catalog controllers run. Their lists and watches would add store steps to other scenarios.
     with_catalog: bool,
     process: Option<Process>,
 }
 
-impl World {
-    /// A platform that has just been set up, with nothing going wrong.
-    pub(crate) async fn start(seed: u64, bug: Option<Bug>, with_catalog: bool) -> World {
+impl Platform {
+    /// Starts a new platform with faults disabled.
+    pub(crate) async fn start(seed: u64, bug: Option<Bug>, with_catalog: bool) -> Platform {
         let clock = Arc::new(SimulatedClock::new());
-        let judge = Arc::new(Judge::new(clock.clone()));
-        let mut store_seed = Chance::new(seed, stream::STORE);
+        let checker = Arc::new(InvariantChecker::new(clock.clone()));
+        let mut store_seed = Rng::new(seed, stream::STORE);
         let memory = Memory::new(store_seed.bits(), HistoryLimits::default());
-        memory.observe(judge.clone());
-        memory.set_faults(PEACE);
+        memory.observe(checker.clone());
+        memory.set_faults(NO_FAULTS);
         let keys = Arc::new(FixedKeys::default());
         let key = || keys.generate().expect("the set has keys");
         let created = clock.now();
         let authority = CertificateAuthority::new("allotment", key(), created.as_second(), CA_LIFETIME_SECS);
         let (authority, service_account_key) = (authority.expect("a key can sign"), key());
-        let entropy = Arc::new(SeededEntropy::new(Chance::new(seed, stream::NAMES)));
-        let mut world = World {
+        let entropy = Arc::new(SeededEntropy::new(Rng::new(seed, stream::NAMES)));
+        let mut platform = Platform {
             memory,
-            judge,
+            checker,
             seams: Seams { clock, entropy },
             keys,
             authority,
             service_account_key,
             created,
-            fuse: Arc::default(),
-            network: Network::new(Chance::new(seed, stream::NETWORK)),
-            planted: None,
+            crash_timer: Arc::default(),
+            network: Network::new(Rng::new(seed, stream::NETWORK)),
+            injected: None,
             with_catalog,
             process: None,
         };
-        world.revive().await;
-        // The bug acts from here on: a landscape that does not even start would be found by anything.
-        world.planted = bug.map(|bug| Arc::new(Planted::new(bug, Chance::new(seed, stream::BUG))));
-        if let Some(planted) = &world.planted {
-            world.network.plant(planted.clone());
-            world.kill();
-            world.revive().await;
+        platform.ensure_running().await;
+        // Inject the bug only after installation. A bug that prevents startup would not test the invariants.
+        platform.injected = bug.map(|bug| Arc::new(InjectedBug::new(bug, Rng::new(seed, stream::BUG))));
+        if let Some(injected) = &platform.injected {
+            platform.network.inject(injected.clone());
+            platform.kill();
+            platform.ensure_running().await;
         }
-        world
+        platform
     }
 
-    /// Lets things go wrong, or ends that.
-    pub(crate) fn set_trouble(&self, trouble: bool) {
-        self.memory.set_faults(if trouble { FAULTS } else { PEACE });
-        self.network.set_losses(if trouble { LOSSES } else { Losses::default() });
-        if !trouble {
-            self.fuse.extinguish();
+    /// Enables or disables store and network faults.
+    pub(crate) fn enable_faults(&self, enabled: bool) {
+        self.memory.set_faults(if enabled { FAULTS } else { NO_FAULTS });
+        self.network.set_losses(if enabled { LOSSES } else { Losses::default() });
+        if !enabled {
+            self.crash_timer.disarm();
         }
     }
 
-    /// Starts what is not running: the process, and each of its controllers.
-    pub(crate) async fn revive(&mut self) {
-        if self.process.as_ref().is_some_and(|process| process.dead.is_cancelled()) {
+    /// Restarts the process and any controller instances that crashed.
+    pub(crate) async fn ensure_running(&mut self) {
+        if self.process.as_ref().is_some_and(|process| process.crashed.is_cancelled()) {
             self.kill();
         }
         while self.process.is_none() {
             match self.serve().await {
                 Some(process) => self.process = Some(process),
-                None => tokio::time::sleep(START_AGAIN).await,
+                None => tokio::time::sleep(RESTART_DELAY).await,
             }
         }
         if let Some(process) = &mut self.process {
@@ -161,17 +160,18 @@ impl World {
                     provisioning_deadline: PROVISIONING_DEADLINE,
                     without_catalog: !self.with_catalog,
                 };
-                let client = self.network.between(direct);
+                let client = self.network.wrap(direct);
                 let controllers = process.landscape.start_controllers(&tasks, &client, &settings);
                 process.instances.push(Instance { tasks, controllers });
             }
         }
     }
 
-    /// Serves the API; nothing where the store does not let it.
+    /// Starts the API server. Returns `None` if a store fault prevents it.
     async fn serve(&self) -> Option<Process> {
-        let dead = CancellationToken::new();
-        let store = Attachment::new(self.memory.clone(), dead.clone(), self.fuse.clone(), self.planted.clone());
+        let crashed = CancellationToken::new();
+        let store =
+            ProcessStore::new(self.memory.clone(), crashed.clone(), self.crash_timer.clone(), self.injected.clone());
         let config = Config {
             store: Arc::new(store),
             seams: self.seams.clone(),
@@ -185,49 +185,49 @@ impl World {
         let landscape = Landscape::serve(config).await.ok()?;
         if landscape.ensure().await.is_err() {
             landscape.server().stopping().cancel();
-            dead.cancel();
+            crashed.cancel();
             return None;
         }
-        Some(Process { landscape, dead, instances: Vec::new() })
+        Some(Process { landscape, crashed, instances: Vec::new() })
     }
 
-    /// Kills the process where it stands.
+    /// Kills the process immediately.
     pub(crate) fn kill(&mut self) {
         let Some(process) = self.process.take() else { return };
-        process.dead.cancel();
+        process.crashed.cancel();
         process.landscape.server().stopping().cancel();
         for instance in &process.instances {
             instance.tasks.stopping().cancel();
         }
     }
 
-    /// Kills one of the controllers after so many steps of the store.
-    pub(crate) fn kill_controllers_after(&self, steps: u64, which: usize) {
+    /// Kills one controller instance after `steps` store steps.
+    pub(crate) fn kill_controllers_after(&self, steps: u64, index: usize) {
         if let Some(process) = &self.process
-            && let Some(instance) = process.instances.get(which % INSTANCES)
+            && let Some(instance) = process.instances.get(index % INSTANCES)
         {
-            self.fuse.light(steps, instance.tasks.stopping());
+            self.crash_timer.arm(steps, instance.tasks.stopping());
         }
     }
 
-    /// Kills the process after so many steps of the store.
+    /// Kills the process after `steps` store steps.
     pub(crate) fn kill_after(&self, steps: u64) {
         if let Some(process) = &self.process {
-            self.fuse.light(steps, process.dead.clone());
+            self.crash_timer.arm(steps, process.crashed.clone());
         }
     }
 
-    /// A client with all rights, for the platform's API.
+    /// Returns an admin client for the platform API.
     pub(crate) fn admin(&self) -> Client {
         let process = self.process.as_ref().expect("the process was started");
         let user = UserInfo::in_process("admin", &[GROUP_MASTERS]);
         client_of(process.landscape.server(), &Tenant::platform(), user)
     }
 
-    /// Whether no controller has anything to do at the moment.
+    /// Returns whether all controllers are synced and idle.
     ///
     /// # Panics
-    /// One panicked before: whoever runs them would go on, a simulation has found a fault.
+    /// Panics if a controller has panicked. Production would recover, but in a simulation it is a failure.
     pub(crate) fn is_idle(&self) -> bool {
         for Instance { tasks, controllers } in self.process.iter().flat_map(|process| &process.instances) {
             assert_eq!((tasks.alarm().why(), controllers.panics()), (None, 0), "the controllers panicked");
@@ -237,8 +237,8 @@ impl World {
         })
     }
 
-    /// Key spaces that hold anything but the platform's own, read past everything that can go wrong.
-    pub(crate) async fn key_spaces(&self) -> Vec<String> {
+    /// Returns the storage tenants of the logical clusters, bypassing crashes and injected bugs.
+    pub(crate) async fn storage_tenants(&self) -> Vec<String> {
         use allotment_store::Store as _;
         let tenants = self.memory.tenants().await.unwrap_or_default();
         tenants.iter().filter(|tenant| !tenant.is_platform()).map(|tenant| tenant.as_str().to_owned()).collect()

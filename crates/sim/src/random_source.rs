@@ -1,28 +1,27 @@
-//! The process's random source, seeded per thread.
+//! A per-thread seeded replacement for `getrandom(2)`.
 //!
-//! Hash maps of the standard library and of crates are keyed from `getrandom(2)`, and the order in which
-//! they iterate shows in what a program does. This replaces the libc function for the test binaries that
-//! link this crate: a thread that runs a simulation gets what its seed decides, every other thread what
-//! the kernel gives. It is the only `unsafe` in the repository.
+//! Hash maps take their keys from `getrandom`, and their iteration order affects behaviour. This module overrides the
+//! libc function in test binaries that link this crate. Simulation threads get seeded bytes, and other threads get the
+//! kernel's. It contains the only `unsafe` code in the repository.
 
 use std::cell::RefCell;
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 
 thread_local! {
-    static SEEDED: RefCell<Option<Chance>> = const { RefCell::new(None) };
+    static SEEDED: RefCell<Option<Rng>> = const { RefCell::new(None) };
 }
 
-/// Seeds this thread's random source, for good.
-pub(crate) fn seed_this_thread(chance: Chance) {
-    SEEDED.with(|seeded| *seeded.borrow_mut() = Some(chance));
-    // The standard library draws its keys once a thread: now, before anybody else draws.
+/// Seeds this thread's random source for the rest of its life.
+pub(crate) fn seed_this_thread(rng: Rng) {
+    SEEDED.with(|seeded| *seeded.borrow_mut() = Some(rng));
+    // The standard library draws its hash keys once per thread. Make that the first draw.
     let _ = std::hash::RandomState::new();
 }
 
-/// Whether this thread's randomness is decided by a seed; fills `out` if so.
+/// Fills `out` and returns `true` if this thread is seeded.
 fn fill_seeded(out: &mut [u8]) -> bool {
-    SEEDED.try_with(|seeded| seeded.borrow_mut().as_mut().map(|chance| chance.fill(out)).is_some()).unwrap_or(false)
+    SEEDED.try_with(|seeded| seeded.borrow_mut().as_mut().map(|rng| rng.fill(out)).is_some()).unwrap_or(false)
 }
 
 /// `getrandom(2)` as libc declares it.

@@ -1,4 +1,4 @@
-//! Random numbers that a seed decides.
+//! Seeded random number generation.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -6,19 +6,19 @@ use allotment_machinery::seams::Entropy;
 
 /// A small generator (SplitMix64: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators").
 #[derive(Clone, Debug)]
-pub struct Chance {
+pub struct Rng {
     state: u64,
 }
 
-impl Chance {
-    /// A generator for `seed`; different `stream`s of one seed are independent.
+impl Rng {
+    /// Creates a generator. Different streams of one seed are independent.
     pub fn new(seed: u64, stream: u64) -> Self {
-        let mut chance = Chance { state: seed ^ stream.wrapping_mul(0xd605_1f5a_2c3b_9e01) };
-        chance.bits();
-        chance
+        let mut rng = Rng { state: seed ^ stream.wrapping_mul(0xd605_1f5a_2c3b_9e01) };
+        rng.bits();
+        rng
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut out = self.state;
@@ -27,22 +27,22 @@ impl Chance {
         out ^ (out >> 31)
     }
 
-    /// A number below `bound`, which is not 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub fn below(&mut self, bound: usize) -> usize {
         (self.bits() % bound as u64) as usize
     }
 
-    /// True in `of_thousand` of 1,000 cases.
-    pub fn strikes(&mut self, of_thousand: u64) -> bool {
-        self.bits() % 1000 < of_thousand
+    /// Returns `true` with a probability of `rate` in 1,000.
+    pub fn per_mille(&mut self, rate: u64) -> bool {
+        self.bits() % 1000 < rate
     }
 
-    /// One of `choices`, which are not empty.
+    /// Picks an element of `choices`, which must not be empty.
     pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
         &choices[self.below(choices.len())]
     }
 
-    /// Fills `out`.
+    /// Fills `out` with random bytes.
     pub fn fill(&mut self, out: &mut [u8]) {
         for chunk in out.chunks_mut(8) {
             let bytes = self.bits().to_le_bytes();
@@ -51,21 +51,21 @@ impl Chance {
     }
 }
 
-/// The platform's source of names and UIDs, seeded.
+/// A seeded source for the platform's generated names and UIDs.
 #[derive(Debug)]
 pub struct SeededEntropy {
-    chance: Mutex<Chance>,
+    rng: Mutex<Rng>,
 }
 
 impl SeededEntropy {
-    /// A source that `chance` decides.
-    pub fn new(chance: Chance) -> Self {
-        SeededEntropy { chance: Mutex::new(chance) }
+    /// Creates a source that draws from `rng`.
+    pub fn new(rng: Rng) -> Self {
+        SeededEntropy { rng: Mutex::new(rng) }
     }
 }
 
 impl Entropy for SeededEntropy {
     fn fill(&self, out: &mut [u8]) {
-        self.chance.lock().unwrap_or_else(PoisonError::into_inner).fill(out);
+        self.rng.lock().unwrap_or_else(PoisonError::into_inner).fill(out);
     }
 }

@@ -1,5 +1,7 @@
-//! One run: trouble and a workload, then peace, then everything wiped, then everything deleted; judged
-//! all along.
+//! The requests scenario, and the convergence check that all scenarios share.
+//!
+//! The scenario runs a workload under faults, lets the platform converge, wipes all statuses and deletes everything.
+//! Invariants are checked throughout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,156 +10,155 @@ use allotment_core::write::ObjectKey;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::bugs::Bug;
-use crate::model::Known;
-use crate::platform::World;
-use crate::rng::Chance;
+use crate::model::Model;
+use crate::platform::Platform;
+use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::{catalog, steady_state, thread, workload};
 
-/// The stream of a seed that the workload is drawn from.
-const WORKLOAD: u64 = 6;
-/// The same for the catalog's.
-const CATALOG: u64 = 7;
-/// Steps of the workload: few more than a cluster's life takes, since seeds are cheaper than steps.
+/// Random stream of the requests workload.
+const WORKLOAD_STREAM: u64 = 6;
+/// Random stream of the catalog workload.
+const CATALOG_STREAM: u64 = 7;
+/// Number of workload steps: slightly more than a Cluster's lifecycle, because more seeds are cheaper than more steps.
 const STEPS: usize = 30;
-/// Nothing is retried more rarely than every 30 s, so silence for longer is rest.
-const SILENCE: SignedDuration = SignedDuration::from_secs(45);
-/// How long what is at rest is watched, beyond that: longer than any look that is repeated, and than tokens last.
-const REST: Duration = Duration::from_secs(1800);
-/// How often it is looked whether all is at rest.
-const LOOK: Duration = Duration::from_secs(5);
-/// Writes at rest that are told; the first says it all.
-const MOST_TOLD: usize = 6;
-/// Looks before it counts as never coming to rest: half an hour.
-const MOST_LOOKS: usize = 360;
+/// Time without writes that counts as convergence. The longest retry delay is 30 seconds.
+const QUIET_PERIOD: SignedDuration = SignedDuration::from_secs(45);
+/// Time to watch a converged platform for writes. It exceeds every requeue interval and the token lifetime.
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(1800);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of unexpected writes to report.
+const MAX_REPORTED_WRITES: usize = 6;
+/// Number of polls before convergence times out, after half an hour.
+const MAX_POLLS: usize = 360;
 
-/// What came out of a run.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// What was broken, first things first; empty for a good run.
+    /// Invariant violations in order of occurrence; empty if the run passed.
     pub violations: Vec<String>,
-    /// What was written.
+    /// All writes to the store.
     pub trace: Trace,
 }
 
 /// Runs one seed to its end, or to the first violation.
 pub fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut world = World::start(seed, bug, false).await;
-        let broken = play(&mut world, Chance::new(seed, WORKLOAD)).await;
-        outcome(world, broken)
+        let mut platform = Platform::start(seed, bug, false).await;
+        let violations = run_scenario(&mut platform, Rng::new(seed, WORKLOAD_STREAM)).await;
+        outcome(platform, violations)
     })
 }
 
-/// The same about the catalog: what people do with profiles and Shoots. Other runs have no part of it, so that its
-/// chance is not theirs.
+/// Runs the catalog scenario for one seed. It is separate from [`simulate`], so neither affects the other's traces.
 pub fn simulate_catalog(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut world = World::start(seed, bug, true).await;
-        let broken = catalog::play(&mut world, Chance::new(seed, CATALOG)).await;
-        outcome(world, broken)
+        let mut platform = Platform::start(seed, bug, true).await;
+        let violations = catalog::run_scenario(&mut platform, Rng::new(seed, CATALOG_STREAM)).await;
+        outcome(platform, violations)
     })
 }
 
-fn outcome(mut world: World, broken: Vec<String>) -> Outcome {
-    world.kill();
-    let mut findings = world.judge.findings();
-    let mut violations = std::mem::take(&mut findings.violations);
-    violations.extend(broken);
-    Outcome { violations, trace: std::mem::take(&mut findings.trace) }
+fn outcome(mut platform: Platform, steady_state_violations: Vec<String>) -> Outcome {
+    platform.kill();
+    let mut report = platform.checker.report();
+    let mut violations = std::mem::take(&mut report.violations);
+    violations.extend(steady_state_violations);
+    Outcome { violations, trace: std::mem::take(&mut report.trace) }
 }
 
-/// Plays the seed; what is broken at rest, if anything is.
-async fn play(world: &mut World, mut chance: Chance) -> Vec<String> {
-    workload::prepare(world).await;
-    world.set_trouble(true);
+/// Runs the scenario and returns its steady-state violations.
+async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<String> {
+    workload::prepare(platform).await;
+    platform.enable_faults(true);
     for _ in 0..STEPS {
-        workload::step(world, &mut chance).await;
-        if is_broken(world) {
+        workload::step(platform, &mut rng).await;
+        if has_violations(platform) {
             return Vec::new();
         }
     }
-    world.set_trouble(false);
-    let mut broken = at_rest(world, "after the trouble", false).await;
-    if !broken.is_empty() || is_broken(world) {
-        return broken;
+    platform.enable_faults(false);
+    let mut violations = check_converged(platform, "after the faults", false).await;
+    if !violations.is_empty() || has_violations(platform) {
+        return violations;
     }
-    tokio::time::sleep(workload::BEYOND_GRACE).await;
-    broken = at_rest(world, "after the grace", true).await;
-    if !broken.is_empty() || is_broken(world) {
-        return broken;
+    tokio::time::sleep(workload::GRACE_WAIT).await;
+    violations = check_converged(platform, "after the grace period", true).await;
+    if !violations.is_empty() || has_violations(platform) {
+        return violations;
     }
-    broken = rest(world, "after the grace", is_renewal).await;
-    if !broken.is_empty() || is_broken(world) {
-        return broken;
+    violations = check_no_writes(platform, "after the grace period", is_renewal).await;
+    if !violations.is_empty() || has_violations(platform) {
+        return violations;
     }
-    let before = grants(world);
-    workload::wipe_all(world).await;
-    world.kill();
-    // Clusters that are old and not known to have been healthy count as late until their provider has looked, so that
-    // a spare too many may be made; it goes after its grace.
-    broken = at_rest(world, "after every status was wiped", false).await;
-    if grants(world) != before {
-        broken.push("wiped statuses and a restart led to other Grants".to_owned());
+    let before = grants(platform);
+    workload::wipe_all(platform).await;
+    platform.kill();
+    // Without a status, an old Cluster counts as overdue until its provider probes it. That can create an extra spare,
+    // which is deleted after its grace period.
+    violations = check_converged(platform, "after every status was wiped", false).await;
+    if grants(platform) != before {
+        violations.push("Grants changed after wiping statuses and restarting".to_owned());
     }
-    if !broken.is_empty() || is_broken(world) {
-        return broken;
+    if !violations.is_empty() || has_violations(platform) {
+        return violations;
     }
-    tokio::time::sleep(workload::BEYOND_GRACE).await;
-    broken = at_rest(world, "after that and the grace", true).await;
-    if !broken.is_empty() || is_broken(world) {
-        return broken;
+    tokio::time::sleep(workload::GRACE_WAIT).await;
+    violations = check_converged(platform, "after the wipe and the grace period", true).await;
+    if !violations.is_empty() || has_violations(platform) {
+        return violations;
     }
-    workload::clean_up(world).await;
-    tokio::time::sleep(workload::BEYOND_GRACE).await;
-    broken = at_rest(world, "after everything was deleted", true).await;
-    broken.extend(rest(world, "after everything was deleted", |_| false).await);
-    let findings = world.judge.findings();
-    let left = findings.known.clusters.iter().filter(|(_, cluster)| cluster.spec.deletion_policy.is_some());
-    broken.extend(left.map(|(key, _)| format!("Cluster {key} is left of nothing")));
-    broken
+    workload::clean_up(platform).await;
+    tokio::time::sleep(workload::GRACE_WAIT).await;
+    violations = check_converged(platform, "after everything was deleted", true).await;
+    violations.extend(check_no_writes(platform, "after everything was deleted", |_| false).await);
+    let report = platform.checker.report();
+    let left = report.model.clusters.iter().filter(|(_, cluster)| cluster.spec.deletion_policy.is_some());
+    violations.extend(left.map(|(key, _)| format!("Cluster {key} remains although it is unused")));
+    violations
 }
 
-pub(crate) fn is_broken(world: &World) -> bool {
-    !world.judge.findings().violations.is_empty()
+pub(crate) fn has_violations(platform: &Platform) -> bool {
+    !platform.checker.report().violations.is_empty()
 }
 
-async fn at_rest(world: &mut World, when: &str, idle_ended: bool) -> Vec<String> {
-    settle(world, when, |known, key_spaces, _| steady_state::judge(known, key_spaces, idle_ended)).await
+async fn check_converged(platform: &mut Platform, phase: &str, grace_elapsed: bool) -> Vec<String> {
+    converge(platform, phase, |model, storage_tenants, _| steady_state::check(model, storage_tenants, grace_elapsed))
+        .await
 }
 
-/// Waits until nothing is written any more, and judges.
-pub(crate) async fn settle(
-    world: &mut World,
-    when: &str,
-    judge: impl Fn(&Known, &[String], Timestamp) -> Vec<String>,
+/// Waits until the platform converges, then runs `check`.
+pub(crate) async fn converge(
+    platform: &mut Platform,
+    phase: &str,
+    check: impl Fn(&Model, &[String], Timestamp) -> Vec<String>,
 ) -> Vec<String> {
-    for _ in 0..MOST_LOOKS {
-        world.revive().await;
-        tokio::time::sleep(LOOK).await;
-        let last = world.judge.findings().last_write;
-        let silent = last.is_none_or(|last| world.now().duration_since(last) > SILENCE);
-        if silent && world.is_idle() {
-            let key_spaces = world.key_spaces().await;
-            let broken = judge(&world.judge.findings().known, &key_spaces, world.now());
-            return broken.into_iter().map(|text| format!("{when}: {text}")).collect();
+    for _ in 0..MAX_POLLS {
+        platform.ensure_running().await;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let last = platform.checker.report().last_write;
+        let silent = last.is_none_or(|last| platform.now().duration_since(last) > QUIET_PERIOD);
+        if silent && platform.is_idle() {
+            let storage_tenants = platform.storage_tenants().await;
+            let violations = check(&platform.checker.report().model, &storage_tenants, platform.now());
+            return violations.into_iter().map(|text| format!("{phase}: {text}")).collect();
         }
     }
-    let findings = world.judge.findings();
-    let last: Vec<_> = findings.trace.lines.iter().rev().take(6).cloned().collect();
-    vec![format!("{when}: it never comes to rest; last writes: {last:#?}")]
+    let report = platform.checker.report();
+    let last: Vec<_> = report.trace.lines.iter().rev().take(6).cloned().collect();
+    vec![format!("{phase}: the platform did not converge; last writes: {last:#?}")]
 }
 
-/// Waits for as long, in which a platform at rest writes nothing but what `may_be`.
-async fn rest(world: &World, when: &str, may_be: impl Fn(&str) -> bool) -> Vec<String> {
-    let before = world.judge.findings().trace.lines.len();
-    tokio::time::sleep(REST).await;
-    let findings = world.judge.findings();
-    let written = findings.trace.lines.iter().skip(before).filter(|line| !may_be(line));
-    written.take(MOST_TOLD).map(|line| format!("{when}: at rest this was written: {line}")).collect()
+/// Watches a converged platform and reports every write that `is_expected` does not accept.
+async fn check_no_writes(platform: &Platform, phase: &str, is_expected: impl Fn(&str) -> bool) -> Vec<String> {
+    let before = platform.checker.report().trace.lines.len();
+    tokio::time::sleep(OBSERVATION_PERIOD).await;
+    let report = platform.checker.report();
+    let written = report.trace.lines.iter().skip(before).filter(|line| !is_expected(line));
+    written.take(MAX_REPORTED_WRITES).map(|line| format!("{phase}: unexpected write in steady state: {line}")).collect()
 }
 
-/// Whether a line of the trace is one of a token that is renewed: a Secret, and the status that tells of it.
+/// Returns whether a trace line could be a token renewal, which updates a Secret and an AccessRequest's status.
 fn is_renewal(line: &str) -> bool {
     let mut words = line.split(' ').skip(1);
     let (verb, tenant, resource) = (words.next(), words.next(), words.next());
@@ -166,8 +167,8 @@ fn is_renewal(line: &str) -> bool {
         && matches!(resource, Some("secrets" | "accessrequests.cluster.openmcp.cloud"))
 }
 
-/// Which Grant is bound to which Cluster.
-fn grants(world: &World) -> BTreeMap<ObjectKey, String> {
-    let findings = world.judge.findings();
-    findings.known.grants.iter().map(|(key, grant)| (key.clone(), grant.spec.cluster_ref.uid.clone())).collect()
+/// Returns the Cluster UID of each Grant.
+fn grants(platform: &Platform) -> BTreeMap<ObjectKey, String> {
+    let report = platform.checker.report();
+    report.model.grants.iter().map(|(key, grant)| (key.clone(), grant.spec.cluster_ref.uid.clone())).collect()
 }

@@ -1,5 +1,5 @@
-//! The store as one run of the process sees it: it can die between any two steps, and layers that were
-//! planted alter what goes through.
+//! The store as one simulated process sees it. The process can crash between any two operations, and injected bugs can
+//! alter them.
 
 use std::fmt;
 use std::future::Future;
@@ -12,24 +12,23 @@ use allotment_store::{
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
-use crate::bugs::{Planted, phantom};
+use crate::bugs::{InjectedBug, phantom};
 
-/// Cancels a token after so many steps of the store.
+/// A countdown that cancels a token after a number of store steps.
 #[derive(Debug, Default)]
-pub(crate) struct Fuse(Mutex<Option<(u64, CancellationToken)>>);
+pub(crate) struct CrashTimer(Mutex<Option<(u64, CancellationToken)>>);
 
-impl Fuse {
-    /// Lights the fuse; one that burns already is put out.
-    pub(crate) fn light(&self, steps: u64, target: CancellationToken) {
+impl CrashTimer {
+    /// Starts the countdown, replacing any current one.
+    pub(crate) fn arm(&self, steps: u64, target: CancellationToken) {
         *self.lock() = Some((steps, target));
     }
 
-    /// Puts it out.
-    pub(crate) fn extinguish(&self) {
+    pub(crate) fn disarm(&self) {
         *self.lock() = None;
     }
 
-    fn burn(&self) {
+    fn tick(&self) {
         let mut state = self.lock();
         if let Some((left, target)) = state.as_mut() {
             match left.checked_sub(1) {
@@ -47,59 +46,65 @@ impl Fuse {
     }
 }
 
-/// A process's way to the store.
+/// One process's handle to the shared store.
 #[derive(Clone)]
-pub(crate) struct Attachment {
+pub(crate) struct ProcessStore {
     memory: Memory,
-    /// Once cancelled, nothing that was asked is ever answered: the process is no more.
-    dead: CancellationToken,
-    fuse: Arc<Fuse>,
-    planted: Option<Arc<Planted>>,
+    /// Cancelled when the process crashes. No operation returns after that.
+    crashed: CancellationToken,
+    crash_timer: Arc<CrashTimer>,
+    injected: Option<Arc<InjectedBug>>,
 }
 
-impl fmt::Debug for Attachment {
+impl fmt::Debug for ProcessStore {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Attachment").finish_non_exhaustive()
+        formatter.debug_struct("ProcessStore").finish_non_exhaustive()
     }
 }
 
-impl Attachment {
-    pub(crate) fn new(memory: Memory, dead: CancellationToken, fuse: Arc<Fuse>, planted: Option<Arc<Planted>>) -> Self {
-        Attachment { memory, dead, fuse, planted }
+impl ProcessStore {
+    pub(crate) fn new(
+        memory: Memory,
+        crashed: CancellationToken,
+        crash_timer: Arc<CrashTimer>,
+        injected: Option<Arc<InjectedBug>>,
+    ) -> Self {
+        ProcessStore { memory, crashed, crash_timer, injected }
     }
 
-    /// A step, before and after which the process may die. Whether the dead's last step was done is open.
+    /// Runs one operation, with a crash point before and after it. A crashed process's last operation may or may not
+    /// have taken effect.
     async fn step<T>(&self, step: impl Future<Output = T>) -> T {
-        self.fuse.burn();
-        let done = alive(&self.dead, step).await;
-        self.fuse.burn();
-        alive(&self.dead, std::future::ready(done)).await
+        self.crash_timer.tick();
+        let done = unless_crashed(&self.crashed, step).await;
+        self.crash_timer.tick();
+        unless_crashed(&self.crashed, std::future::ready(done)).await
     }
 }
 
-/// What `work` gives; never, once `dead`.
-async fn alive<T>(dead: &CancellationToken, work: impl Future<Output = T>) -> T {
+/// Returns the result of `work`, or stays pending forever once the process has crashed.
+async fn unless_crashed<T>(crashed: &CancellationToken, work: impl Future<Output = T>) -> T {
     tokio::select! {
         biased;
-        () = dead.cancelled() => std::future::pending().await,
+        () = crashed.cancelled() => std::future::pending().await,
         done = work => done,
     }
 }
 
 #[async_trait]
-impl Store for Attachment {
+impl Store for ProcessStore {
     async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
         let memory = &self.memory;
-        match &self.planted {
-            Some(planted) => self.step(planted.commit(memory, write)).await,
+        match &self.injected {
+            Some(injected) => self.step(injected.commit(memory, write)).await,
             None => self.step(memory.commit(write)).await,
         }
     }
 
     async fn get(&self, key: &Key) -> Result<Option<Arc<Entry>>, StoreError> {
         let found = self.step(self.memory.get(key)).await?;
-        let Some(planted) = &self.planted else { return Ok(found) };
-        if let Some(held) = planted.held(key) {
+        let Some(injected) = &self.injected else { return Ok(found) };
+        if let Some(held) = injected.held(key) {
             let revision = self.memory.revision().await?;
             return Ok(Some(Arc::new(phantom(key, revision, &held))));
         }
@@ -108,15 +113,15 @@ impl Store for Attachment {
 
     async fn list(&self, query: ListQuery) -> Result<Page, StoreError> {
         let mut page = self.step(self.memory.list(query)).await?;
-        if let Some(planted) = &self.planted {
-            page.entries = page.entries.into_iter().map(|entry| planted.listed(entry)).collect();
+        if let Some(injected) = &self.injected {
+            page.entries = page.entries.into_iter().map(|entry| injected.alter_entry(entry)).collect();
         }
         Ok(page)
     }
 
     async fn watch(&self, scope: WatchScope, from: Revision) -> Result<Box<dyn Watch>, StoreError> {
         let watch = self.step(self.memory.watch(scope, from)).await?;
-        Ok(Box::new(Attached { watch, dead: self.dead.clone(), planted: self.planted.clone() }))
+        Ok(Box::new(ProcessWatch { watch, crashed: self.crashed.clone(), injected: self.injected.clone() }))
     }
 
     async fn revision(&self) -> Result<Revision, StoreError> {
@@ -136,27 +141,27 @@ impl Store for Attachment {
     }
 }
 
-/// A watch of a process that can die.
-struct Attached {
+/// A watch that stalls when its process crashes.
+struct ProcessWatch {
     watch: Box<dyn Watch>,
-    dead: CancellationToken,
-    planted: Option<Arc<Planted>>,
+    crashed: CancellationToken,
+    injected: Option<Arc<InjectedBug>>,
 }
 
-impl fmt::Debug for Attached {
+impl fmt::Debug for ProcessWatch {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Attached").finish_non_exhaustive()
+        formatter.debug_struct("ProcessWatch").finish_non_exhaustive()
     }
 }
 
 #[async_trait]
-impl Watch for Attached {
+impl Watch for ProcessWatch {
     async fn next(&mut self) -> Result<Arc<Event>, StoreError> {
         loop {
-            let event = alive(&self.dead, self.watch.next()).await?;
-            match &self.planted {
+            let event = unless_crashed(&self.crashed, self.watch.next()).await?;
+            match &self.injected {
                 None => return Ok(event),
-                Some(planted) => match planted.watched(event) {
+                Some(injected) => match injected.alter_event(event) {
                     Some(event) => return Ok(event),
                     None => continue,
                 },

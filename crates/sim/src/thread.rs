@@ -3,23 +3,24 @@
 use std::future::Future;
 
 use crate::random_source::seed_this_thread;
-use crate::rng::Chance;
+use crate::rng::Rng;
 
-/// The stream of a seed that the process's random source is fed from.
+/// Random stream that feeds `getrandom`.
 const RANDOM_SOURCE: u64 = 1;
 
 /// A simulation's stack: deep enough for debug builds of deeply nested futures.
 const STACK_BYTES: usize = 16 << 20;
 
-/// Runs one simulation to its end: a thread of its own (hash keys are cached by thread), a
-/// single-threaded runtime, a clock that moves only when everything waits. A panic inside is the caller's.
+/// Runs a simulation on a single-threaded runtime whose clock advances only when all tasks wait.
+///
+/// Uses a new thread, because hash keys are cached per thread. Panics propagate to the caller.
 pub fn run<T, F>(seed: u64, simulation: impl FnOnce() -> F + Send + 'static) -> T
 where
     T: Send + 'static,
     F: Future<Output = T>,
 {
     let body = move || {
-        seed_this_thread(Chance::new(seed, RANDOM_SOURCE));
+        seed_this_thread(Rng::new(seed, RANDOM_SOURCE));
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -45,13 +46,13 @@ mod tests {
     }
 
     #[test]
-    fn one_seed_gives_one_order_of_a_hash_set_and_another_seed_another() {
+    fn seed_determines_hash_order() {
         assert_eq!(order(1), order(1));
         assert_ne!(order(1), order(2));
     }
 
     #[test]
-    fn time_moves_only_when_everything_waits() {
+    fn clock_advances_when_all_tasks_wait() {
         let elapsed = run(1, || async {
             let clock = crate::SimulatedClock::new();
             tokio::time::sleep(std::time::Duration::from_secs(3600)).await;

@@ -1,4 +1,4 @@
-//! What happened in a run, write by write, so that two runs can be compared.
+//! A record of every write in a run, for comparing runs.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -6,28 +6,28 @@ use allotment_api::names;
 use allotment_store::{Event, EventKind, Seen};
 use serde_json::Value;
 
-/// The writes of a run in order. Signatures are random and no part of it.
+/// The writes of a run, in order. Signatures are random, so they are excluded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
-    /// One line a write: revision, what was done to what, a digest of the content.
+    /// One line per write: revision, operation, object and content digest.
     pub lines: Vec<String>,
 }
 
 impl Trace {
-    /// One number for all of it.
+    /// Returns a hash of the whole trace.
     pub fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.lines.hash(&mut hasher);
         hasher.finish()
     }
 
-    /// The first line in which two traces differ, in words; `None` where they are the same.
+    /// Describes the first line that differs, or returns `None` if the traces are equal.
     pub fn difference(&self, other: &Trace) -> Option<String> {
         let at = (0..self.lines.len().max(other.lines.len())).find(|at| self.lines.get(*at) != other.lines.get(*at))?;
         Some(format!("write {at}: {:?} and {:?}", self.lines.get(at), other.lines.get(at)))
     }
 
-    pub(crate) fn note(&mut self, seen: Seen<'_>) {
+    pub(crate) fn record(&mut self, seen: Seen<'_>) {
         self.lines.push(match seen {
             Seen::Object(event) => {
                 let entry = &event.entry;
@@ -49,7 +49,7 @@ impl Trace {
     }
 }
 
-/// A digest of an object without what holds certificates, keys or tokens.
+/// Hashes an object, excluding fields that hold certificates, keys or tokens.
 fn digest(event: &Event) -> u64 {
     let mut hasher = DefaultHasher::new();
     if matches!(event.entry.resource.as_str(), "secrets" | "configmaps") {
@@ -59,10 +59,11 @@ fn digest(event: &Event) -> u64 {
                 data.values_mut().for_each(|value| *value = Value::Null);
             }
         }
-        // And without what is a digest of a certificate.
-        if let Some(note) = object.pointer_mut("/metadata/annotations").and_then(|notes| notes.get_mut(names::ENDPOINT))
+        // The endpoint annotation contains a certificate digest.
+        if let Some(endpoint) =
+            object.pointer_mut("/metadata/annotations").and_then(|annotations| annotations.get_mut(names::ENDPOINT))
         {
-            *note = Value::Null;
+            *endpoint = Value::Null;
         }
         object.to_string().hash(&mut hasher);
     } else {

@@ -1,5 +1,6 @@
-//! What people do to the platform, as a seed decides: they ask, change their minds, delete, break things.
-//! Calls that fail are given up: whether they were carried out is for the judge to see.
+//! Random user actions for the requests scenario, and API helpers for all scenarios.
+//!
+//! Failed requests are not retried. The invariant checker sees whether they took effect.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,22 +18,22 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::invariants::FORGED;
-use crate::model::Known;
-use crate::platform::{TOKEN_LIFETIME, World};
-use crate::rng::Chance;
+use crate::model::Model;
+use crate::platform::{Platform, TOKEN_LIFETIME};
+use crate::rng::Rng;
 
 const NAMESPACES: [&str; 3] = ["team-a", "team-b", "team-c"];
 const NAMES: usize = 4;
-/// How long a call may take before its caller gives up: it may have been made to a process that died.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Longer than every `idleGrace` of the workload.
-pub(crate) const BEYOND_GRACE: Duration = Duration::from_secs(150);
-/// Steps of the store within which something that is to be killed is killed.
-const FUSE: usize = 60;
+/// Timeout for each request, because a crashed process never responds.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// A wait that outlasts every `idleGrace` in the workload.
+pub(crate) const GRACE_WAIT: Duration = Duration::from_secs(150);
+/// Maximum number of store steps before a scheduled crash.
+const MAX_CRASH_STEPS: usize = 60;
 
-/// Namespaces, and Purposes tight enough that requests get into each other's way.
-pub(crate) async fn prepare(world: &World) {
-    let client = world.admin();
+/// Creates the namespaces and tightens the Purposes so that requests compete.
+pub(crate) async fn prepare(platform: &Platform) {
+    let client = platform.admin();
     for name in NAMESPACES {
         create::<Namespace>(Api::all(client.clone()), json!({ "metadata": { "name": name } })).await;
     }
@@ -46,83 +47,83 @@ pub(crate) async fn prepare(world: &World) {
     }
 }
 
-/// Does one thing, and waits for a while or not at all.
-pub(crate) async fn step(world: &mut World, chance: &mut Chance) {
-    act(world, chance).await;
-    let wait = match chance.below(10) {
+/// Performs one random action, then waits for a random time.
+pub(crate) async fn step(platform: &mut Platform, rng: &mut Rng) {
+    act(platform, rng).await;
+    let wait = match rng.below(10) {
         0..4 => 0,
-        4..7 => chance.below(40),
-        7..9 => chance.below(1_000),
-        _ => chance.below(12_000),
+        4..7 => rng.below(40),
+        7..9 => rng.below(1_000),
+        _ => rng.below(12_000),
     };
     tokio::time::sleep(Duration::from_millis(wait as u64)).await;
-    world.revive().await;
+    platform.ensure_running().await;
 }
 
-async fn act(world: &mut World, chance: &mut Chance) {
-    let client = world.admin();
-    let place = ObjectKey::new(*chance.pick(&NAMESPACES), format!("r{}", chance.below(NAMES)));
-    match chance.below(100) {
-        0..30 => request(&client, chance, &place).await,
+async fn act(platform: &mut Platform, rng: &mut Rng) {
+    let client = platform.admin();
+    let target = ObjectKey::new(*rng.pick(&NAMESPACES), format!("r{}", rng.below(NAMES)));
+    match rng.below(100) {
+        0..30 => request(&client, rng, &target).await,
         30..40 => {
-            let key = any(world, chance, |known| keys(&known.requests));
+            let key = pick_key(platform, rng, |model| keys(&model.requests));
             delete::<ClusterRequest>(&client, &key).await;
         }
-        40..56 => access(world, chance, &client).await,
+        40..56 => access(platform, rng, &client).await,
         56..62 => {
-            let key = any(world, chance, |known| keys(&known.access));
+            let key = pick_key(platform, rng, |model| keys(&model.access));
             delete::<AccessRequest>(&client, &key).await;
         }
         62..66 => {
-            let key = any(world, chance, |known| keys(&known.access));
-            let spec = json!({ "spec": { "permissions": permissions(chance) } });
+            let key = pick_key(platform, rng, |model| keys(&model.access));
+            let spec = json!({ "spec": { "permissions": permissions(rng) } });
             patch::<AccessRequest>(api(&client, &key), &key.name, spec).await;
         }
-        66..72 => edit_purpose(&client, chance).await,
-        72..74 => toggle_purpose(world, chance, &client).await,
-        74..80 => wipe(world, chance, &client).await,
-        80..83 => forge(world, chance, &client).await,
+        66..72 => edit_purpose(&client, rng).await,
+        72..74 => toggle_purpose(platform, rng, &client).await,
+        74..80 => wipe(platform, rng, &client).await,
+        80..83 => forge(platform, rng, &client).await,
         83..85 => {
-            let key = any(world, chance, |known| keys(&known.requests));
-            let spec = json!({ "spec": { "prefix": prefix(chance), "purposes": purposes(chance) } });
+            let key = pick_key(platform, rng, |model| keys(&model.requests));
+            let spec = json!({ "spec": { "prefix": prefix(rng), "purposes": purposes(rng) } });
             patch::<ClusterRequest>(api(&client, &key), &key.name, spec).await;
         }
         85..87 => {
-            let name = *chance.pick(&NAMESPACES);
+            let name = *rng.pick(&NAMESPACES);
             let namespaces = Api::<Namespace>::all(client.clone());
-            patient(namespaces.delete(name, &DeleteParams::default())).await;
+            best_effort(namespaces.delete(name, &DeleteParams::default())).await;
         }
         87..89 => {
-            let key = any(world, chance, |known| keys(&known.clusters));
+            let key = pick_key(platform, rng, |model| keys(&model.clusters));
             delete::<Cluster>(&client, &key).await;
         }
         89..94 => {
-            let (steps, which) = (chance.below(FUSE) as u64, chance.below(2));
-            world.kill_controllers_after(steps, which);
+            let (steps, index) = (rng.below(MAX_CRASH_STEPS) as u64, rng.below(2));
+            platform.kill_controllers_after(steps, index);
         }
-        94..97 => world.kill_after(chance.below(FUSE) as u64),
-        97..99 => tokio::time::sleep(BEYOND_GRACE).await,
+        94..97 => platform.kill_after(rng.below(MAX_CRASH_STEPS) as u64),
+        97..99 => tokio::time::sleep(GRACE_WAIT).await,
         _ => tokio::time::sleep(TOKEN_LIFETIME * 9 / 10).await,
     }
-    // Namespaces come back, so that there is always somebody who asks.
-    let name = *chance.pick(&NAMESPACES);
-    let there = world.judge.findings().known.namespaces.contains_key(&ObjectKey::cluster_wide(name));
-    if !there {
+    // Recreate deleted namespaces, so that the workload can keep creating requests.
+    let name = *rng.pick(&NAMESPACES);
+    let exists = platform.checker.report().model.namespaces.contains_key(&ObjectKey::cluster_wide(name));
+    if !exists {
         create::<Namespace>(Api::all(client), json!({ "metadata": { "name": name } })).await;
     }
 }
 
-/// Deletes all that anybody asked for, spares included, and what was forged.
-pub(crate) async fn clean_up(world: &World) {
-    let client = world.admin();
+/// Deletes all requests and forged Grants, and turns off spares.
+pub(crate) async fn clean_up(platform: &Platform) {
+    let client = platform.admin();
     let (requests, access, forged) = {
-        let findings = world.judge.findings();
-        let known = &findings.known;
+        let report = platform.checker.report();
+        let model = &report.model;
         let is_forged =
-            |grant: &&ClusterRequestGrant| grant.metadata.uid.as_ref().is_some_and(|uid| known.forged.contains(uid));
+            |grant: &&ClusterRequestGrant| grant.metadata.uid.as_ref().is_some_and(|uid| model.forged.contains(uid));
         let forged: Vec<ObjectKey> =
-            known.grants.values().filter(is_forged).map(|grant| ObjectKey::of(&grant.metadata)).collect();
-        (keys(&known.requests), keys(&known.access), forged)
+            model.grants.values().filter(is_forged).map(|grant| ObjectKey::of(&grant.metadata)).collect();
+        (keys(&model.requests), keys(&model.access), forged)
     };
     for purpose in ["mcp", "workload"] {
         patch::<Purpose>(Api::all(client.clone()), purpose, json!({ "spec": { "warm": null } })).await;
@@ -138,13 +139,13 @@ pub(crate) async fn clean_up(world: &World) {
     }
 }
 
-/// Takes the status of everything away.
-pub(crate) async fn wipe_all(world: &World) {
-    let client = world.admin();
+/// Clears the status of all requests, Grants and Clusters.
+pub(crate) async fn wipe_all(platform: &Platform) {
+    let client = platform.admin();
     let (requests, grants, access, clusters) = {
-        let findings = world.judge.findings();
-        let known = &findings.known;
-        (keys(&known.requests), keys(&known.grants), keys(&known.access), keys(&known.clusters))
+        let report = platform.checker.report();
+        let model = &report.model;
+        (keys(&model.requests), keys(&model.grants), keys(&model.access), keys(&model.clusters))
     };
     for key in &requests {
         wipe_one::<ClusterRequest>(&client, key).await;
@@ -160,26 +161,26 @@ pub(crate) async fn wipe_all(world: &World) {
     }
 }
 
-fn purposes(chance: &mut Chance) -> Value {
+fn purposes(rng: &mut Rng) -> Value {
     let others = [json!(["onboarding"]), json!(["platform", "onboarding"]), json!(["nowhere"])];
-    match chance.below(10) {
+    match rng.below(10) {
         0..6 => json!(["workload"]),
         6..8 => json!(["mcp"]),
-        _ => chance.pick(&others).clone(),
+        _ => rng.pick(&others).clone(),
     }
 }
 
-fn prefix(chance: &mut Chance) -> Value {
-    chance.pick(&[json!(null), json!("foo-"), json!("foo-"), json!("bar-"), json!("ab-")]).clone()
+fn prefix(rng: &mut Rng) -> Value {
+    rng.pick(&[json!(null), json!("foo-"), json!("foo-"), json!("bar-"), json!("ab-")]).clone()
 }
 
-async fn request(client: &Client, chance: &mut Chance, key: &ObjectKey) {
-    let mut spec = json!({ "purposes": purposes(chance), "prefix": prefix(chance) });
-    if chance.strikes(200) {
-        spec["kubernetes"] = json!({ "version": chance.pick(&["1.33", "1.3", "1.30", "9.9"]) });
+async fn request(client: &Client, rng: &mut Rng, key: &ObjectKey) {
+    let mut spec = json!({ "purposes": purposes(rng), "prefix": prefix(rng) });
+    if rng.per_mille(200) {
+        spec["kubernetes"] = json!({ "version": rng.pick(&["1.33", "1.3", "1.30", "9.9"]) });
     }
-    if chance.strikes(100) {
-        spec["dedicated"] = json!(chance.strikes(500));
+    if rng.per_mille(100) {
+        spec["dedicated"] = json!(rng.per_mille(500));
     }
     let object = json!({
         "apiVersion": API_VERSION, "kind": "ClusterRequest",
@@ -188,30 +189,30 @@ async fn request(client: &Client, chance: &mut Chance, key: &ObjectKey) {
     create::<ClusterRequest>(api(client, key), object).await;
 }
 
-fn permissions(chance: &mut Chance) -> Value {
+fn permissions(rng: &mut Rng) -> Value {
     let rules = [
         json!([{ "apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"] }]),
         json!([{ "apiGroups": [""], "resources": ["pods", "configmaps"], "verbs": ["get", "list", "create"] }]),
         json!([{ "apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["get"] }]),
     ];
     let namespaces = ["foo-app", "bar-app", "default", "elsewhere"];
-    let here = json!({ "namespace": chance.pick(&namespaces), "rules": chance.pick(&rules) });
-    let everywhere = json!([{ "apiGroups": [""], "resources": ["namespaces"], "verbs": ["get", "list"] }]);
-    if chance.strikes(400) { json!([here, { "rules": everywhere }]) } else { json!([here]) }
+    let namespaced = json!({ "namespace": rng.pick(&namespaces), "rules": rng.pick(&rules) });
+    let cluster_wide = json!([{ "apiGroups": [""], "resources": ["namespaces"], "verbs": ["get", "list"] }]);
+    if rng.per_mille(400) { json!([namespaced, { "rules": cluster_wide }]) } else { json!([namespaced]) }
 }
 
-async fn access(world: &World, chance: &mut Chance, client: &Client) {
-    let (field, target) = if chance.strikes(850) {
-        ("requestRef", any(world, chance, |known| keys(&known.requests)))
+async fn access(platform: &Platform, rng: &mut Rng, client: &Client) {
+    let (field, target) = if rng.per_mille(850) {
+        ("requestRef", pick_key(platform, rng, |model| keys(&model.requests)))
     } else {
-        ("clusterRef", any(world, chance, |known| keys(&known.clusters)))
+        ("clusterRef", pick_key(platform, rng, |model| keys(&model.clusters)))
     };
     if target.name.is_empty() {
         return;
     }
-    let key = ObjectKey::new(target.namespace.clone(), format!("a{}", chance.below(NAMES)));
-    let mut spec = json!({ field: { "name": target.name }, "permissions": permissions(chance) });
-    if chance.strikes(150) {
+    let key = ObjectKey::new(target.namespace.clone(), format!("a{}", rng.below(NAMES)));
+    let mut spec = json!({ field: { "name": target.name }, "permissions": permissions(rng) });
+    if rng.per_mille(150) {
         spec["ttl"] = json!("3m");
     }
     let object = json!({
@@ -221,26 +222,26 @@ async fn access(world: &World, chance: &mut Chance, client: &Client) {
     create::<AccessRequest>(api(client, &key), object).await;
 }
 
-async fn edit_purpose(client: &Client, chance: &mut Chance) {
-    if chance.strikes(250) {
-        let (purpose, warm) = (*chance.pick(&["mcp", "workload"]), chance.below(3));
+async fn edit_purpose(client: &Client, rng: &mut Rng) {
+    if rng.per_mille(250) {
+        let (purpose, warm) = (*rng.pick(&["mcp", "workload"]), rng.below(3));
         patch::<Purpose>(Api::all(client.clone()), purpose, json!({ "spec": { "warm": warm } })).await;
         return;
     }
-    let spec = match chance.below(3) {
-        0 => json!({ "maxTenants": 1 + chance.below(3) }),
-        1 => json!({ "maxClusters": chance.below(4) }),
+    let spec = match rng.below(3) {
+        0 => json!({ "maxTenants": 1 + rng.below(3) }),
+        1 => json!({ "maxClusters": rng.below(4) }),
         _ => json!({ "maxClusters": null }),
     };
     patch::<Purpose>(Api::all(client.clone()), "workload", json!({ "spec": spec })).await;
 }
 
-async fn toggle_purpose(world: &World, chance: &mut Chance, client: &Client) {
-    let name = *chance.pick(&["workload", "onboarding"]);
-    let there = world.judge.findings().known.purposes.contains_key(&ObjectKey::cluster_wide(name));
+async fn toggle_purpose(platform: &Platform, rng: &mut Rng, client: &Client) {
+    let name = *rng.pick(&["workload", "onboarding"]);
+    let exists = platform.checker.report().model.purposes.contains_key(&ObjectKey::cluster_wide(name));
     let purposes = Api::<Purpose>::all(client.clone());
-    if there && chance.strikes(400) {
-        patient(purposes.delete(name, &DeleteParams::default())).await;
+    if exists && rng.per_mille(400) {
+        best_effort(purposes.delete(name, &DeleteParams::default())).await;
     } else {
         let spec = json!({ "dedicated": false, "maxTenants": 2, "idleGrace": "2m" });
         let object = json!({
@@ -250,12 +251,12 @@ async fn toggle_purpose(world: &World, chance: &mut Chance, client: &Client) {
     }
 }
 
-async fn wipe(world: &World, chance: &mut Chance, client: &Client) {
-    match chance.below(4) {
-        0 => wipe_one::<ClusterRequest>(client, &any(world, chance, |known| keys(&known.requests))).await,
-        1 => wipe_one::<ClusterRequestGrant>(client, &any(world, chance, |known| keys(&known.grants))).await,
-        2 => wipe_one::<AccessRequest>(client, &any(world, chance, |known| keys(&known.access))).await,
-        _ => wipe_one::<Cluster>(client, &any(world, chance, |known| keys(&known.clusters))).await,
+async fn wipe(platform: &Platform, rng: &mut Rng, client: &Client) {
+    match rng.below(4) {
+        0 => wipe_one::<ClusterRequest>(client, &pick_key(platform, rng, |model| keys(&model.requests))).await,
+        1 => wipe_one::<ClusterRequestGrant>(client, &pick_key(platform, rng, |model| keys(&model.grants))).await,
+        2 => wipe_one::<AccessRequest>(client, &pick_key(platform, rng, |model| keys(&model.access))).await,
+        _ => wipe_one::<Cluster>(client, &pick_key(platform, rng, |model| keys(&model.clusters))).await,
     }
 }
 
@@ -268,27 +269,27 @@ where
     }
 }
 
-/// Takes an object's status away.
+/// Clears an object's status.
 pub(crate) async fn wipe_status<K>(api: Api<K>, name: &str)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
-    let nothing = Patch::Merge(json!({ "status": null }));
-    patient(api.patch_status(name, &PatchParams::default(), &nothing)).await;
+    let clear = Patch::Merge(json!({ "status": null }));
+    best_effort(api.patch_status(name, &PatchParams::default(), &clear)).await;
 }
 
-/// A Grant that nobody decided, for a request that has none, of a Cluster that is somebody else's.
-async fn forge(world: &World, chance: &mut Chance, client: &Client) {
-    let request = any(world, chance, |known| {
-        let bare = known.requests.keys().filter(|key| !known.grants.contains_key(*key));
-        bare.cloned().collect()
+/// Forges a Grant that binds a request without one to an arbitrary Cluster.
+async fn forge(platform: &Platform, rng: &mut Rng, client: &Client) {
+    let request = pick_key(platform, rng, |model| {
+        let ungranted = model.requests.keys().filter(|key| !model.grants.contains_key(*key));
+        ungranted.cloned().collect()
     });
-    let cluster = any(world, chance, |known| keys(&known.clusters));
+    let cluster = pick_key(platform, rng, |model| keys(&model.clusters));
     let uids = {
-        let findings = world.judge.findings();
-        let known = &findings.known;
-        let request_uid = known.requests.get(&request).and_then(|request| request.metadata.uid.clone());
-        request_uid.zip(known.clusters.get(&cluster).and_then(|cluster| cluster.metadata.uid.clone()))
+        let report = platform.checker.report();
+        let model = &report.model;
+        let request_uid = model.requests.get(&request).and_then(|request| request.metadata.uid.clone());
+        request_uid.zip(model.clusters.get(&cluster).and_then(|cluster| cluster.metadata.uid.clone()))
     };
     let Some((request_uid, cluster_uid)) = uids else { return };
     let object = json!({
@@ -307,10 +308,10 @@ fn keys<T>(objects: &BTreeMap<ObjectKey, T>) -> Vec<ObjectKey> {
     objects.keys().cloned().collect()
 }
 
-/// One of these objects; an empty key where there is none.
-fn any(world: &World, chance: &mut Chance, of: impl FnOnce(&Known) -> Vec<ObjectKey>) -> ObjectKey {
-    let found = of(&world.judge.findings().known);
-    if found.is_empty() { ObjectKey::default() } else { chance.pick(&found).clone() }
+/// Picks one of the candidates, or returns an empty key if there are none.
+fn pick_key(platform: &Platform, rng: &mut Rng, candidates: impl FnOnce(&Model) -> Vec<ObjectKey>) -> ObjectKey {
+    let found = candidates(&platform.checker.report().model);
+    if found.is_empty() { ObjectKey::default() } else { rng.pick(&found).clone() }
 }
 
 pub(crate) fn api<K>(client: &Client, key: &ObjectKey) -> Api<K>
@@ -324,8 +325,8 @@ pub(crate) async fn create<K>(api: Api<K>, object: Value)
 where
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
-    let object: K = serde_json::from_value(object).expect("the workload writes what the kinds read");
-    patient(api.create(&PostParams::default(), &object)).await;
+    let object: K = serde_json::from_value(object).expect("the workload's objects are valid");
+    best_effort(api.create(&PostParams::default(), &object)).await;
 }
 
 pub(crate) async fn patch<K>(api: Api<K>, name: &str, change: Value)
@@ -333,29 +334,28 @@ where
     K: Clone + Debug + DeserializeOwned,
 {
     if !name.is_empty() {
-        patient(api.patch(name, &PatchParams::default(), &Patch::Merge(change))).await;
+        best_effort(api.patch(name, &PatchParams::default(), &Patch::Merge(change))).await;
     }
 }
 
-/// Deletes an object of a namespace.
+/// Deletes a namespaced object.
 pub(crate) async fn delete<K>(client: &Client, key: &ObjectKey)
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
 {
     if !key.name.is_empty() {
-        patient(api::<K>(client, key).delete(&key.name, &DeleteParams::default())).await;
+        best_effort(api::<K>(client, key).delete(&key.name, &DeleteParams::default())).await;
     }
 }
 
-/// Deletes an object of the whole cluster.
-pub(crate) async fn delete_wide<K>(client: &Client, name: &str)
+pub(crate) async fn delete_cluster_scoped<K>(client: &Client, name: &str)
 where
     K: Resource<DynamicType = (), Scope = ClusterResourceScope> + Clone + Debug + DeserializeOwned,
 {
-    patient(Api::<K>::all(client.clone()).delete(name, &DeleteParams::default())).await;
+    best_effort(Api::<K>::all(client.clone()).delete(name, &DeleteParams::default())).await;
 }
 
-/// Makes a call. One that fails, or takes too long, is given up.
-async fn patient<T>(call: impl Future<Output = Result<T, kube::Error>>) {
-    let _ = tokio::time::timeout(PATIENCE, call).await;
+/// Sends a request and ignores errors and timeouts.
+async fn best_effort<T>(call: impl Future<Output = Result<T, kube::Error>>) {
+    let _ = tokio::time::timeout(REQUEST_TIMEOUT, call).await;
 }

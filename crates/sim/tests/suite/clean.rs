@@ -1,21 +1,21 @@
-//! Seeds with nothing planted: nothing is broken, and each seed is one trace.
+//! Runs without injected bugs: all invariants hold, and each seed reproduces its trace.
 
 use allotment_sim::{Outcome, simulate, simulate_catalog};
 
-/// Seeds of an ordinary run: a few seconds each in a debug build.
+/// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
 const SEEDS: u64 = 6;
-/// Seeds that found something once: at 35 the loops of the API server went round without a pause, since all their workers waited
-/// while something was due, and no time passed any more.
-const TELLING: [u64; 1] = [35];
-/// Seeds of a soak.
+/// Seeds that once found a bug. Seed 35 found a busy loop in the API server's built-in controllers when all their
+/// workers were blocked.
+const REGRESSION_SEEDS: [u64; 1] = [35];
+/// Number of seeds in a soak test.
 const SOAK: u64 = 2_000;
 
-fn number(name: &str, default: u64) -> u64 {
+fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
-#[expect(clippy::print_stderr, reason = "whoever repeats a seed wants to see all of it")]
-fn hold(seeds: impl Iterator<Item = u64>, run: impl Fn(u64) -> Outcome) {
+#[expect(clippy::print_stderr, reason = "prints the violations of every failing seed")]
+fn check_seeds(seeds: impl Iterator<Item = u64>, run: impl Fn(u64) -> Outcome) {
     let mut failed = Vec::new();
     for seed in seeds {
         let outcome = run(seed);
@@ -24,35 +24,38 @@ fn hold(seeds: impl Iterator<Item = u64>, run: impl Fn(u64) -> Outcome) {
             failed.push(seed);
         }
     }
-    assert!(failed.is_empty(), "seeds {failed:?}; repeat one: cargo run -p allotment-sim --example seed -- N");
+    assert!(
+        failed.is_empty(),
+        "seeds {failed:?} failed; reproduce one with: cargo run -p allotment-sim --example seed -- N"
+    );
 }
 
 #[test]
-fn the_platform_holds_what_it_promises_through_crashes_and_losses() {
-    hold((1..=SEEDS).chain(TELLING), |seed| simulate(seed, None));
+fn request_invariants_hold_under_faults() {
+    check_seeds((1..=SEEDS).chain(REGRESSION_SEEDS), |seed| simulate(seed, None));
 }
 
 #[test]
-fn the_catalog_holds_what_it_promises_through_crashes_and_losses() {
-    hold(1..=SEEDS, |seed| simulate_catalog(seed, None));
-}
-
-#[test]
-#[ignore = "long; part of the soak"]
-fn the_platform_holds_what_it_promises_for_thousands_of_seeds() {
-    let from = number("FROM", 1);
-    hold(from..from + number("SEEDS", SOAK), |seed| simulate(seed, None));
+fn catalog_invariants_hold_under_faults() {
+    check_seeds(1..=SEEDS, |seed| simulate_catalog(seed, None));
 }
 
 #[test]
 #[ignore = "long; part of the soak"]
-fn the_catalog_holds_what_it_promises_for_thousands_of_seeds() {
-    let from = number("FROM", 1);
-    hold(from..from + number("SEEDS", SOAK), |seed| simulate_catalog(seed, None));
+fn request_invariants_hold_for_thousands_of_seeds() {
+    let from = env_number("FROM", 1);
+    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate(seed, None));
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
+#[ignore = "long; part of the soak"]
+fn catalog_invariants_hold_for_thousands_of_seeds() {
+    let from = env_number("FROM", 1);
+    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_catalog(seed, None));
+}
+
+#[test]
+fn seed_determines_trace() {
     let mut digests = Vec::new();
     for seed in [3, 5, 11] {
         let (first, second) = (simulate(seed, None).trace, simulate(seed, None).trace);
@@ -60,5 +63,5 @@ fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
         digests.push(first.digest());
     }
     digests.dedup();
-    assert_eq!(digests.len(), 3, "different seeds did the same");
+    assert_eq!(digests.len(), 3, "different seeds produced the same trace");
 }

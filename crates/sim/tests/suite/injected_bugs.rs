@@ -1,53 +1,51 @@
-//! Planted bugs are found. The bugs are listed at [`allotment_sim::Bug`].
+//! Checks that the simulation finds every [`allotment_sim::Bug`].
 
 use allotment_sim::{Bug, simulate, simulate_catalog};
 
 /// Seeds within which every bug has to be found.
-const WITHIN: u64 = 1_000;
-/// Seeds from the one recorded on that are tried before a bug counts as not found: what the platform
-/// does with a seed changes with its code.
-const AROUND: u64 = 100;
+const MAX_SEED: u64 = 1_000;
+/// Number of seeds to try, starting at the recorded one. Code changes alter a seed's trace.
+const SEED_WINDOW: u64 = 100;
 
-/// The seed at which a bug is found, and what the invariant says that finds it.
+/// For each bug, a seed that finds it and part of the expected violation.
 const FOUND_AT: [(Bug, u64, &str); 14] = [
     (Bug::LostUpdate, 1, "lost the record of"),
     (Bug::DoubleGrant, 2, "was replaced by another"),
     (Bug::RevokeForgotten, 3, "bindings.rbac.authorization.k8s.io"),
-    (Bug::StaleRead, 3, "took the room of"),
-    (Bug::EventDropped, 9, "is being deleted for ever"),
-    (Bug::WriteForgotten, 1, "that it has no room on"),
-    (Bug::StatusBeforeGrant, 1, "is said to be Granted, and has no Grant"),
-    (Bug::FinalizerDropped, 3, "and its identity inside the Cluster is not"),
-    (Bug::PrefixShared, 1, "are not free of each other"),
-    (Bug::RoomMiscounted, 1, "tenants, and room for"),
-    (Bug::TokenKept, 2, "is left of an AccessRequest that is gone"),
+    (Bug::StaleRead, 3, "released live ClusterRequest"),
+    (Bug::EventDropped, 9, "is stuck terminating"),
+    (Bug::WriteForgotten, 1, "was never a tenant of its Grant's Cluster"),
+    (Bug::StatusBeforeGrant, 1, "reports Granted but has no Grant"),
+    (Bug::FinalizerDropped, 3, "but its ServiceAccount remains"),
+    (Bug::PrefixShared, 1, "has overlapping prefixes"),
+    (Bug::RoomMiscounted, 1, "tenants, but its limit is"),
+    (Bug::TokenKept, 2, "outlived its AccessRequest"),
     (Bug::QuarantineForgotten, 1, "lost the record of"),
-    (Bug::ProfileFinalizerDropped, 1, "is gone, and Shoots use it"),
-    (Bug::RenderingForgotten, 3, "is left though nobody uses it"),
+    (Bug::ProfileFinalizerDropped, 1, "was deleted while Shoots use it"),
+    (Bug::RenderingForgotten, 3, "remains although it is unused"),
 ];
 
-/// Whether what was broken first is what the bug breaks, and nothing is broken without it: any other finding
-/// proves nothing about the bug.
+/// Returns whether the first violation is the expected one and the seed passes without the bug.
 fn is_found(bug: Bug, seed: u64, invariant: &str) -> bool {
-    let run = if bug.is_of_the_catalog() { simulate_catalog } else { simulate };
+    let run = if bug.affects_catalog() { simulate_catalog } else { simulate };
     run(seed, Some(bug)).violations.first().is_some_and(|first| first.contains(invariant))
         && run(seed, None).violations.is_empty()
 }
 
 #[test]
-fn every_bug_has_the_invariant_that_finds_it() {
-    let mut settled: Vec<Bug> = FOUND_AT.iter().map(|(bug, ..)| *bug).collect();
-    settled.sort();
+fn every_bug_has_an_invariant() {
+    let mut recorded: Vec<Bug> = FOUND_AT.iter().map(|(bug, ..)| *bug).collect();
+    recorded.sort();
     let mut all = Bug::ALL.to_vec();
     all.sort();
-    assert_eq!(settled, all);
+    assert_eq!(recorded, all);
 }
 
 #[test]
-fn planted_bugs_are_found_by_their_invariants_at_their_seeds_or_near() {
+fn finds_injected_bugs_near_recorded_seeds() {
     let missed: Vec<_> = FOUND_AT
         .iter()
-        .filter(|(bug, seed, invariant)| !(*seed..*seed + AROUND).any(|seed| is_found(*bug, seed, invariant)))
+        .filter(|(bug, seed, invariant)| !(*seed..*seed + SEED_WINDOW).any(|seed| is_found(*bug, seed, invariant)))
         .collect();
     assert!(
         missed.is_empty(),
@@ -57,15 +55,15 @@ fn planted_bugs_are_found_by_their_invariants_at_their_seeds_or_near() {
 
 #[test]
 #[ignore = "long; part of the soak"]
-#[expect(clippy::print_stderr, reason = "the seeds found are what this is for")]
-fn looks_for_every_planted_bug_within_a_thousand_seeds() {
-    let found = |(bug, _, invariant): &(Bug, u64, &str)| (1..=WITHIN).find(|seed| is_found(*bug, *seed, invariant));
+#[expect(clippy::print_stderr, reason = "prints the seeds to record")]
+fn looks_for_every_bug_within_a_thousand_seeds() {
+    let found = |(bug, _, invariant): &(Bug, u64, &str)| (1..=MAX_SEED).find(|seed| is_found(*bug, *seed, invariant));
     let mut missed = Vec::new();
-    for planted in &FOUND_AT {
-        let seed = found(planted);
-        eprintln!("{:?}: {seed:?}", planted.0);
+    for entry in &FOUND_AT {
+        let seed = found(entry);
+        eprintln!("{:?}: {seed:?}", entry.0);
         if seed.is_none() {
-            missed.push(planted.0);
+            missed.push(entry.0);
         }
     }
     assert!(missed.is_empty(), "not found: {missed:?}");

@@ -1,6 +1,6 @@
-//! Seeds, clean and with bugs planted.
+//! Simulation runs with and without injected bugs.
 //!
-//! A seed that fails is repeated with `cargo run -p allotment-sim --example seed -- N`.
+//! Reproduce a failing seed with `cargo run -p allotment-sim --example seed -- N`.
 
 mod clean;
 mod injected_bugs;

@@ -1,0 +1,23 @@
+//! Former names of public items.
+
+use crate::{Bug, Rng};
+
+/// Former name of [`Rng`].
+#[deprecated(note = "use `Rng`")]
+pub type Chance = Rng;
+
+impl Rng {
+    /// Calls [`Self::per_mille`].
+    #[deprecated(note = "use `per_mille`")]
+    pub fn strikes(&mut self, rate: u64) -> bool {
+        self.per_mille(rate)
+    }
+}
+
+impl Bug {
+    /// Calls [`Self::affects_catalog`].
+    #[deprecated(note = "use `affects_catalog`")]
+    pub fn is_of_the_catalog(self) -> bool {
+        self.affects_catalog()
+    }
+}
