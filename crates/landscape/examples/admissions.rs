@@ -1,7 +1,9 @@
-//! What it costs to make and change a private profile, and a Shoot on it, over a CloudProfile of 500 machine types and 400 versions of
-//! images, on a landscape in this process: `cargo run --release -p allotment-landscape --example admissions`.
+//! Measures the latency of catalog writes on an embedded landscape. The CloudProfile has 500 machine types and 400
+//! image versions.
+//!
+//! Run it with `cargo run --release -p allotment-landscape --example admissions`.
 
-#![expect(clippy::print_stdout, reason = "figures are what it is for")]
+#![expect(clippy::print_stdout, reason = "this benchmark prints its results")]
 
 use std::error::Error;
 use std::sync::Arc;
@@ -23,16 +25,16 @@ use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-/// How many of each are made.
+/// Number of private profiles and Shoots to create.
 const COUNT: u32 = 300;
-/// How often the CloudProfile is changed.
+/// Number of CloudProfile updates.
 const CHANGES: u32 = 10;
 const NOW: i64 = 1_767_225_600;
 
 #[derive(Debug)]
-struct Stopped;
+struct FixedClock;
 
-impl Clock for Stopped {
+impl Clock for FixedClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_second(NOW).unwrap_or_default()
     }
@@ -76,14 +78,14 @@ fn shoot(number: u32) -> Value {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let seams = Seams { clock: Arc::new(Stopped), entropy: Arc::<Counter>::default() };
+    let env = Seams { clock: Arc::new(FixedClock), entropy: Arc::<Counter>::default() };
     let config = Config {
         store: Arc::new(Memory::new(0, HistoryLimits::default())),
-        seams: seams.clone(),
+        seams: env.clone(),
         keys: Arc::new(RandomKeys),
         authority: CertificateAuthority::new("example", RandomKeys.generate()?, NOW, 1 << 28)?,
         service_account_key: RandomKeys.generate()?,
-        created: seams.now(),
+        created: env.now(),
         url: "https://127.0.0.1:1".to_owned(),
         programs: Arc::new(NoPrograms),
     };
@@ -98,7 +100,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let controllers = landscape.start_controllers(&tasks, landscape.client(), &settings);
     controllers.synced().await;
 
-    // Somebody whom roles allow everything, and who is not the platform.
+    // A cluster admin that admission does not treat as the platform.
     let binding = json!({"metadata": {"name": "alice"}, "subjects": [{"kind": "User", "name": "alice",
         "apiGroup": "rbac.authorization.k8s.io"}], "roleRef": {"apiGroup": "rbac.authorization.k8s.io",
         "kind": "ClusterRole", "name": "cluster-admin"}});
@@ -116,21 +118,21 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for number in 0..COUNT {
         profiles.create(&params, &typed("PrivateCloudProfile", private(number))?).await?;
     }
-    println!("a private profile, with the reply of 110 KB read: {:?}", begin.elapsed() / COUNT);
+    println!("create a private profile (110 KB response): {:?}", begin.elapsed() / COUNT);
     let begin = Instant::now();
     for number in 0..COUNT {
         let change = json!({"spec": {"machineTypes": [{"name": "own", "cpu": "4", "gpu": "0", "memory": format!("{}Gi", 17 + number)}]}});
         profiles.patch_metadata("p0", &PatchParams::default(), &Patch::Merge(change)).await?;
     }
-    println!("a change of it: {:?}", begin.elapsed() / COUNT);
+    println!("update a private profile: {:?}", begin.elapsed() / COUNT);
     let central = Api::<CloudProfile>::all(client.clone());
     let begin = Instant::now();
     for number in 0..CHANGES {
         let change = json!({"spec": {"regions": [{"name": "here"}, {"name": format!("there-{number}")}]}});
         central.patch_metadata("central", &PatchParams::default(), &Patch::Merge(change)).await?;
     }
-    println!("a change of the CloudProfile: {:?}", begin.elapsed() / CHANGES);
-    // Its children are rendered anew meanwhile.
+    println!("update the CloudProfile: {:?}", begin.elapsed() / CHANGES);
+    // Wait until the children have been rendered again.
     while !controllers.is_idle() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -139,7 +141,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for number in 0..COUNT {
         shoots.create(&params, &typed("Shoot", shoot(number))?).await?;
     }
-    println!("a Shoot on it: {:?}", begin.elapsed() / COUNT);
+    println!("create a Shoot: {:?}", begin.elapsed() / COUNT);
     tasks.stop().await;
     landscape.server().stop().await;
     Ok(())

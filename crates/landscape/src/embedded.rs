@@ -1,4 +1,4 @@
-//! The server and what runs over it, in the order in which they start.
+//! Embedded mode: the platform API, admission and the controllers in one process.
 
 #[cfg(test)]
 mod tests;
@@ -20,38 +20,38 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::{CONTROLLERS, OurKinds};
 use crate::client::{client_of, weak_client_of};
-use crate::install::manifests::Setup;
-use crate::logical_clusters::{Planes, PlanesConfig};
+use crate::install::manifests::Installer;
+use crate::logical_clusters::{LogicalClusters, LogicalClustersConfig};
 use crate::readiness::ControllersSynced;
 use crate::tenants::access;
 
-/// What the platform's own `/version` answers.
+/// The Kubernetes version that the platform API reports at `/version`.
 const PLATFORM_VERSION: &str = "1.36.3";
-/// Who makes what a landscape begins with, in `managedFields`.
-const MANAGER: &str = "allot-up";
+/// Field manager of the installed objects.
+const FIELD_MANAGER: &str = "allot-up";
 
-/// What a landscape is made from.
+/// Configuration of a [`Landscape`].
 #[derive(Debug)]
 pub struct Config {
-    /// Where everything is kept.
+    /// Storage for the platform and its logical clusters.
     pub store: Arc<dyn Store>,
-    /// Time, names and UIDs.
+    /// The clock and random source.
     pub seams: Seams,
-    /// Where the keys of new control planes come from.
+    /// Source of private keys for new control planes.
     pub keys: Arc<dyn KeySource>,
     /// The platform's certificate authority.
     pub authority: CertificateAuthority,
-    /// What the platform's service-account tokens are signed with.
+    /// Signing key for the platform's service account tokens.
     pub service_account_key: PrivateKey,
-    /// When the landscape was made: the age of what every cluster begins with.
+    /// Creation time of the landscape, used as the timestamp of every cluster's bootstrap objects.
     pub created: jiff::Timestamp,
-    /// Where clients reach it: `https://HOST:PORT`.
+    /// The URL that clients use: `https://HOST:PORT`.
     pub url: String,
-    /// Runs programs of this machine.
+    /// Runner for host programs, such as `kind`.
     pub programs: Arc<dyn Programs>,
 }
 
-/// Why a landscape does not start.
+/// An error while starting or installing a landscape.
 #[derive(Debug, thiserror::Error)]
 pub enum LandscapeError {
     /// The platform's own API cannot be served.
@@ -60,63 +60,63 @@ pub enum LandscapeError {
     /// The platform's keys cannot be used.
     #[error("cannot use the platform's keys")]
     Keys(#[from] PkiError),
-    /// An object that a landscape begins with cannot be made.
+    /// A request to the API server failed.
     #[error("cannot {what}")]
     Call {
-        /// `make Purpose mcp`
+        /// The failed action, such as `create Purpose mcp`.
         what: String,
-        /// What the API answered.
+        /// The client error.
         #[source]
         source: kube::Error,
     },
-    /// What was made does not come into force.
-    #[error("{what} does not come into force")]
+    /// Waiting for the API server failed or timed out.
+    #[error("failed to wait for {what}")]
     Wait {
-        /// `the definition purposes.cluster.openmcp.cloud`
+        /// The subject of the wait, such as `CRD purposes.cluster.openmcp.cloud`.
         what: String,
-        /// What was heard last.
+        /// The last error.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// A server that does not say by which name it knows us.
+    /// The API server did not report the platform's user name.
     #[error(
-        "the API server does not say who we are there (SelfSubjectReview has no username); without that admission \
-         cannot tell the platform's writes from others'"
+        "the API server's SelfSubjectReview returned no username, so admission cannot recognize the platform's \
+         own writes; check the credentials in the kubeconfig"
     )]
     Nobody,
-    /// The catalog's kinds are somebody else's.
+    /// Another system already serves the catalog's kinds.
     #[error(
-        "the API server has kinds of core.gardener.cloud that are not of this platform: {found}; start with \
-         --without-catalog to leave CloudProfiles, PrivateCloudProfiles and Shoots to whoever serves them, or take them away \
-         before, or choose another API server"
+        "another system manages kinds of core.gardener.cloud on this API server: {found}; start with \
+         --without-catalog to leave CloudProfiles, PrivateCloudProfiles and Shoots to that system, remove them \
+         first, or use another API server"
     )]
     ForeignCatalog {
-        /// What was found.
+        /// The conflicting objects.
         found: String,
     },
-    /// Kinds that the platform cannot do without are somebody else's.
+    /// Another server already serves kinds that the platform requires.
     #[error(
-        "the API server leaves kinds of this platform to another server: {found}; take that away before, or choose another \
-         API server"
+        "the API server delegates the platform's kinds to another server: {found}; remove that registration \
+         first, or use another API server"
     )]
     Foreign {
-        /// What was found.
+        /// The conflicting objects.
         found: String,
     },
-    /// A manifest in the program cannot be read.
-    #[error("the embedded {kind} cannot be read")]
+    /// An embedded manifest is invalid.
+    #[error("cannot decode the embedded {kind}")]
     Manifest {
-        /// Its kind.
+        /// The manifest's kind.
         kind: &'static str,
-        /// What is wrong with it.
+        /// The decoding error.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
 }
 
-/// A landscape that is served.
+/// A landscape with an embedded API server.
 pub struct Landscape {
-    planes: Planes,
+    clusters: LogicalClusters,
     client: Client,
     admission: Arc<OurKinds>,
     readiness: Arc<ControllersSynced>,
@@ -125,23 +125,23 @@ pub struct Landscape {
 
 impl fmt::Debug for Landscape {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Landscape").field("planes", &self.planes).finish_non_exhaustive()
+        formatter.debug_struct("Landscape").field("planes", &self.clusters).finish_non_exhaustive()
     }
 }
 
 impl Landscape {
-    /// Serves the platform's own API in this process. Call it within a tokio runtime.
+    /// Starts serving the platform API in this process. Requires a tokio runtime.
     ///
     /// # Errors
-    /// The store does not answer, or the keys cannot be used.
+    /// Fails if the store is unavailable or the keys are invalid.
     pub async fn serve(config: Config) -> Result<Self, LandscapeError> {
-        let Config { store, seams, keys, authority, service_account_key, created, url, programs } = config;
-        let admission = Arc::new(OurKinds::new(CONTROLLERS, seams.clock.clone()));
+        let Config { store, seams: env, keys, authority, service_account_key, created, url, programs } = config;
+        let admission = Arc::new(OurKinds::new(CONTROLLERS, env.clock.clone()));
         let readiness = Arc::new(ControllersSynced::default());
         let access = access(authority.bundle(), service_account_key, &url)?;
-        let planes = PlanesConfig {
+        let clusters = LogicalClustersConfig {
             store,
-            seams,
+            seams: env,
             keys,
             root_ca_pem: authority.certificate().to_pem().into(),
             created,
@@ -149,95 +149,101 @@ impl Landscape {
             home: String::new(),
             programs,
         };
-        let planes = Planes::serve(planes, Some(admission.clone()), vec![readiness.clone()]);
+        let clusters = LogicalClusters::serve(clusters, Some(admission.clone()), vec![readiness.clone()]);
         let platform = TenantConfig {
             tenant: Tenant::platform(),
             version: PLATFORM_VERSION.to_owned(),
-            server_url: planes.url().to_owned(),
-            root_ca_pem: Arc::clone(planes.root_ca_pem()),
+            server_url: clusters.url().to_owned(),
+            root_ca_pem: Arc::clone(clusters.root_ca_pem()),
             access,
-            template: Arc::clone(planes.template()),
+            template: Arc::clone(clusters.template()),
         };
-        planes.server().ensure_tenant(platform).await.map_err(LandscapeError::Serve)?;
+        clusters.server().ensure_tenant(platform).await.map_err(LandscapeError::Serve)?;
         let user = UserInfo::in_process(CONTROLLERS, &[GROUP_MASTERS]);
-        // Admission is the server's, and must not keep it.
-        admission.set_client(weak_client_of(planes.server().downgrade(), user.clone()));
-        let client = client_of(planes.server(), &Tenant::platform(), user);
-        Ok(Landscape { planes, client, admission, readiness, runner: None })
+        // The server owns admission, so a strong reference would form a cycle.
+        admission.set_client(weak_client_of(clusters.server().downgrade(), user.clone()));
+        let client = client_of(clusters.server(), &Tenant::platform(), user);
+        Ok(Landscape { clusters, client, admission, readiness, runner: None })
     }
 
-    /// The same, with who runs providers of other processes. Without, none is run.
+    /// Sets the runner for external providers. Without one, they are not started.
     #[must_use]
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         Landscape { runner: Some(runner), ..self }
     }
 
-    /// Makes what a landscape begins with, as far as it is missing.
+    /// Installs any missing namespaces, CRDs, roles and default objects.
     ///
     /// # Errors
-    /// The API refuses, or does not answer.
+    /// Fails if a request to the API server fails.
     pub async fn ensure(&self) -> Result<(), LandscapeError> {
-        Setup::new(self.client.clone(), MANAGER).ensure().await
+        Installer::new(self.client.clone(), FIELD_MANAGER).ensure().await
     }
 
-    /// Starts all controllers in `tasks`, which reach the platform by `client`. Instances beside them do
-    /// no harm; admission and readiness ask those started last.
+    /// Starts all controllers in `tasks`, using `client` for the platform API.
+    ///
+    /// Several instances can run safely at once. Admission and readiness use the one that started last.
     pub fn start_controllers(&self, tasks: &Tasks, client: &Client, settings: &Settings) -> Arc<Controllers> {
-        let directory = self.planes.providers(self.client.clone());
+        let directory = self.clusters.providers(self.client.clone());
         let directory = match &self.runner {
             Some(runner) => directory.with_runner(runner.clone()),
             None => directory,
         };
-        let controllers = Arc::new(start(tasks, client, directory, self.planes.seams(), settings));
+        let controllers = Arc::new(start(tasks, client, directory, self.clusters.env(), settings));
         self.admission.set_controllers(controllers.clone());
-        self.planes.set_controllers(&controllers);
+        self.clusters.set_controllers(&controllers);
         self.readiness.set_controllers(controllers.clone());
         controllers
     }
 
-    /// Starts all controllers, and returns once they have seen everything, or broke before. When something of them panics, all of
-    /// them are begun anew over what the API says, after a pause; what is served is served meanwhile.
-    pub async fn keep_controllers(self, tasks: &Tasks, settings: Settings) {
-        self.keep_each(tasks, settings, |_| {}).await;
+    /// Starts all controllers and returns when their caches have synced or they have failed.
+    ///
+    /// If a controller task panics, all controllers restart with fresh caches after a backoff. The API stays available.
+    pub async fn supervise_controllers(self, tasks: &Tasks, settings: Settings) {
+        self.supervise_with(tasks, settings, |_| {}).await;
     }
 
-    /// The same; `begun` is told each set of controllers, which ends when a task in it panics.
-    async fn keep_each(self, tasks: &Tasks, settings: Settings, mut begun: impl FnMut(&Tasks) + Send + 'static) {
-        let (first, all, landscape) = (CancellationToken::new(), tasks.clone(), Arc::new(self));
-        let ready = first.clone();
+    /// Supervises the controllers and passes each new task set to `on_start`.
+    async fn supervise_with(
+        self,
+        tasks: &Tasks,
+        settings: Settings,
+        mut on_start: impl FnMut(&Tasks) + Send + 'static,
+    ) {
+        let (started, parent, landscape) = (CancellationToken::new(), tasks.clone(), Arc::new(self));
+        let ready = started.clone();
         tasks.spawn(async move {
-            let begin = |part: Tasks| {
-                let controllers = landscape.start_controllers(&part, &landscape.client, &settings);
+            let start_set = |set: Tasks| {
+                let controllers = landscape.start_controllers(&set, &landscape.client, &settings);
                 let ready = ready.clone();
-                begun(&part);
+                on_start(&set);
                 async move {
                     controllers.synced().await;
                     ready.cancel();
                     std::future::pending().await
                 }
             };
-            let broke = || {
-                landscape.rest();
+            let on_failure = || {
+                landscape.clear_caches();
                 ready.cancel();
             };
-            keep(&all, begin, broke).await
+            keep(&parent, start_set, on_failure).await
         });
-        first.cancelled().await;
+        started.cancelled().await;
     }
 
-    /// Nothing that is known is relied on any more.
-    fn rest(&self) {
+    fn clear_caches(&self) {
         self.admission.clear_controllers();
         self.readiness.clear_controllers();
     }
 
-    /// The controllers' own client: no socket, no TLS.
+    /// Returns the controllers' in-process client.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// The API server.
+    /// Returns the API server.
     pub fn server(&self) -> &ApiServer {
-        self.planes.server()
+        self.clusters.server()
     }
 }

@@ -1,11 +1,9 @@
-//! The platform beside an API server that is somebody else's: what is installed there, who decides, and what
-//! every replica can answer.
+//! External mode: the platform runs against an API server that it does not own.
 //!
 //! # Flow
-//! Every replica has the namespaces made, answers reviews, and knows what decisions would be ([`Beside::stand_by`]).
-//! The one that holds the Lease installs the rest ([`Beside::install`]): webhooks first, so that nothing of our kinds is ever
-//! stored without having been looked at, then definitions, then what a landscape begins with; and runs the
-//! controllers ([`Beside::run_controllers`]).
+//! Every replica creates the namespaces, serves the webhooks and keeps its caches warm ([`ExternalLandscape::stand_by`]). The
+//! leader installs the webhook configurations first, so that no object is stored without admission. It then installs
+//! the CRDs, roles and default objects ([`ExternalLandscape::install`]) and runs the controllers ([`ExternalLandscape::run_controllers`]).
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,6 +16,7 @@ use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_controllers::frame::{Candidate, Holdings, Pace, Seams, Tasks, Term, Troubles, advice, chain, tell};
 use allotment_controllers::providers::Deployments;
 use allotment_controllers::{Controllers, Settings, observe, start};
+use allotment_machinery::backoff::exponential;
 use allotment_pki::KeySource;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::api::PostParams;
@@ -28,116 +27,116 @@ use tracing::{info, warn};
 use crate::admission::OurKinds;
 use crate::embedded::LandscapeError;
 use crate::install::conflicts;
-use crate::install::manifests::{Setup, call_failed};
+use crate::install::manifests::{Installer, call_failed};
 use crate::install::permissions;
 use crate::install::watch;
-use crate::logical_clusters::Planes;
-use crate::webhook::{Authorities, Authority, Configurations, Webhook, WebhookAddress};
+use crate::logical_clusters::LogicalClusters;
+use crate::webhook::{CaStore, Configurations, Webhook, WebhookAddress, WebhookCa};
 
-/// The Lease, in namespace `allot-system`.
+/// Name of the leader election Lease in namespace `allot-system`.
 pub const LEASE: &str = "allot-controllers";
-const MANAGER: &str = "allot-controllers";
-/// How often what was installed is looked after, if no watch tells of a change before.
-const LOOK_AFTER_EVERY: Duration = Duration::from_secs(60);
-/// How long to wait for more changes before they are looked at.
-const SETTLE: Duration = Duration::from_millis(100);
-/// After how many changes, without a minute's rest, that is doubled with each further one, and how often: up to 26 s.
-const MANY_CHANGES: u32 = 16;
-const MOST_DOUBLED: u32 = 8;
-/// How long one try may take, all its requests together.
-const TRY_LIMIT: Duration = Duration::from_secs(30);
-/// The first and the longest wait before something is tried again that the server did not do.
-const FIRST_RETRY: Duration = Duration::from_millis(100);
-const LONGEST_RETRY: Duration = Duration::from_secs(5);
+const FIELD_MANAGER: &str = "allot-controllers";
+/// Interval for reconciling the installation when no watch event arrives.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// Delay between a watch event and reconciliation.
+const DEBOUNCE: Duration = Duration::from_millis(100);
+/// Number of changes without a quiet minute after which the debounce delay starts to double.
+const BACKOFF_THRESHOLD: u32 = 16;
+const MAX_DEBOUNCE: Duration = Duration::from_millis(25_600);
+/// Timeout for one attempt, including all its requests.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// What stands beside an API server.
-pub struct BesideConfig {
-    /// A client of it.
+/// Configuration of an [`ExternalLandscape`].
+pub struct ExternalConfig {
+    /// A client of the external API server.
     pub client: Client,
-    /// Time, names and UIDs.
+    /// The clock and random source.
     pub seams: Seams,
-    /// Where new keys come from.
+    /// Source of new private keys.
     pub keys: Arc<dyn KeySource>,
-    /// Where it finds the webhooks.
+    /// The address at which the API server reaches the webhooks.
     pub address: WebhookAddress,
-    /// What controllers are told.
+    /// Controller settings.
     pub settings: Settings,
-    /// What providers of other processes are told that the landscape is called.
+    /// The landscape name that is passed to external providers.
     pub environment: String,
-    /// By what this replica is told apart from all others, ever.
+    /// This replica's identity for leader election. It must never be reused.
     pub identity: String,
 }
 
-impl fmt::Debug for BesideConfig {
+impl fmt::Debug for ExternalConfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("BesideConfig").field("address", &self.address).finish_non_exhaustive()
+        formatter.debug_struct("ExternalConfig").field("address", &self.address).finish_non_exhaustive()
     }
 }
 
-/// The platform beside an API server.
-pub struct Beside {
+/// A landscape on an external API server.
+pub struct ExternalLandscape {
     client: Client,
-    seams: Seams,
+    env: Seams,
     keys: Arc<dyn KeySource>,
     address: WebhookAddress,
     settings: Settings,
     environment: String,
     identity: String,
-    troubles: Troubles,
-    /// The user name by which the server knows us.
+    throttle: Troubles,
+    /// The platform's user name on the API server.
     user: String,
-    kinds: Arc<OurKinds>,
+    admission: Arc<OurKinds>,
 }
 
-impl fmt::Debug for Beside {
+impl fmt::Debug for ExternalLandscape {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Beside").field("user", &self.user).finish_non_exhaustive()
+        formatter.debug_struct("ExternalLandscape").field("user", &self.user).finish_non_exhaustive()
     }
 }
 
-impl Beside {
-    /// Asks the server who we are there.
+impl ExternalLandscape {
+    /// Connects to the API server and determines the platform's user name.
     ///
     /// # Errors
-    /// It does not answer, or does not say who we are.
-    pub async fn connect(config: BesideConfig) -> Result<Self, LandscapeError> {
-        let BesideConfig { client, seams, keys, address, settings, environment, identity } = config;
+    /// Fails if the SelfSubjectReview fails or returns no user name.
+    pub async fn connect(config: ExternalConfig) -> Result<Self, LandscapeError> {
+        let ExternalConfig { client, seams: env, keys, address, settings, environment, identity } = config;
         let without_catalog = settings.without_catalog;
         let reviews = Api::<SelfSubjectReview>::all(client.clone());
-        let answer = reviews.create(&PostParams::default(), &SelfSubjectReview::default()).await;
-        let answer = answer.map_err(|error| call_failed("ask the API server who we are".to_owned(), error))?;
-        let known = answer.status.and_then(|status| status.user_info).unwrap_or_default();
-        let user = known.username.filter(|name| !name.is_empty()).ok_or(LandscapeError::Nobody)?;
-        if let Some(why) = shared(&user, &known.groups.unwrap_or_default()) {
-            warn!(%user, "{why}; whoever else has this identity is the platform to admission: give it one of its own");
+        let response = reviews.create(&PostParams::default(), &SelfSubjectReview::default()).await;
+        let response = response.map_err(|error| call_failed("determine the platform's user name".to_owned(), error))?;
+        let user_info = response.status.and_then(|status| status.user_info).unwrap_or_default();
+        let user = user_info.username.filter(|name| !name.is_empty()).ok_or(LandscapeError::Nobody)?;
+        if let Some(reason) = shared_identity_warning(&user, &user_info.groups.unwrap_or_default()) {
+            warn!(%user, "{reason}; admission treats every client with this identity as the platform, so use a dedicated \
+             ServiceAccount");
         }
-        let kinds = OurKinds::new(&user, seams.clock.clone());
-        let kinds = Arc::new(if without_catalog { kinds.without_catalog() } else { kinds });
-        kinds.set_client(client.clone());
-        let troubles = Troubles::default();
-        Ok(Beside { client, seams, keys, address, settings, environment, identity, troubles, user, kinds })
+        let admission = OurKinds::new(&user, env.clock.clone());
+        let admission = Arc::new(if without_catalog { admission.without_catalog() } else { admission });
+        admission.set_client(client.clone());
+        let throttle = Troubles::default();
+        Ok(ExternalLandscape { client, env, keys, address, settings, environment, identity, throttle, user, admission })
     }
 
-    /// The user name by which the server knows us.
+    /// Returns the platform's user name on the API server.
     pub fn user(&self) -> &str {
         &self.user
     }
 
-    /// What we may not do there and have to, in words: `list, watch namespaces`.
+    /// Returns the required permissions that the platform lacks, such as `list, watch namespaces`.
     ///
     /// # Errors
-    /// The server does not answer.
-    pub async fn missing_rights(&self) -> Result<Vec<String>, LandscapeError> {
+    /// Fails if the API server is unavailable.
+    pub async fn missing_permissions(&self) -> Result<Vec<String>, LandscapeError> {
         permissions::missing(&self.client, self.settings.without_catalog).await
     }
 
-    /// Makes sure that our kinds are nobody else's there, or are to be left alone as the catalog's can be.
+    /// Checks that no other system serves the kinds of the enabled areas.
     ///
     /// # Errors
-    /// They are somebody else's, or the server does not answer.
+    /// Fails on a conflict, or if the API server is unavailable.
     pub async fn check_kinds(&self) -> Result<(), LandscapeError> {
-        // What another server serves says nothing while that does not answer.
-        within(self.check_registered(&self.client)).await?;
+        // Check APIServices first, because discovery fails while an aggregated server is down.
+        with_timeout(self.check_registered(&self.client)).await?;
         if self.settings.without_catalog {
             return Ok(());
         }
@@ -146,213 +145,214 @@ impl Beside {
 
     /// Makes sure that no other server is to serve our groups there.
     async fn check_registered(&self, client: &Client) -> Result<(), LandscapeError> {
-        if let Some(found) = conflicts::registered(client, is_judged_group).await? {
+        if let Some(found) = conflicts::foreign_api_services(client, is_judged_group).await? {
             return Err(LandscapeError::Foreign { found });
         }
         if self.settings.without_catalog {
             return Ok(());
         }
-        let found = conflicts::registered(client, |group| group == CATALOG_GROUP).await?;
+        let found = conflicts::foreign_api_services(client, |group| group == CATALOG_GROUP).await?;
         found.map_or(Ok(()), |found| Err(LandscapeError::ForeignCatalog { found }))
     }
 
-    fn setup(&self, client: &Client) -> Setup {
-        Setup::new(client.clone(), MANAGER)
+    fn installer(&self, client: &Client) -> Installer {
+        Installer::new(client.clone(), FIELD_MANAGER)
             .without_catalog(self.settings.without_catalog)
-            .leaving_foreign(self.troubles.clone())
+            .leaving_foreign(self.throttle.clone())
     }
 
-    /// What answers reviews.
+    /// Returns the handler for admission reviews.
     pub fn webhook(&self) -> Webhook {
-        Webhook::new(self.kinds.clone())
+        Webhook::new(self.admission.clone())
     }
 
-    /// Makes the platform's namespaces, however long the server takes; without them there is no Lease.
+    /// Creates the platform's namespaces, which the Lease requires. Retries transient errors indefinitely.
     ///
     /// # Errors
-    /// The server refuses.
+    /// Fails if the API server rejects a request.
     pub async fn namespaces(&self) -> Result<(), LandscapeError> {
-        let setup = Setup::new(self.client.clone(), MANAGER);
-        patiently(|| setup.namespaces()).await
+        let installer = Installer::new(self.client.clone(), FIELD_MANAGER);
+        retry(|| installer.namespaces()).await
     }
 
-    /// A candidate for the Lease that decides who acts.
-    pub fn candidate(&self, pace: Pace, holdings: Holdings) -> Candidate {
+    /// Returns this replica's leader elector.
+    pub fn leader_elector(&self, timing: Pace, data_dir: Holdings) -> Candidate {
         let (client, identity) = (self.client.clone(), self.identity.clone());
-        Candidate::new(client, SYSTEM_NAMESPACE, LEASE, identity, self.seams.clone(), pace).holding(holdings)
+        Candidate::new(client, SYSTEM_NAMESPACE, LEASE, identity, self.env.clone(), timing).holding(data_dir)
     }
 
-    /// The authority of the webhooks' certificates, if somebody has made it yet.
+    /// Returns the webhook CA, if a leader has created it.
     ///
     /// # Errors
-    /// The server does not answer, or refuses.
-    pub async fn authority(&self) -> Result<Option<Authority>, LandscapeError> {
-        self.authorities(self.client.clone()).read().await
+    /// Fails if its Secret cannot be read.
+    pub async fn webhook_ca(&self) -> Result<Option<WebhookCa>, LandscapeError> {
+        self.ca_store(self.client.clone()).read().await
     }
 
-    /// Follows everything in `tasks`, so that reviews tell what would be decided; acts on nothing.
+    /// Starts the caches in `tasks` without any controllers, and gives them to admission once they have synced.
     pub async fn stand_by(&self, tasks: &Tasks) {
         let controllers = Arc::new(observe(tasks, &self.client, &self.settings));
         controllers.synced().await;
-        self.kinds.set_controllers(controllers);
+        self.admission.set_controllers(controllers);
     }
 
-    /// Knows no longer what would be decided: what followed everything has ended, and will be ever more wrong.
-    pub fn rest(&self) {
-        self.kinds.clear_controllers();
+    /// Stops admission from using the caches. Call it when their watches end, because they then become stale.
+    pub fn clear_caches(&self) {
+        self.admission.clear_controllers();
     }
 
-    /// A client that writes as long as the term holds.
-    pub fn guarded(&self, term: &Term) -> Client {
+    /// Returns a client that rejects writes after leadership is lost.
+    pub fn leader_client(&self, term: &Term) -> Client {
         term.guard(self.client.clone())
     }
 
-    /// Has the webhooks' authority and configurations in order; for who holds the Lease, by its guarded client.
+    /// Installs the webhook CA and configurations. The leader calls it with its [`Self::leader_client`].
     ///
     /// # Errors
-    /// The server refuses.
+    /// Fails if the API server rejects a request.
     pub async fn install_webhooks(&self, client: &Client) -> Result<(), LandscapeError> {
-        patiently(|| self.look_after(client)).await
+        retry(|| self.ensure_webhooks(client)).await
     }
 
-    /// Installs everything else, and returns when writes of our kinds are reviewed; for who holds the Lease, by its
-    /// guarded client.
+    /// Installs the CRDs, waits until the webhooks are in effect, then installs roles and default objects. The leader
+    /// calls it with its [`Self::leader_client`].
     ///
     /// # Errors
-    /// The server refuses.
+    /// Fails if the API server rejects a request.
     pub async fn install(&self, client: &Client) -> Result<(), LandscapeError> {
-        let setup = self.setup(client);
-        patiently(|| setup.definitions()).await?;
-        patiently(|| self.reviewed(client)).await?;
-        patiently(|| setup.roles()).await?;
-        patiently(|| setup.defaults()).await
+        let installer = self.installer(client);
+        retry(|| installer.crds()).await?;
+        retry(|| self.probe_webhooks(client)).await?;
+        retry(|| installer.roles()).await?;
+        retry(|| installer.defaults()).await
     }
 
-    /// Runs the controllers in `tasks`, with `planes` for their clusters; for who holds the Lease, by its guarded
-    /// client.
-    pub fn run_controllers(&self, tasks: &Tasks, client: &Client, planes: &Planes) -> Arc<Controllers> {
+    /// Starts the controllers in `tasks`. The leader calls it with its [`Self::leader_client`].
+    pub fn run_controllers(&self, tasks: &Tasks, client: &Client, clusters: &LogicalClusters) -> Arc<Controllers> {
         let images = Deployments::new(client.clone(), self.environment.clone());
-        let directory = planes.providers(client.clone()).with_runner(Arc::new(images));
-        let controllers = Arc::new(start(tasks, client, directory, &self.seams, &self.settings));
-        planes.set_controllers(&controllers);
-        let (kinds, known) = (self.kinds.clone(), controllers.clone());
+        let directory = clusters.providers(client.clone()).with_runner(Arc::new(images));
+        let controllers = Arc::new(start(tasks, client, directory, &self.env, &self.settings));
+        clusters.set_controllers(&controllers);
+        let (admission, started) = (self.admission.clone(), controllers.clone());
         tasks.spawn(async move {
-            // Until then those of before know more.
-            known.synced().await;
-            kinds.set_controllers(known);
+            // The standby caches are more complete until these have synced.
+            started.synced().await;
+            admission.set_controllers(started);
         });
         controllers
     }
 
-    /// Looks after webhooks and definitions until the task is dropped: at once where somebody changes them, and now and then
-    /// for what no watch tells of.
-    pub async fn keep(&self, client: &Client) {
-        let setup = self.setup(client);
+    /// Repairs the webhook configurations and CRDs after every change, and periodically. Runs until dropped.
+    pub async fn reconcile_installation(&self, client: &Client) {
+        let installer = self.installer(client);
         let (mut changes, mut changed) = (watch::changes(client), 0_u32);
         loop {
             tokio::select! {
                 biased;
                 () = changes.next() => {
-                    // Whoever writes it again and again is not fought without a pause.
-                    sleep(SETTLE * 2_u32.pow(changed.saturating_sub(MANY_CHANGES).min(MOST_DOUBLED))).await;
+                    // Back off if another controller keeps reverting the repairs.
+                    sleep(exponential(DEBOUNCE, MAX_DEBOUNCE, changed.saturating_sub(BACKOFF_THRESHOLD))).await;
                     changed = changed.saturating_add(1);
                 }
-                () = sleep(LOOK_AFTER_EVERY) => changed = 0,
+                () = sleep(RESYNC_INTERVAL) => changed = 0,
             }
-            if let Err(error) = within(self.look_after(client)).await {
-                tell(&self.troubles, "the webhooks cannot be looked after, trying again", &error);
+            if let Err(error) = with_timeout(self.ensure_webhooks(client)).await {
+                tell(&self.throttle, "failed to reconcile webhooks, retrying", &error);
             }
-            if let Err(error) = within(setup.definitions()).await {
-                tell(&self.troubles, "the definitions cannot be looked after, trying again", &error);
+            if let Err(error) = with_timeout(installer.crds()).await {
+                tell(&self.throttle, "failed to reconcile CRDs, retrying", &error);
             }
-            if let Err(error) = within(self.check_registered(client)).await {
-                tell(&self.troubles, "whether the platform's kinds are its own is looked at again in a minute", &error);
+            if let Err(error) = with_timeout(self.check_registered(client)).await {
+                tell(&self.throttle, "the check for conflicting APIServices failed, retrying in a minute", &error);
             }
         }
     }
 
-    async fn look_after(&self, client: &Client) -> Result<(), LandscapeError> {
-        // Before anything is written: what lacks in a landscape of before was deleted.
-        let is_made = self.setup(client).is_made().await?;
-        let bundle = self.authorities(client.clone()).ensure().await?;
+    async fn ensure_webhooks(&self, client: &Client) -> Result<(), LandscapeError> {
+        // Read this before any write. In an initialized landscape, a missing configuration was deleted.
+        let is_initialized = self.installer(client).is_initialized().await?;
+        let bundle = self.ca_store(client.clone()).ensure().await?;
         let (address, user) = (&self.address, self.user.as_str());
-        let (seams, term, without_catalog) = (&self.seams, self.identity.as_str(), self.settings.without_catalog);
-        let (manager, bundle) = (MANAGER, bundle.as_str());
-        Configurations { client, seams, manager, term, address, user, bundle, without_catalog, is_made }.apply().await
+        let (env, term, without_catalog) = (&self.env, self.identity.as_str(), self.settings.without_catalog);
+        let (manager, bundle) = (FIELD_MANAGER, bundle.as_str());
+        Configurations { client, env, manager, term, address, user, bundle, without_catalog, is_initialized }
+            .apply()
+            .await
     }
 
-    fn authorities(&self, client: Client) -> Authorities {
-        Authorities::new(client, self.keys.clone(), self.seams.clone(), MANAGER)
+    fn ca_store(&self, client: Client) -> CaStore {
+        CaStore::new(client, self.keys.clone(), self.env.clone(), FIELD_MANAGER)
     }
 
-    /// Asks, as a dry run, for something that is stamped first and then refused for its fields: any other answer
-    /// says that the server does not ask yet, or not here.
-    async fn reviewed(&self, client: &Client) -> Result<(), LandscapeError> {
+    /// Checks that the API server calls both webhooks, with a dry run that must be mutated and then fail validation.
+    async fn probe_webhooks(&self, client: &Client) -> Result<(), LandscapeError> {
         let rule = serde_json::json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]});
         let probe = serde_json::json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
             "metadata": {"name": "probe"}, "spec": {"permissions": [{"rules": [rule]}]}});
         let kind = "AccessRequest";
         let probe: AccessRequest = serde_json::from_value(probe)
             .map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })?;
-        let params = PostParams { dry_run: true, field_manager: Some(MANAGER.to_owned()) };
-        let waits = |why: String| LandscapeError::Wait { what: "admission by webhook".to_owned(), source: why.into() };
+        let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
+        let not_ready =
+            |reason: String| LandscapeError::Wait { what: "the admission webhooks".to_owned(), source: reason.into() };
         match Api::<AccessRequest>::namespaced(client.clone(), SYSTEM_NAMESPACE).create(&params, &probe).await {
             Err(kube::Error::Api(status)) if status.code == 422 => Ok(()),
-            // It was not stamped. Other refusals are for a lack of rights, and stay.
+            // The mutating webhook is not in effect yet. Any other 403 is a missing permission, which is permanent.
             Err(kube::Error::Api(status)) if status.code == 403 && status.message.contains("admission webhook") => {
-                Err(waits(status.message.clone()))
+                Err(not_ready(status.message.clone()))
             }
-            Err(error) => Err(call_failed("have a write reviewed".to_owned(), error)),
-            Ok(_) => Err(waits("the API server does not ask for reviews yet".to_owned())),
+            Err(error) => Err(call_failed("probe the admission webhooks".to_owned(), error)),
+            Ok(_) => Err(not_ready("the API server does not call the webhooks yet".to_owned())),
         }
     }
 }
 
-/// Why an identity is hardly the platform's own: its writes of our kinds are judged by no rule of ownership.
-fn shared(user: &str, groups: &[String]) -> Option<&'static str> {
+/// Returns a warning if other clients probably share this identity. They would bypass the ownership rules.
+fn shared_identity_warning(user: &str, groups: &[String]) -> Option<&'static str> {
     if groups.iter().any(|group| group == GROUP_MASTERS) {
-        return Some("the platform acts as a member of system:masters");
+        return Some("the platform runs as a member of system:masters");
     }
-    let own = user.starts_with("system:serviceaccount:") && !user.ends_with(":default");
-    (!own).then_some("the platform acts by an identity that is no ServiceAccount of its own")
+    let is_dedicated = user.starts_with("system:serviceaccount:") && !user.ends_with(":default");
+    (!is_dedicated).then_some("the platform does not run as a dedicated ServiceAccount")
 }
 
-/// Does something until the server does it. What it will never do is an error.
-async fn patiently<F>(mut what: impl FnMut() -> F) -> Result<(), LandscapeError>
+/// Retries an operation with exponential backoff until it succeeds or fails permanently.
+async fn retry<F>(mut operation: impl FnMut() -> F) -> Result<(), LandscapeError>
 where
     F: Future<Output = Result<(), LandscapeError>>,
 {
-    let (mut wait, troubles) = (FIRST_RETRY, Troubles::default());
+    let (mut retries, throttle) = (0_u32, Troubles::default());
     loop {
-        let error = match within(what()).await {
+        let error = match with_timeout(operation()).await {
             Ok(()) => return Ok(()),
-            Err(error) if is_passing(&error) => error,
+            Err(error) if is_transient(&error) => error,
             Err(error) => return Err(error),
         };
         let text = chain(&error);
-        // What is in order within a second is nobody's trouble, and what lasts is said once a minute.
+        let wait = exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries);
+        // Brief delays are normal during startup. Warn about longer ones once a minute.
         if wait < Duration::from_secs(1) {
             info!(error = %text, "waiting for the API server");
-        } else if troubles.again(&text).is_some() {
+        } else if throttle.again(&text).is_some() {
             warn!(error = %text, "waiting for the API server{}", advice(&error));
         }
         sleep(wait).await;
-        wait = (wait * 2).min(LONGEST_RETRY);
+        retries = retries.saturating_add(1);
     }
 }
 
-/// One try, which a connection that nobody answers on must not hold up.
-async fn within(what: impl Future<Output = Result<(), LandscapeError>>) -> Result<(), LandscapeError> {
-    match timeout(TRY_LIMIT, what).await {
+/// Runs one attempt with a timeout, so that an unresponsive connection cannot block retries.
+async fn with_timeout(operation: impl Future<Output = Result<(), LandscapeError>>) -> Result<(), LandscapeError> {
+    match timeout(ATTEMPT_TIMEOUT, operation).await {
         Ok(done) => done,
         Err(error) => {
-            Err(LandscapeError::Wait { what: "what the API server was asked for".to_owned(), source: Box::new(error) })
+            Err(LandscapeError::Wait { what: "a response from the API server".to_owned(), source: Box::new(error) })
         }
     }
 }
 
-/// Whether trying again may help: a kind is not served yet, a webhook not reached yet, a server not there.
-fn is_passing(error: &LandscapeError) -> bool {
+/// Returns whether a retry may succeed, for example because a kind, a webhook or the server is not available yet.
+fn is_transient(error: &LandscapeError) -> bool {
     match error {
         LandscapeError::Call { source: kube::Error::Api(status), .. } => {
             matches!(status.code, 404 | 409 | 429) || status.code >= 500

@@ -1,9 +1,13 @@
-//! A whole landscape in one process, over any store: API server, admission of our kinds, controllers,
-//! provider `local`; and the same beside an API server of somebody else's, with admission as webhooks.
-//! Wiring only, shared by the binary and the simulation; files, sockets and TLS are the binary's.
+//! Assembles a landscape from the API server, admission, the controllers and the built-in providers.
+//!
+//! [`Landscape`] runs all of them in one process, over any store (embedded mode). [`ExternalLandscape`] uses an external API
+//! server, which calls admission through webhooks (external mode). Both install the same areas.
+//!
+//! The binary and the simulation share this crate. The binary handles files, sockets and TLS.
 
 mod admission;
 mod client;
+mod deprecated;
 mod embedded;
 mod external;
 mod install;
@@ -15,6 +19,7 @@ pub mod webhook;
 
 pub use admission::CONTROLLERS;
 pub use client::client_of;
+pub use deprecated::*;
 pub use embedded::{Config, Landscape, LandscapeError};
-pub use external::{Beside, BesideConfig, LEASE};
-pub use logical_clusters::{Planes, PlanesConfig};
+pub use external::{ExternalConfig, ExternalLandscape, LEASE};
+pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};

@@ -1,5 +1,5 @@
-//! The API server over a store, and the logical control planes that it serves. Whether the platform's own
-//! API is one of its tenants or somebody else's server is left to others.
+//! The API server that hosts logical clusters. Both run modes use it; embedded mode also serves the platform API from
+//! it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,76 +19,75 @@ use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
 use kube::Client;
 
-use crate::prefixes::{Homes, Prefixes};
+use crate::prefixes::{ClusterIndex, PrefixPolicy};
 use crate::tenants::LogicalTenants;
 
-/// What logical control planes are served from.
+/// Configuration of [`LogicalClusters`].
 #[derive(Debug)]
-pub struct PlanesConfig {
-    /// Where they are kept.
+pub struct LogicalClustersConfig {
+    /// Storage for the logical clusters.
     pub store: Arc<dyn Store>,
-    /// Time, names and UIDs.
+    /// The clock and random source.
     pub seams: Seams,
-    /// Where the keys of new control planes come from.
+    /// Source of private keys for new control planes.
     pub keys: Arc<dyn KeySource>,
-    /// What clients check the server by, as PEM.
+    /// The PEM-encoded CA that clients use to verify the server.
     pub root_ca_pem: Arc<str>,
-    /// When it all was made: the age of what every cluster begins with.
+    /// Creation timestamp of every cluster's bootstrap objects.
     pub created: jiff::Timestamp,
-    /// Where clients reach it: `https://HOST:PORT`.
+    /// The URL that clients use: `https://HOST:PORT`.
     pub url: String,
-    /// Names the store among others that the same platform may know; empty where there is only one.
+    /// ID that distinguishes this store from others of the same platform; empty if there is only one.
     pub home: String,
-    /// Runs programs of this machine.
+    /// Runner for host programs, such as `kind`.
     pub programs: Arc<dyn Programs>,
 }
 
-/// A server of logical control planes.
-pub struct Planes {
+/// An API server for logical clusters.
+pub struct LogicalClusters {
     server: ApiServer,
-    seams: Seams,
+    env: Seams,
     keys: Arc<dyn KeySource>,
     url: String,
     home: String,
     programs: Arc<dyn Programs>,
     root_ca_pem: Arc<str>,
     template: Arc<Template>,
-    prefixes: Arc<Prefixes>,
-    homes: Arc<Homes>,
+    prefixes: Arc<PrefixPolicy>,
+    index: Arc<ClusterIndex>,
 }
 
-impl fmt::Debug for Planes {
+impl fmt::Debug for LogicalClusters {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Planes").field("url", &self.url).finish_non_exhaustive()
+        formatter.debug_struct("LogicalClusters").field("url", &self.url).finish_non_exhaustive()
     }
 }
 
-impl Planes {
-    /// Starts the server, with what else has a say in its admission and readiness. Call it within a tokio
-    /// runtime.
+impl LogicalClusters {
+    /// Starts the server with an optional admission plugin and extra readiness checks. Requires a tokio runtime.
     pub fn serve(
-        config: PlanesConfig,
+        config: LogicalClustersConfig,
         admission: Option<Arc<dyn InProcessAdmission>>,
         readiness: Vec<Arc<dyn ReadinessCheck>>,
     ) -> Self {
-        let PlanesConfig { store, seams, keys, root_ca_pem, created, url, home, programs } = config;
-        let homes = Arc::new(Homes::default());
-        let prefixes = Arc::new(Prefixes::new(homes.clone()));
+        let LogicalClustersConfig { store, seams: env, keys, root_ca_pem, created, url, home, programs } = config;
+        let index = Arc::new(ClusterIndex::default());
+        let prefixes = Arc::new(PrefixPolicy::new(index.clone()));
         let mut chain: Vec<Arc<dyn InProcessAdmission>> = admission.into_iter().collect();
         chain.push(prefixes.clone());
         let server = ApiServer::start(ServerConfig {
             store,
-            clock: seams.clock.clone(),
-            entropy: seams.entropy.clone(),
+            clock: env.clock.clone(),
+            entropy: env.entropy.clone(),
             builtin: Registry::new(kinds()),
             admission: chain,
             readiness,
         });
         let template = Arc::new(bootstrap_template(created));
-        Planes { server, seams, keys, url, home, programs, root_ca_pem, template, prefixes, homes }
+        LogicalClusters { server, env, keys, url, home, programs, root_ca_pem, template, prefixes, index }
     }
 
-    /// The providers of this process; their records lie behind `platform`.
+    /// Returns the built-in providers, which store their records through `platform`.
     pub fn providers(&self, platform: Client) -> Directory {
         let tenants = LogicalTenants::new(
             self.server.clone(),
@@ -96,20 +95,20 @@ impl Planes {
             self.url.clone(),
             self.home.clone(),
             Arc::clone(&self.root_ca_pem),
-            Arc::clone(&self.homes),
+            Arc::clone(&self.index),
         );
-        let existing = Existing::new(platform.clone(), self.seams.clone());
-        let kind = Kind::new(platform.clone(), self.seams.clone(), self.programs.clone());
-        let runtime = LogicalRuntime::new(platform, Arc::new(tenants), self.keys.clone(), self.seams.clone());
+        let existing = Existing::new(platform.clone(), self.env.clone());
+        let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
+        let runtime = LogicalRuntime::new(platform, Arc::new(tenants), self.keys.clone(), self.env.clone());
         Directory::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
     }
 
-    /// From now on whose prefix a name must begin with is decided on what these controllers know.
+    /// Sets the controllers whose cache the name prefix policy uses.
     pub fn set_controllers(&self, controllers: &Arc<Controllers>) {
         self.prefixes.set_controllers(controllers.clone());
     }
 
-    /// The API server.
+    /// Returns the API server.
     pub fn server(&self) -> &ApiServer {
         &self.server
     }
@@ -126,7 +125,7 @@ impl Planes {
         &self.root_ca_pem
     }
 
-    pub(crate) fn seams(&self) -> &Seams {
-        &self.seams
+    pub(crate) fn env(&self) -> &Seams {
+        &self.env
     }
 }

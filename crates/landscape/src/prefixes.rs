@@ -1,4 +1,4 @@
-//! The rule of prefixes inside logical clusters, in this process: whom it binds `core` decides.
+//! Enforces the name prefix policy in logical clusters. `allotment-core` decides which identities it applies to.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,14 +13,14 @@ use allotment_core::requests::owns;
 use allotment_machinery::json::Value;
 use async_trait::async_trait;
 
-/// Groups of the reviews, which are asked and never stored.
-const REVIEWS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
+/// API groups of the review resources, which are never stored.
+const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
 
-/// Which Cluster each logical cluster is: key and UID, by its id.
+/// The key and UID of each logical cluster's Cluster object, by logical cluster ID.
 #[derive(Debug, Default)]
-pub(crate) struct Homes(RwLock<BTreeMap<String, (ObjectKey, String)>>);
+pub(crate) struct ClusterIndex(RwLock<BTreeMap<String, (ObjectKey, String)>>);
 
-impl Homes {
+impl ClusterIndex {
     pub(crate) fn set(&self, id: &str, cluster: ObjectKey, uid: String) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), (cluster, uid));
     }
@@ -34,36 +34,35 @@ impl Homes {
     }
 }
 
-/// Keeps the identities of tenants to names that begin with their prefixes.
-pub(crate) struct Prefixes {
-    homes: Arc<Homes>,
-    /// What the scheduler sees, once the controllers run.
+/// An admission plugin that restricts tenants to cluster-scoped names with their prefix.
+pub(crate) struct PrefixPolicy {
+    index: Arc<ClusterIndex>,
     controllers: RwLock<Option<Arc<Controllers>>>,
 }
 
-impl fmt::Debug for Prefixes {
+impl fmt::Debug for PrefixPolicy {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Prefixes").finish_non_exhaustive()
+        formatter.debug_struct("PrefixPolicy").finish_non_exhaustive()
     }
 }
 
-impl Prefixes {
-    pub(crate) fn new(homes: Arc<Homes>) -> Self {
-        Prefixes { homes, controllers: RwLock::default() }
+impl PrefixPolicy {
+    pub(crate) fn new(index: Arc<ClusterIndex>) -> Self {
+        PrefixPolicy { index, controllers: RwLock::default() }
     }
 
-    /// From now on it is decided on what these controllers know.
+    /// Sets the controllers whose cache provides the prefixes.
     pub(crate) fn set_controllers(&self, controllers: Arc<Controllers>) {
         *self.controllers.write().unwrap_or_else(PoisonError::into_inner) = Some(controllers);
     }
 
     fn allowed(&self, id: &str, username: &str) -> NamesAllowed {
         let controllers = self.controllers.read().unwrap_or_else(PoisonError::into_inner).clone();
-        // Controllers that have ended know whom they gave a prefix to, and nobody is given one meanwhile.
-        let known = controllers.zip(self.homes.get(id)).and_then(|(controllers, (cluster, uid))| {
+        // The cache of stopped controllers is still correct, because no prefix is assigned while they are down.
+        let cached = controllers.zip(self.index.get(id)).and_then(|(controllers, (cluster, uid))| {
             controllers.with_whole_snapshot(|snapshot| names_allowed(snapshot, &cluster, &uid, username))
         });
-        match known {
+        match cached {
             Some(allowed) => allowed,
             None if username.starts_with("system:serviceaccount:") => NamesAllowed::Unknown,
             None => NamesAllowed::Any,
@@ -72,9 +71,9 @@ impl Prefixes {
 }
 
 #[async_trait]
-impl InProcessAdmission for Prefixes {
+impl InProcessAdmission for PrefixPolicy {
     fn covers(&self, group: &str, _resource: &str, namespace: &str) -> bool {
-        namespace.is_empty() && !REVIEWS.contains(&group)
+        namespace.is_empty() && !REVIEW_GROUPS.contains(&group)
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -86,24 +85,26 @@ impl InProcessAdmission for Prefixes {
             NamesAllowed::Any => Ok(Vec::new()),
             NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
                 let AdmissionRequest { group, resource, subresource, .. } = *request;
-                let writing = Writing { group, resource, subresource, object: &*request.object };
-                writing.refusal(&prefix).map_or(Ok(Vec::new()), |why| Err(ApiError::forbidden(about, &why)))
+                let write = Writing { group, resource, subresource, object: &*request.object };
+                write.refusal(&prefix).map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
             }
             NamesAllowed::Prefix { prefix, request } => {
-                let why = format!(
-                    "this cluster is shared: names of objects outside namespaces have to begin with \"{prefix}\", the prefix of ClusterRequest {request}"
+                let message = format!(
+                    "this cluster is shared: names of cluster-scoped objects must begin with \"{prefix}\", the \
+                     prefix of ClusterRequest {request}"
                 );
-                Err(ApiError::forbidden(about, &why))
+                Err(ApiError::forbidden(about, &message))
             }
             NamesAllowed::Unknown => {
-                let why = "this cluster may be shared, and no prefix is known of this identity; try again";
-                Err(ApiError::forbidden(about, why))
+                let message = "this cluster may be shared, and the name prefix of this identity is not known yet; retry the \
+                 request";
+                Err(ApiError::forbidden(about, message))
             }
         }
     }
 }
 
-/// The name of the object, or what it is going to begin with.
+/// Returns the object's name, or its `generateName`.
 fn name<'a>(request: &'a AdmissionRequest<'_>) -> &'a str {
     let metadata = request.object.get("metadata");
     let text = |field: &str| metadata.and_then(|metadata| metadata.get(field)).and_then(Value::as_str);

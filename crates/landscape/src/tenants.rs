@@ -1,4 +1,4 @@
-//! Logical control planes over this process's API server, and clients that need no socket.
+//! Implements logical control planes as storage tenants of the in-process API server.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use allotment_apiserver::server::{ApiServer, TenantConfig};
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{Tenant, TenantError, Tenants};
 use allotment_pki::{CaBundle, PkiError, PrivateKey, ServiceAccountKeys};
-use allotment_store::{Template, Tenant as KeySpace};
+use allotment_store::{Template, Tenant as StorageTenant};
 use async_trait::async_trait;
 use kube::Client;
 
 use crate::client::client_of;
-use crate::prefixes::Homes;
+use crate::prefixes::ClusterIndex;
 
-/// Serves logical control planes in this process.
+/// The backend of the logical runtime.
 pub(crate) struct LogicalTenants {
     server: ApiServer,
     template: Arc<Template>,
@@ -22,7 +22,7 @@ pub(crate) struct LogicalTenants {
     base_url: String,
     home: String,
     root_ca_pem: Arc<str>,
-    homes: Arc<Homes>,
+    index: Arc<ClusterIndex>,
 }
 
 impl std::fmt::Debug for LogicalTenants {
@@ -32,16 +32,16 @@ impl std::fmt::Debug for LogicalTenants {
 }
 
 impl LogicalTenants {
-    /// Planes of that server, reached below `base_url` and kept in the store that is called `home`.
+    /// Creates a backend that serves clusters under `base_url`. `home` is the ID of the store.
     pub(crate) fn new(
         server: ApiServer,
         template: Arc<Template>,
         base_url: String,
         home: String,
         root_ca_pem: Arc<str>,
-        homes: Arc<Homes>,
+        index: Arc<ClusterIndex>,
     ) -> Self {
-        LogicalTenants { server, template, base_url, home, root_ca_pem, homes }
+        LogicalTenants { server, template, base_url, home, root_ca_pem, index }
     }
 
     fn server_url(&self, id: &str) -> String {
@@ -49,7 +49,7 @@ impl LogicalTenants {
     }
 }
 
-/// Who may ask: client certificates of that authority, tokens signed with that key.
+/// Configures authentication with client certificates from `authorities` and tokens signed with `key`.
 pub(crate) fn access(authorities: CaBundle, key: PrivateKey, issuer: &str) -> Result<AccessConfig, PkiError> {
     let service_accounts = ServiceAccountIssuer {
         issuer: issuer.to_owned(),
@@ -70,12 +70,12 @@ fn failed(error: impl std::fmt::Display) -> TenantError {
 #[async_trait]
 impl Tenants for LogicalTenants {
     async fn ensure(&self, tenant: &Tenant) -> Result<(), TenantError> {
-        // Before it answers, so that nobody is let past the rule of prefixes.
-        self.homes.set(&tenant.id, tenant.cluster.clone(), tenant.cluster_uid.clone());
+        // Register the Cluster before serving it, so that no request bypasses the name prefix policy.
+        self.index.set(&tenant.id, tenant.cluster.clone(), tenant.cluster_uid.clone());
         let server_url = self.server_url(&tenant.id);
         let access = access(tenant.authority.bundle(), tenant.service_account_key.clone(), &server_url);
         let config = TenantConfig {
-            tenant: KeySpace::logical(&tenant.id),
+            tenant: StorageTenant::logical(&tenant.id),
             version: tenant.version.clone(),
             server_url,
             root_ca_pem: Arc::clone(&self.root_ca_pem),
@@ -90,18 +90,18 @@ impl Tenants for LogicalTenants {
     }
 
     fn is_served(&self, id: &str) -> bool {
-        self.server.tenant(&KeySpace::logical(id)).is_some()
+        self.server.tenant(&StorageTenant::logical(id)).is_some()
     }
 
     async fn remove(&self, id: &str) -> Result<(), TenantError> {
-        self.server.remove_tenant(&KeySpace::logical(id)).await.map_err(failed)?;
-        self.homes.remove(id);
+        self.server.remove_tenant(&StorageTenant::logical(id)).await.map_err(failed)?;
+        self.index.remove(id);
         Ok(())
     }
 
     fn admin(&self, id: &str) -> Client {
         let user = UserInfo::in_process("system:allotment", &[GROUP_MASTERS]);
-        client_of(&self.server, &KeySpace::logical(id), user)
+        client_of(&self.server, &StorageTenant::logical(id), user)
     }
 
     fn endpoint(&self, id: &str) -> Endpoint {

@@ -363,7 +363,7 @@ mod tests {
         ] {
             let (client, asked) = server();
             let api = Api::<Stored<CloudProfile>>::all(client);
-            let found = newest(&api, name, None, Offer::new, Found::Profile).await.expect("an answer");
+            let found = newest(&api, name, None, Offer::new, Found::Profile).await.expect("a response");
             let is_found = matches!(found, Found::Profile(Some(_)));
             assert_eq!((is_found, asked.load(Ordering::SeqCst)), (is_there, calls), "{name}");
         }

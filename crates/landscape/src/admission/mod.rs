@@ -26,7 +26,7 @@ use tokio::time::timeout;
 
 use crate::admission::catalog::{Known, Lookups};
 use crate::admission::locks::{Needs, Turns};
-use crate::admission::pending_writes::Lately;
+use crate::admission::pending_writes::PendingWrites;
 
 /// The user name of the platform's own controllers.
 pub const CONTROLLERS: &str = "system:allotment:controllers";
@@ -53,7 +53,7 @@ pub(crate) struct OurKinds {
     /// For the catalog's kinds; nothing where they are somebody else's.
     lookups: Option<Lookups>,
     turns: Turns,
-    lately: Lately,
+    pending: PendingWrites,
 }
 
 impl fmt::Debug for OurKinds {
@@ -72,7 +72,7 @@ impl OurKinds {
             controllers: RwLock::default(),
             lookups: Some(Lookups::default()),
             turns: Turns::default(),
-            lately: Lately::default(),
+            pending: PendingWrites::default(),
         }
     }
 
@@ -160,7 +160,7 @@ impl Known for OurKinds {
         let controllers = self.controllers.read().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(controllers) = controllers {
             let doubted = |shown: &Catalog| match profile {
-                ProfileKey::Cloud(_) => self.lately.not_in(shown),
+                ProfileKey::Cloud(_) => self.pending.stale_keys(shown),
                 ProfileKey::Private(_) => BTreeSet::new(),
             };
             controllers.hear_of_users(client, profile, doubted, HEARING_LIMIT).await;
@@ -224,16 +224,16 @@ impl OurKinds {
         let warnings = case.judge(&facts).map_err(|denial| refusal(denial, request))?;
         if request.kind == "PrivateCloudProfile" && request.subresource.is_empty() && !request.dry_run {
             let over = request.old.at(&["metadata", "resourceVersion"]).and_then(json::Value::as_str);
-            self.let_through(ObjectKey::new(request.namespace, case.name()), over);
+            self.record(ObjectKey::new(request.namespace, case.name()), over);
         }
         Ok(warnings)
     }
 
     /// The mirror of private profiles lags until it shows that write.
-    fn let_through(&self, profile: ObjectKey, over: Option<&str>) {
-        self.lately.forget(None);
-        self.with_catalog(&mut |shown| self.lately.forget(Some(shown)));
-        self.lately.let_through(profile, over.map(str::to_owned));
+    fn record(&self, profile: ObjectKey, over: Option<&str>) {
+        self.pending.prune(None);
+        self.with_catalog(&mut |shown| self.pending.prune(Some(shown)));
+        self.pending.record(profile, over.map(str::to_owned));
     }
 
     async fn complete_catalog(&self, lookups: &Lookups, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {

@@ -1,7 +1,7 @@
-//! Private profiles that were written lately: those of which a mirror may not know the last state.
+//! Writes of private profiles that were admitted but may not be in the cache yet.
 //!
-//! Whoever changes a CloudProfile is judged by its children, as the mirror shows them. It lags by milliseconds; to list them all
-//! anew would take longer than a review may. So what this process let through is remembered until the mirror shows it.
+//! A CloudProfile change is validated against its cached children. The cache lags by milliseconds, but listing all
+//! children would exceed the admission timeout. Tracking pending writes limits the refresh to those profiles.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -12,59 +12,61 @@ use allotment_core::write::ObjectKey;
 use kube::api::ObjectMeta;
 use tokio::time::Instant;
 
-/// After that time a mirror that does not show a write will not: it was refused after it was let through.
-const LATELY: Duration = Duration::from_secs(30);
+/// Time after which a write that never reached the cache is assumed to have failed.
+const PENDING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The writes of private profiles that were let through, the last one last.
+/// Admitted writes, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Lately(Mutex<VecDeque<Written>>);
+pub(crate) struct PendingWrites(Mutex<VecDeque<PendingWrite>>);
 
 #[derive(Debug)]
-struct Written {
+struct PendingWrite {
     key: ObjectKey,
-    /// The version of what was written over; nothing for what is new.
-    over: Option<String>,
+    /// The resourceVersion that the write replaces; `None` for a create.
+    replaces: Option<String>,
     at: Instant,
 }
 
-impl Lately {
-    /// A write over that version of a private profile was let through.
-    pub(crate) fn let_through(&self, key: ObjectKey, over: Option<String>) {
-        let mut written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        written.push_back(Written { key, over, at: Instant::now() });
+impl PendingWrites {
+    /// Records an admitted write.
+    pub(crate) fn record(&self, key: ObjectKey, replaces: Option<String>) {
+        let mut writes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        writes.push_back(PendingWrite { key, replaces, at: Instant::now() });
     }
 
-    /// Forgets the oldest that the catalog has, or never will have.
-    pub(crate) fn forget(&self, shown: Option<&Catalog>) {
+    /// Drops the oldest writes that have expired or reached the cache.
+    pub(crate) fn prune(&self, cached: Option<&Catalog>) {
         let now = Instant::now();
-        let mut written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        while written.front().is_some_and(|first| now - first.at > LATELY || shown.is_some_and(|all| first.is_in(all)))
+        let mut writes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        while writes
+            .front()
+            .is_some_and(|first| now - first.at > PENDING_TIMEOUT || cached.is_some_and(|catalog| first.is_in(catalog)))
         {
-            written.pop_front();
+            writes.pop_front();
         }
     }
 
-    /// The private profiles of which that catalog may not have the last state.
-    pub(crate) fn not_in(&self, shown: &Catalog) -> BTreeSet<ObjectKey> {
+    /// Returns the private profiles that may be stale in the cache.
+    pub(crate) fn stale_keys(&self, cached: &Catalog) -> BTreeSet<ObjectKey> {
         let now = Instant::now();
-        let written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let doubted = written.iter().filter(|one| now - one.at <= LATELY && !one.is_in(shown));
-        doubted.map(|one| one.key.clone()).collect()
+        let writes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let stale = writes.iter().filter(|write| now - write.at <= PENDING_TIMEOUT && !write.is_in(cached));
+        stale.map(|write| write.key.clone()).collect()
     }
 }
 
-impl Written {
-    /// Whether a catalog has what was written, or something later.
+impl PendingWrite {
+    /// Returns whether the cache has this write or a later one.
     fn is_in(&self, catalog: &Catalog) -> bool {
-        // What was there is gone since, or was made a moment ago, which was let through as well.
-        let Some(shown) = metadata(catalog, &self.key) else { return self.over.is_some() };
+        // An updated profile that is missing was either deleted or just created. A create has its own entry.
+        let Some(cached) = metadata(catalog, &self.key) else { return self.replaces.is_some() };
         let number = |text: &str| text.parse::<u64>().ok();
-        match (&self.over, shown.resource_version.as_deref()) {
-            // What went before it had that name.
-            (None, _) => shown.deletion_timestamp.is_none(),
-            (Some(over), Some(shown)) => match (number(over), number(shown)) {
-                (Some(over), Some(shown)) => shown > over,
-                _ => shown != over,
+        match (&self.replaces, cached.resource_version.as_deref()) {
+            // A terminating object is an earlier one with the same name.
+            (None, _) => cached.deletion_timestamp.is_none(),
+            (Some(replaces), Some(cached)) => match (number(replaces), number(cached)) {
+                (Some(replaces), Some(cached)) => cached > replaces,
+                _ => cached != replaces,
             },
             (Some(_), None) => false,
         }
@@ -72,8 +74,8 @@ impl Written {
 }
 
 fn metadata<'a>(catalog: &'a Catalog, key: &ObjectKey) -> Option<&'a ObjectMeta> {
-    let read = catalog.private(key).map(|profile| &profile.metadata);
-    read.or_else(|| catalog.unread(&ProfileKey::Private(key.clone())).map(|profile| &profile.metadata))
+    let decoded = catalog.private(key).map(|profile| &profile.metadata);
+    decoded.or_else(|| catalog.unread(&ProfileKey::Private(key.clone())).map(|profile| &profile.metadata))
 }
 
 #[cfg(test)]
@@ -88,7 +90,7 @@ mod tests {
         ObjectKey::new("team", "mine")
     }
 
-    fn shown(metadata: Value) -> Catalog {
+    fn cached(metadata: Value) -> Catalog {
         let mut catalog = Catalog::default();
         let profile = json!({"metadata": metadata, "spec": {"parent": "central"}});
         catalog.set_private(&key(), Some(Arc::new(serde_json::from_value(profile).expect("a profile"))));
@@ -96,19 +98,19 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(over: Option<&str>, shown: &Catalog, is_asked_for: bool) {
-        let lately = Lately::default();
-        lately.let_through(key(), over.map(str::to_owned));
-        assert_eq!(lately.not_in(shown).contains(&key()), is_asked_for, "over {over:?}: {shown:?}");
-        lately.forget(None);
-        assert_eq!(lately.0.lock().expect("not poisoned").len(), 1);
-        lately.forget(Some(shown));
-        assert_eq!(lately.0.lock().expect("not poisoned").len(), usize::from(is_asked_for));
+    fn check(replaces: Option<&str>, cached: &Catalog, is_stale: bool) {
+        let pending = PendingWrites::default();
+        pending.record(key(), replaces.map(str::to_owned));
+        assert_eq!(pending.stale_keys(cached).contains(&key()), is_stale, "replaces {replaces:?}: {cached:?}");
+        pending.prune(None);
+        assert_eq!(pending.0.lock().expect("not poisoned").len(), 1);
+        pending.prune(Some(cached));
+        assert_eq!(pending.0.lock().expect("not poisoned").len(), usize::from(is_stale));
     }
 
     #[test]
-    fn what_the_mirror_does_not_show_is_asked_for() {
-        let version = |version: &str| shown(json!({"resourceVersion": version}));
+    fn write_is_pending_until_cached() {
+        let version = |version: &str| cached(json!({"resourceVersion": version}));
         check(None, &Catalog::default(), true);
         check(Some("9"), &Catalog::default(), false);
         check(Some("9"), &version("9"), true);
@@ -117,18 +119,18 @@ mod tests {
         check(Some("b"), &version("b"), true);
         check(Some("b"), &version("a"), false);
         check(None, &version("10"), false);
-        check(None, &shown(json!({"resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"})), true);
+        check(None, &cached(json!({"resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"})), true);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_is_asked_for_for_ever() {
-        let lately = Lately::default();
-        lately.let_through(key(), None);
-        tokio::time::advance(LATELY).await;
-        assert_eq!(lately.not_in(&Catalog::default()).len(), 1);
+    async fn pending_writes_expire() {
+        let pending = PendingWrites::default();
+        pending.record(key(), None);
+        tokio::time::advance(PENDING_TIMEOUT).await;
+        assert_eq!(pending.stale_keys(&Catalog::default()).len(), 1);
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert_eq!(lately.not_in(&Catalog::default()).len(), 0);
-        lately.forget(None);
-        assert_eq!(lately.0.lock().expect("not poisoned").len(), 0);
+        assert_eq!(pending.stale_keys(&Catalog::default()).len(), 0);
+        pending.prune(None);
+        assert_eq!(pending.0.lock().expect("not poisoned").len(), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! What is served while all controllers begin anew.
+//! Tests the restart of the embedded controllers.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,18 +16,18 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 
-const BEGIN: i64 = 1_767_225_600;
+const NOW: i64 = 1_767_225_600;
 
 #[derive(Debug, Default)]
-struct Still(AtomicU64);
+struct FakeEnv(AtomicU64);
 
-impl Clock for Still {
+impl Clock for FakeEnv {
     fn now(&self) -> jiff::Timestamp {
-        jiff::Timestamp::from_second(BEGIN).expect("a time")
+        jiff::Timestamp::from_second(NOW).expect("a time")
     }
 }
 
-impl Entropy for Still {
+impl Entropy for FakeEnv {
     fn fill(&self, buffer: &mut [u8]) {
         let next = self.0.fetch_add(1, Ordering::Relaxed).to_le_bytes();
         buffer.iter_mut().zip(next.iter().cycle()).for_each(|(byte, next)| *byte = *next);
@@ -35,54 +35,59 @@ impl Entropy for Still {
 }
 
 async fn landscape() -> Landscape {
-    let seams = Arc::<Still>::default();
+    let env = Arc::<FakeEnv>::default();
     let key = || RandomKeys.generate().expect("a key");
     let config = Config {
         store: Arc::new(Memory::new(0, HistoryLimits::default())),
-        seams: Seams { clock: seams.clone(), entropy: seams.clone() },
+        seams: Seams { clock: env.clone(), entropy: env.clone() },
         keys: Arc::new(RandomKeys),
-        authority: CertificateAuthority::new("test", key(), BEGIN, 10 * 365 * 24 * 3600).expect("an authority"),
+        authority: CertificateAuthority::new("test", key(), NOW, 10 * 365 * 24 * 3600).expect("an authority"),
         service_account_key: key(),
-        created: seams.now(),
+        created: env.now(),
         url: "https://127.0.0.1:1".to_owned(),
         programs: Arc::new(NoPrograms),
     };
     let landscape = Landscape::serve(config).await.expect("a landscape");
-    landscape.ensure().await.expect("it begins");
+    landscape.ensure().await.expect("installation succeeds");
     landscape
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_a_controllers_task_panics_all_begin_anew_and_the_api_is_served_meanwhile() {
+async fn panic_restarts_controllers_while_api_stays_available() {
     let landscape = landscape().await;
     let (readiness, client, server) =
         (landscape.readiness.clone(), landscape.client().clone(), landscape.server().clone());
-    let (tasks, parts) = (Tasks::default(), Arc::<Mutex<Vec<Tasks>>>::default());
-    let begun = parts.clone();
+    let (tasks, task_sets) = (Tasks::default(), Arc::<Mutex<Vec<Tasks>>>::default());
+    let started = task_sets.clone();
     let settings = Settings {
         access_token_lifetime: Duration::from_secs(3600),
         provisioning_deadline: Duration::from_secs(3600),
         without_catalog: false,
     };
-    landscape.keep_each(&tasks, settings, move |part| begun.lock().expect("whole").push(part.clone())).await;
+    landscape
+        .supervise_with(&tasks, settings, move |set| started.lock().expect("not poisoned").push(set.clone()))
+        .await;
     assert_eq!(readiness.check().await, Ok(()));
 
-    let broke = Instant::now();
-    parts.lock().expect("whole")[0].spawn(async { panic!("planted") });
+    let failed_at = Instant::now();
+    task_sets.lock().expect("not poisoned")[0].spawn(async { panic!("injected") });
     while readiness.check().await.is_ok() {
         tokio::task::yield_now().await;
     }
-    assert_eq!(readiness.check().await, Err("none run at the moment".to_owned()));
+    assert_eq!(readiness.check().await, Err("controllers are not running".to_owned()));
     let name = ObjectMeta { name: Some("meanwhile".to_owned()), ..ObjectMeta::default() };
     let namespace = Namespace { metadata: name, ..Namespace::default() };
     Api::all(client).create(&PostParams::default(), &namespace).await.expect("the API is served");
-    assert!(readiness.check().await.is_err() && parts.lock().expect("whole").len() == 1, "they pause");
+    assert!(
+        readiness.check().await.is_err() && task_sets.lock().expect("not poisoned").len() == 1,
+        "the restart is delayed"
+    );
 
     while readiness.check().await.is_err() {
         sleep(Duration::from_millis(10)).await;
     }
-    assert!(broke.elapsed() >= Duration::from_secs(1), "{:?}", broke.elapsed());
-    assert_eq!((parts.lock().expect("whole").len(), tasks.alarm().why()), (2, None));
+    assert!(failed_at.elapsed() >= Duration::from_secs(1), "{:?}", failed_at.elapsed());
+    assert_eq!((task_sets.lock().expect("not poisoned").len(), tasks.alarm().why()), (2, None));
     tasks.stop().await;
     server.stop().await;
 }

@@ -1,5 +1,6 @@
-//! Whether our kinds are somebody else's on an API server: then theirs stay as they are, and nothing is begun unless whoever
-//! starts the platform says that it is to leave them alone, as it can the catalog's.
+//! Detects other systems that serve the platform's kinds on an external API server.
+//!
+//! The platform never takes over such kinds. It refuses to start unless the affected area is disabled.
 
 use allotment_api::catalog::GROUP;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -10,52 +11,51 @@ use kube::{Api, Client, ResourceExt};
 use crate::embedded::LandscapeError;
 use crate::install::manifests::{call_failed, is_installed_by_us};
 
-/// Which versions of such groups another server is to serve, in words; nothing where none. Its registration tells, whether it
-/// answers or not.
-pub(crate) async fn registered(
+/// Describes the APIServices that delegate a matching group to another server, even one that is down.
+pub(crate) async fn foreign_api_services(
     client: &Client,
-    is_meant: impl Fn(&str) -> bool,
+    matches_group: impl Fn(&str) -> bool,
 ) -> Result<Option<String>, LandscapeError> {
-    let all = match Api::<APIService>::all(client.clone()).list(&ListParams::default()).await {
-        Ok(all) => all,
-        // A server that has none behind it.
+    let list = match Api::<APIService>::all(client.clone()).list(&ListParams::default()).await {
+        Ok(list) => list,
+        // The server has no aggregation layer.
         Err(kube::Error::Api(status)) if status.code == 404 => return Ok(None),
         Err(error) => return Err(call_failed("list APIServices".to_owned(), error)),
     };
-    let words = |one: APIService| {
-        let name = one.name_any();
-        let spec = one.spec.filter(|spec| spec.group.as_deref().is_some_and(&is_meant))?;
-        // Those of definitions have no Service.
+    let describe = |item: APIService| {
+        let name = item.name_any();
+        let spec = item.spec.filter(|spec| spec.group.as_deref().is_some_and(&matches_group))?;
+        // The APIServices of CRDs have no Service.
         let service = spec.service?;
         let (namespace, service) = (service.namespace.unwrap_or_default(), service.name.unwrap_or_default());
         Some(format!("APIService {name} (Service {namespace}/{service})"))
     };
-    let found: Vec<String> = all.items.into_iter().filter_map(words).collect();
+    let found: Vec<String> = list.items.into_iter().filter_map(describe).collect();
     Ok((!found.is_empty()).then(|| found.join(", ")))
 }
 
 /// What of the catalog's kinds is there and not ours, in words; nothing where all may be installed.
 pub(crate) async fn found(client: &Client) -> Result<Option<String>, LandscapeError> {
-    let definitions = Api::<CustomResourceDefinition>::all(client.clone());
+    let crds = Api::<CustomResourceDefinition>::all(client.clone());
     let (mut found, mut undefined) = (Vec::new(), Vec::new());
-    for wanted in allotment_api::catalog_crds() {
-        let name = wanted.name_any();
-        let there = definitions.get_opt(&name).await;
-        match there.map_err(|error| call_failed(format!("read the definition {name}"), error))? {
-            Some(there) if is_installed_by_us(&there, &wanted)? => {}
+    for desired in allotment_api::catalog_crds() {
+        let name = desired.name_any();
+        let existing = crds.get_opt(&name).await;
+        match existing.map_err(|error| call_failed(format!("read the definition {name}"), error))? {
+            Some(existing) if is_installed_by_us(&existing, &desired)? => {}
             Some(_) => found.push(format!("CustomResourceDefinition {name}")),
-            None => undefined.push(wanted.spec.names.plural),
+            None => undefined.push(desired.spec.names.plural),
         }
     }
     let served = served(client).await?;
     let aggregated = served.iter().filter(|(_, plural)| undefined.contains(plural));
-    found.extend(aggregated.map(|(version, plural)| format!("{plural} of {version}, which have no definition")));
+    found.extend(aggregated.map(|(version, plural)| format!("{plural} of {version}, served without a CRD")));
     Ok((!found.is_empty()).then(|| found.join(", ")))
 }
 
-/// What is served in the group, by version.
+/// Returns the group's resources from discovery, as group version and plural name.
 async fn served(client: &Client) -> Result<Vec<(String, String)>, LandscapeError> {
-    let failed = |error| call_failed(format!("ask the API server what it serves of {GROUP}"), error);
+    let failed = |error| call_failed(format!("discover the resources of {GROUP}"), error);
     let groups = client.list_api_groups().await.map_err(failed)?;
     let versions = groups.groups.into_iter().filter(|group| group.name == GROUP).flat_map(|group| group.versions);
     let mut served = Vec::new();
@@ -63,7 +63,7 @@ async fn served(client: &Client) -> Result<Vec<(String, String)>, LandscapeError
         let version = version.group_version;
         match client.list_api_group_resources(&version).await {
             Ok(list) => served.extend(list.resources.into_iter().map(|resource| (version.clone(), resource.name))),
-            // Its last definition went meanwhile.
+            // The last CRD of this version was just deleted.
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => return Err(failed(error)),
         }
@@ -79,36 +79,40 @@ mod tests {
 
     use super::*;
 
-    /// A server with these definitions, and these resources of the group.
-    fn server(definitions: Vec<CustomResourceDefinition>, resources: &[&str]) -> Client {
-        answering(definitions, resources, Value::Null)
+    /// Returns a mock API server with these CRDs and these resources in the catalog group.
+    fn server(crds: Vec<CustomResourceDefinition>, resources: &[&str]) -> Client {
+        server_with_api_services(crds, resources, Value::Null)
     }
 
-    fn answering(definitions: Vec<CustomResourceDefinition>, resources: &[&str], registrations: Value) -> Client {
-        let of = move |path: &str, resources: &[String]| match path {
+    fn server_with_api_services(
+        crds: Vec<CustomResourceDefinition>,
+        resources: &[&str],
+        api_services: Value,
+    ) -> Client {
+        let respond = move |path: &str, resources: &[String]| match path {
             "/apis" => {
                 let version = json!({"groupVersion": "core.gardener.cloud/v1beta1", "version": "v1beta1"});
                 let group = json!({"name": GROUP, "versions": [version], "preferredVersion": version});
                 json!({"kind": "APIGroupList", "groups": if resources.is_empty() { vec![] } else { vec![group] }})
             }
             "/apis/core.gardener.cloud/v1beta1" => {
-                let one = |name: &String| json!({"name": name, "singularName": "", "namespaced": true, "kind": "X", "verbs": ["get"]});
+                let item = |name: &String| json!({"name": name, "singularName": "", "namespaced": true, "kind": "X", "verbs": ["get"]});
                 json!({"kind": "APIResourceList", "groupVersion": "core.gardener.cloud/v1beta1",
-                    "resources": resources.iter().map(one).collect::<Vec<_>>()})
+                    "resources": resources.iter().map(item).collect::<Vec<_>>()})
             }
-            "/apis/apiregistration.k8s.io/v1/apiservices" => registrations.clone(),
+            "/apis/apiregistration.k8s.io/v1/apiservices" => api_services.clone(),
             _ => Value::Null,
         };
         let resources: Vec<String> = resources.iter().map(|name| (*name).to_owned()).collect();
         let service = tower::service_fn(move |request: Request<Body>| {
             let path = request.uri().path().to_owned();
             let name = path.rsplit('/').next().unwrap_or_default();
-            let definition = definitions.iter().find(|one| one.name_any() == name);
-            let answer = definition.map_or_else(|| of(&path, &resources), |one| json!(one));
-            let code = if answer.is_null() { 404 } else { 200 };
+            let crd = crds.iter().find(|item| item.name_any() == name);
+            let object = crd.map_or_else(|| respond(&path, &resources), |item| json!(item));
+            let code = if object.is_null() { 404 } else { 200 };
             let missing =
                 json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404, "message": path});
-            let body = if answer.is_null() { missing } else { answer };
+            let body = if object.is_null() { missing } else { object };
             let response = Response::builder().status(code).body(Body::from(body.to_string().into_bytes()));
             async move { Ok::<_, kube::Error>(response.expect("a response")) }
         });
@@ -116,30 +120,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_another_server_is_to_serve_is_named() {
-        let one = |group: &str, service: Value| {
+    async fn reports_conflicting_api_services() {
+        let item = |group: &str, service: Value| {
             json!({"metadata": {"name": format!("v1.{group}")}, "spec": {"group": group, "version": "v1",
                 "groupPriorityMinimum": 1, "versionPriority": 1, "service": service}})
         };
         let check = async |items: Option<Vec<Value>>, expect: Option<&str>| {
             let list = items.map_or(Value::Null, |items| json!({"metadata": {}, "items": items}));
-            let found = registered(&answering(Vec::new(), &[], list), |group| group == GROUP).await;
-            assert_eq!(found.expect("an answer").as_deref(), expect);
+            let found =
+                foreign_api_services(&server_with_api_services(Vec::new(), &[], list), |group| group == GROUP).await;
+            assert_eq!(found.expect("a response").as_deref(), expect);
         };
         let service = json!({"namespace": "garden", "name": "api"});
-        // A server without such an API, or with definitions of that group.
+        // Neither a missing aggregation API nor a CRD's own APIService is a conflict.
         check(None, None).await;
-        check(Some(vec![one(GROUP, Value::Null), one("metrics.k8s.io", service.clone())]), None).await;
-        let theirs = "APIService v1.core.gardener.cloud (Service garden/api)";
-        check(Some(vec![one("", Value::Null), one(GROUP, service)]), Some(theirs)).await;
+        check(Some(vec![item(GROUP, Value::Null), item("metrics.k8s.io", service.clone())]), None).await;
+        let conflict = "APIService v1.core.gardener.cloud (Service garden/api)";
+        check(Some(vec![item("", Value::Null), item(GROUP, service)]), Some(conflict)).await;
     }
 
     #[tokio::test]
-    async fn what_is_somebody_elses_is_named_and_what_is_ours_is_not() {
+    async fn reports_only_foreign_resources() {
         let kinds = ["cloudprofiles", "privatecloudprofiles", "shoots"];
         let ours = allotment_api::catalog_crds;
-        let check = async |definitions: Vec<CustomResourceDefinition>, resources: &[&str], expect: Option<&str>| {
-            let found = found(&server(definitions, resources)).await.expect("an answer");
+        let check = async |crds: Vec<CustomResourceDefinition>, resources: &[&str], expect: Option<&str>| {
+            let found = found(&server(crds, resources)).await.expect("a response");
             assert_eq!(found.as_deref(), expect);
         };
         check(Vec::new(), &[], None).await;
@@ -151,8 +156,8 @@ mod tests {
             Vec::new(),
             &["cloudprofiles", "shoots"],
             Some(
-                "cloudprofiles of core.gardener.cloud/v1beta1, which have no definition, \
-                 shoots of core.gardener.cloud/v1beta1, which have no definition",
+                "cloudprofiles of core.gardener.cloud/v1beta1, served without a CRD, \
+                 shoots of core.gardener.cloud/v1beta1, served without a CRD",
             ),
         )
         .await;
@@ -161,7 +166,7 @@ mod tests {
             version.schema = None;
         }
         check(other.clone(), &kinds, Some("CustomResourceDefinition shoots.core.gardener.cloud")).await;
-        // One of an older version of ours.
+        // A CRD that an older version of the platform installed.
         other[2].annotations_mut().insert("cluster.openmcp.cloud/installed-by".to_owned(), "0.0.1".to_owned());
         check(other, &kinds, None).await;
     }

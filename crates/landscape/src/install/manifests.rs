@@ -1,4 +1,4 @@
-//! What a new platform begins with: namespaces, our definitions, provider `local` and the four Purposes.
+//! Installs namespaces, CRDs, roles and default objects.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -26,16 +26,16 @@ const PURPOSES: &str = include_str!("../../../../examples/purposes.yaml");
 /// Says that the landscape was made: what its owner deletes from it stays deleted.
 const MADE: &str = "landscape-made";
 
-/// Annotation of definitions: the version that installed them.
+/// Annotation with the version of the platform that installed a CRD.
 const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// How long a definition may take to be served once it is accepted.
-const ESTABLISHED_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for an applied CRD to become established.
+const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Makes what is missing on one server, under the name of one field manager.
+/// An installer for one API server and field manager.
 #[derive(Clone)]
-pub(crate) struct Setup {
+pub(crate) struct Installer {
     client: Client,
     manager: &'static str,
     /// The catalog's kinds are somebody else's.
@@ -44,24 +44,24 @@ pub(crate) struct Setup {
     foreign: Option<Troubles>,
 }
 
-impl Setup {
+impl Installer {
     pub(crate) fn new(client: Client, manager: &'static str) -> Self {
-        Setup { client, manager, without_catalog: false, foreign: None }
+        Installer { client, manager, without_catalog: false, foreign: None }
     }
 
     /// The same, which leaves the catalog's kinds alone if that is asked for.
     pub(crate) fn without_catalog(self, without_catalog: bool) -> Self {
-        Setup { without_catalog, ..self }
+        Installer { without_catalog, ..self }
     }
 
     /// The same, which leaves a definition of the catalog alone that somebody else made, and tells of it.
-    pub(crate) fn leaving_foreign(self, troubles: Troubles) -> Self {
-        Setup { foreign: Some(troubles), ..self }
+    pub(crate) fn leaving_foreign(self, throttle: Troubles) -> Self {
+        Installer { foreign: Some(throttle), ..self }
     }
 
-    /// Makes all that is missing: namespaces and definitions always, the rest once in a platform's life.
+    /// Installs everything that is missing.
     pub(crate) async fn ensure(&self) -> Result<(), LandscapeError> {
-        futures::future::try_join3(self.namespaces(), self.definitions(), self.roles()).await?;
+        futures::future::try_join3(self.namespaces(), self.crds(), self.roles()).await?;
         self.defaults().await
     }
 
@@ -73,7 +73,7 @@ impl Setup {
         roles::apply(&self.client, self.manager).await
     }
 
-    /// The platform's namespaces.
+    /// Creates the platform's namespaces.
     pub(crate) async fn namespaces(&self) -> Result<(), LandscapeError> {
         let names = [SYSTEM_NAMESPACE, PLANES_NAMESPACE, CLUSTERS_NAMESPACE];
         try_join_all(names.map(|name| self.namespace(name))).await.map(drop)
@@ -81,7 +81,7 @@ impl Setup {
 
     /// Provider `local` and the Purposes, unless they have been made before.
     pub(crate) async fn defaults(&self) -> Result<(), LandscapeError> {
-        if self.is_made().await? {
+        if self.is_initialized().await? {
             return Ok(());
         }
         let providers: Vec<ClusterProvider> = parse(PROVIDER, "ClusterProvider")?;
@@ -93,11 +93,11 @@ impl Setup {
             metadata: ObjectMeta { name: Some(MADE.to_owned()), ..ObjectMeta::default() },
             ..ConfigMap::default()
         };
-        unless_there(self.marks().create(&self.params(), &mark).await, || format!("make ConfigMap {MADE}"))
+        ignore_conflict(self.marks().create(&self.params(), &mark).await, || format!("create ConfigMap {MADE}"))
     }
 
     /// Whether a landscape was made here before.
-    pub(crate) async fn is_made(&self) -> Result<bool, LandscapeError> {
+    pub(crate) async fn is_initialized(&self) -> Result<bool, LandscapeError> {
         let made = self.marks().get_opt(MADE).await;
         Ok(made.map_err(|error| call_failed(format!("read ConfigMap {MADE}"), error))?.is_some())
     }
@@ -116,61 +116,65 @@ impl Setup {
             metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
             ..Namespace::default()
         };
-        unless_there(api.create(&self.params(), &namespace).await, || format!("make namespace {name}"))
+        ignore_conflict(api.create(&self.params(), &namespace).await, || format!("create namespace {name}"))
     }
 
-    /// Installs our definitions, all at the same time, brings those of an older version up to date, and waits
-    /// until they are served.
-    pub(crate) async fn definitions(&self) -> Result<(), LandscapeError> {
-        let wanted = if self.without_catalog { allotment_api::request_crds() } else { allotment_api::crds() };
-        try_join_all(wanted.into_iter().map(|wanted| self.definition(wanted))).await.map(drop)
+    /// Installs or upgrades all CRDs concurrently and waits until they are established.
+    pub(crate) async fn crds(&self) -> Result<(), LandscapeError> {
+        let desired = if self.without_catalog { allotment_api::request_crds() } else { allotment_api::crds() };
+        try_join_all(desired.into_iter().map(|desired| self.ensure_crd(desired))).await.map(drop)
     }
 
-    async fn definition(&self, mut wanted: CustomResourceDefinition) -> Result<(), LandscapeError> {
-        let plain = wanted.clone();
-        wanted.annotations_mut().insert(INSTALLED_BY.to_owned(), VERSION.to_owned());
+    async fn ensure_crd(&self, mut desired: CustomResourceDefinition) -> Result<(), LandscapeError> {
+        let plain = desired.clone();
+        desired.annotations_mut().insert(INSTALLED_BY.to_owned(), VERSION.to_owned());
         let api = Api::<CustomResourceDefinition>::all(self.client.clone());
-        let name = wanted.name_any();
-        let there = api.get_opt(&name).await;
-        let there = there.map_err(|error| call_failed(format!("read the definition {name}"), error))?;
-        let current = match there {
-            Some(there) if is_newer(&there) => there,
-            Some(there) if is_marked(&there) && covers(&to_value(&there.spec)?, &to_value(&wanted.spec)?) => there,
-            Some(there) if self.leaves(&there, &plain)? => return Ok(()),
+        let name = desired.name_any();
+        let existing = api.get_opt(&name).await;
+        let existing = existing.map_err(|error| call_failed(format!("read CRD {name}"), error))?;
+        let current = match existing {
+            Some(existing) if is_newer(&existing) => existing,
+            Some(existing)
+                if is_current_version(&existing) && covers(&to_value(&existing.spec)?, &to_value(&desired.spec)?) =>
+            {
+                existing
+            }
+            Some(existing) if self.leaves(&existing, &plain)? => return Ok(()),
             _ => {
                 let params = PatchParams::apply(self.manager).force();
-                let applied = api.patch(&name, &params, &Patch::Apply(&wanted)).await;
-                applied.map_err(|error| call_failed(format!("apply the definition {name}"), error))?
+                let applied = api.patch(&name, &params, &Patch::Apply(&desired)).await;
+                applied.map_err(|error| call_failed(format!("apply CRD {name}"), error))?
             }
         };
         if is_established(Some(&current)) {
             return Ok(());
         }
         let established = await_condition(api, &name, is_established);
-        match tokio::time::timeout(ESTABLISHED_LIMIT, established).await {
+        match tokio::time::timeout(ESTABLISHED_TIMEOUT, established).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => {
                 let source = Box::new(error);
-                Err(LandscapeError::Wait { what: format!("the definition {name}"), source })
+                Err(LandscapeError::Wait { what: format!("CRD {name}"), source })
             }
-            Err(error) => Err(LandscapeError::Wait { what: format!("the definition {name}"), source: Box::new(error) }),
+            Err(error) => Err(LandscapeError::Wait { what: format!("CRD {name}"), source: Box::new(error) }),
         }
     }
 
     /// Whether this is a definition of somebody else's to leave alone; then it is told.
     fn leaves(
         &self,
-        there: &CustomResourceDefinition,
-        wanted: &CustomResourceDefinition,
+        existing: &CustomResourceDefinition,
+        desired: &CustomResourceDefinition,
     ) -> Result<bool, LandscapeError> {
-        let Some(troubles) = self.foreign.as_ref().filter(|_| wanted.spec.group == CATALOG_GROUP) else {
+        let Some(throttle) = self.foreign.as_ref().filter(|_| desired.spec.group == CATALOG_GROUP) else {
             return Ok(false);
         };
-        if is_installed_by_us(there, wanted)? {
+        if is_installed_by_us(existing, desired)? {
             return Ok(false);
         }
-        let error = LandscapeError::ForeignCatalog { found: format!("CustomResourceDefinition {}", there.name_any()) };
-        tell(troubles, "a definition is left as it is", &error);
+        let error =
+            LandscapeError::ForeignCatalog { found: format!("CustomResourceDefinition {}", existing.name_any()) };
+        tell(throttle, "a definition is left as it is", &error);
         Ok(true)
     }
 
@@ -182,50 +186,51 @@ impl Setup {
         let creations = objects.iter().map(|object| {
             let api = &api;
             async move {
-                let what = || format!("make {} {}", K::kind(&()), object.name_any());
-                unless_there(api.create(&self.params(), object).await, what)
+                let what = || format!("create {} {}", K::kind(&()), object.name_any());
+                ignore_conflict(api.create(&self.params(), object).await, what)
             }
         });
         try_join_all(creations).await.map(drop)
     }
 }
 
-/// Whether a newer version installed it: brought down to ours, it would lose fields that are stored already.
-fn is_newer(definition: &CustomResourceDefinition) -> bool {
+/// Returns whether a newer version installed the CRD. Downgrading it would drop stored fields.
+fn is_newer(crd: &CustomResourceDefinition) -> bool {
     let numbers = |version: &str| version.split('.').map(|part| part.parse().unwrap_or(0)).collect::<Vec<u64>>();
-    let by = definition.annotations().get(INSTALLED_BY);
-    by.is_some_and(|by| numbers(by) > numbers(VERSION))
+    let version = crd.annotations().get(INSTALLED_BY);
+    version.is_some_and(|version| numbers(version) > numbers(VERSION))
 }
 
-fn is_marked(definition: &CustomResourceDefinition) -> bool {
-    definition.annotations().get(INSTALLED_BY).is_some_and(|by| by == VERSION)
+fn is_current_version(crd: &CustomResourceDefinition) -> bool {
+    crd.annotations().get(INSTALLED_BY).is_some_and(|version| version == VERSION)
 }
 
-/// Whether it is one of ours, of whichever version, or says all that ours says.
+/// Returns whether any version of the platform installed the CRD, or it contains the desired spec.
 pub(crate) fn is_installed_by_us(
-    there: &CustomResourceDefinition,
-    wanted: &CustomResourceDefinition,
+    existing: &CustomResourceDefinition,
+    desired: &CustomResourceDefinition,
 ) -> Result<bool, LandscapeError> {
-    Ok(there.annotations().contains_key(INSTALLED_BY) || covers(&to_value(&there.spec)?, &to_value(&wanted.spec)?))
+    Ok(existing.annotations().contains_key(INSTALLED_BY)
+        || covers(&to_value(&existing.spec)?, &to_value(&desired.spec)?))
 }
 
-fn is_established(definition: Option<&CustomResourceDefinition>) -> bool {
-    let status = definition.and_then(|definition| definition.status.as_ref());
+fn is_established(crd: Option<&CustomResourceDefinition>) -> bool {
+    let status = crd.and_then(|crd| crd.status.as_ref());
     let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
     conditions.iter().any(|condition| condition.type_ == "Established" && condition.status == "True")
 }
 
-/// Whether `there` says all that `wanted` says; the server adds defaults of its own.
-fn covers(there: &serde_json::Value, wanted: &serde_json::Value) -> bool {
+/// Returns whether `existing` contains every field of `desired`. The server adds defaults, so they are rarely equal.
+fn covers(existing: &serde_json::Value, desired: &serde_json::Value) -> bool {
     use serde_json::Value;
-    match (there, wanted) {
-        (Value::Object(there), Value::Object(wanted)) => {
-            wanted.iter().all(|(key, value)| there.get(key).is_some_and(|found| covers(found, value)))
+    match (existing, desired) {
+        (Value::Object(existing), Value::Object(desired)) => {
+            desired.iter().all(|(key, value)| existing.get(key).is_some_and(|found| covers(found, value)))
         }
-        (Value::Array(there), Value::Array(wanted)) => {
-            there.len() == wanted.len() && there.iter().zip(wanted).all(|(found, value)| covers(found, value))
+        (Value::Array(existing), Value::Array(desired)) => {
+            existing.len() == desired.len() && existing.iter().zip(desired).all(|(found, value)| covers(found, value))
         }
-        _ => there == wanted,
+        _ => existing == desired,
     }
 }
 
@@ -242,8 +247,8 @@ fn parse<K: DeserializeOwned>(text: &str, kind: &'static str) -> Result<Vec<K>, 
     of_kind.map(read).collect()
 }
 
-fn unless_there<T>(answer: Result<T, kube::Error>, what: impl FnOnce() -> String) -> Result<(), LandscapeError> {
-    match answer {
+fn ignore_conflict<T>(result: Result<T, kube::Error>, what: impl FnOnce() -> String) -> Result<(), LandscapeError> {
+    match result {
         Err(error) if !is_conflict(&error) => Err(call_failed(what(), error)),
         _ => Ok(()),
     }
@@ -274,22 +279,24 @@ mod tests {
     }
 
     #[test]
-    fn an_older_version_leaves_the_definitions_of_a_newer_one_alone() {
-        for (by, expect) in [(Some("999.0.0"), true), (Some("0.0.9"), false), (Some(VERSION), false), (None, false)] {
-            let mut definition = allotment_api::crds().remove(0);
-            if let Some(by) = by {
-                definition.annotations_mut().insert(INSTALLED_BY.to_owned(), by.to_owned());
+    fn detects_crds_of_newer_versions() {
+        for (version, expect) in
+            [(Some("999.0.0"), true), (Some("0.0.9"), false), (Some(VERSION), false), (None, false)]
+        {
+            let mut crd = allotment_api::crds().remove(0);
+            if let Some(version) = version {
+                crd.annotations_mut().insert(INSTALLED_BY.to_owned(), version.to_owned());
             }
-            assert_eq!(is_newer(&definition), expect, "{by:?}");
-            assert_eq!(is_marked(&definition), by == Some(VERSION));
+            assert_eq!(is_newer(&crd), expect, "{version:?}");
+            assert_eq!(is_current_version(&crd), version == Some(VERSION));
         }
     }
 
     #[test]
-    fn a_definition_with_the_servers_defaults_counts_as_up_to_date() {
-        let wanted = json!({"a": [{"b": 1}], "c": "x"});
-        assert!(covers(&json!({"a": [{"b": 1, "default": true}], "c": "x", "d": {}}), &wanted));
-        assert!(!covers(&json!({"a": [{"b": 2}], "c": "x"}), &wanted));
-        assert!(!covers(&json!({"a": [{"b": 1}, {}], "c": "x"}), &wanted));
+    fn server_defaults_are_not_drift() {
+        let desired = json!({"a": [{"b": 1}], "c": "x"});
+        assert!(covers(&json!({"a": [{"b": 1, "default": true}], "c": "x", "d": {}}), &desired));
+        assert!(!covers(&json!({"a": [{"b": 2}], "c": "x"}), &desired));
+        assert!(!covers(&json!({"a": [{"b": 1}, {}], "c": "x"}), &desired));
     }
 }

@@ -1,5 +1,5 @@
-//! What `allot controllers` may do on the API server that it stands beside, compared with what it needs: all that lacks is said
-//! at once, before anything is begun.
+//! Compares the platform's permissions on an external API server with the required ones, so that startup can report all
+//! missing permissions at once.
 
 use allotment_api::catalog::GROUP;
 use allotment_api::names::SYSTEM_NAMESPACE;
@@ -13,46 +13,46 @@ use kube::{Api, Client};
 use crate::embedded::LandscapeError;
 use crate::install::manifests::call_failed;
 
-/// What the documents say is enough.
+/// The published manifest, which is the source of the required rules.
 const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
 
-/// No namespace can be called so, hence no RoleBinding is in it: what holds there holds everywhere.
-const NOWHERE: &str = "-";
-/// What is touched in the platform's own namespace alone, so that a RoleBinding there is enough for it.
-const IN_SYSTEM: [&str; 4] = ["configmaps", "deployments", "leases", "serviceaccounts"];
+/// An invalid namespace name. It cannot have RoleBindings, so a review for it returns only cluster-wide rules.
+const NO_NAMESPACE: &str = "-";
+/// Resources that the platform uses only in its system namespace, where a RoleBinding is sufficient.
+const SYSTEM_RESOURCES: [&str; 4] = ["configmaps", "deployments", "leases", "serviceaccounts"];
 
 /// The groups of which nothing is touched without the catalog.
 const CATALOG_ONLY: [&str; 2] = [GROUP, "authorization.k8s.io"];
 
-/// What it lacks there, in words; nothing where the server does not say all that it knows.
+/// Describes the missing permissions. Reports none if the server cannot list all rules.
 pub(crate) async fn missing(client: &Client, without_catalog: bool) -> Result<Vec<String>, LandscapeError> {
     let is_of_catalog = |rule: &PolicyRule| rule.api_groups.iter().any(|group| CATALOG_ONLY.contains(&group.as_str()));
-    let (in_system, everywhere): (Vec<PolicyRule>, Vec<PolicyRule>) = needed()?
+    let (in_system, cluster_wide): (Vec<PolicyRule>, Vec<PolicyRule>) = manifest_rules()?
         .into_iter()
         .filter(|rule| !(without_catalog && is_of_catalog(rule)))
-        .partition(|rule| rule.resources.iter().all(|resource| IN_SYSTEM.contains(&resource.as_str())));
-    let mut lacking = Vec::new();
-    for (namespace, wanted) in [(NOWHERE, everywhere), (SYSTEM_NAMESPACE, in_system)] {
-        if let Some(held) = held_in(client, namespace).await? {
-            lacking.extend(uncovered(&held, &wanted));
+        .partition(|rule| rule.resources.iter().all(|resource| SYSTEM_RESOURCES.contains(&resource.as_str())));
+    let mut missing = Vec::new();
+    for (namespace, required) in [(NO_NAMESPACE, cluster_wide), (SYSTEM_NAMESPACE, in_system)] {
+        if let Some(granted) = granted_in(client, namespace).await? {
+            missing.extend(uncovered(&granted, &required));
         }
     }
-    Ok(words(lacking))
+    Ok(describe(missing))
 }
 
-/// The rules that hold for us in a namespace; nothing where the server does not say all that it knows.
-async fn held_in(client: &Client, namespace: &str) -> Result<Option<Vec<PolicyRule>>, LandscapeError> {
+/// Returns the platform's rules in a namespace, or `None` if the server cannot list them all.
+async fn granted_in(client: &Client, namespace: &str) -> Result<Option<Vec<PolicyRule>>, LandscapeError> {
     let spec = SelfSubjectRulesReviewSpec { namespace: Some(namespace.to_owned()) };
     let review = SelfSubjectRulesReview { spec, ..SelfSubjectRulesReview::default() };
-    let answer = Api::<SelfSubjectRulesReview>::all(client.clone()).create(&PostParams::default(), &review).await;
-    let answer = match answer {
-        Ok(answer) => answer,
-        // Whoever may not ask is told by what fails later.
+    let response = Api::<SelfSubjectRulesReview>::all(client.clone()).create(&PostParams::default(), &review).await;
+    let response = match response {
+        Ok(response) => response,
+        // Skip the check. Later requests will report any missing permission.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(None),
-        Err(error) => return Err(call_failed("ask the API server for the own rights".to_owned(), error)),
+        Err(error) => return Err(call_failed("review the platform's permissions".to_owned(), error)),
     };
-    let status = answer.status.unwrap_or_default();
-    let held: Vec<PolicyRule> = status
+    let status = response.status.unwrap_or_default();
+    let granted: Vec<PolicyRule> = status
         .resource_rules
         .into_iter()
         .map(|rule| PolicyRule {
@@ -63,12 +63,12 @@ async fn held_in(client: &Client, namespace: &str) -> Result<Option<Vec<PolicyRu
             non_resource_urls: Vec::new(),
         })
         .collect();
-    // Not every authorizer can tell rules; RBAC can.
-    Ok((!status.incomplete).then_some(held))
+    // Authorizers other than RBAC may be unable to list their rules.
+    Ok((!status.incomplete).then_some(granted))
 }
 
-/// The rules of the one ClusterRole in the manifest.
-fn needed() -> Result<Vec<PolicyRule>, LandscapeError> {
+/// Returns the rules of the manifest's ClusterRole.
+fn manifest_rules() -> Result<Vec<PolicyRule>, LandscapeError> {
     let kind = "ClusterRole";
     let documents = yaml::parse_stream(RBAC);
     let documents = documents.map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })?;
@@ -77,20 +77,20 @@ fn needed() -> Result<Vec<PolicyRule>, LandscapeError> {
     Ok(roles.flat_map(|role: json::Value| PolicyRule::list_from_json(role.get("rules"))).collect())
 }
 
-/// `list, watch namespaces`, one for each resource.
-fn words(lacking: Vec<PolicyRule>) -> Vec<String> {
+/// Formats one entry per resource, such as `list, watch namespaces`.
+fn describe(missing: Vec<PolicyRule>) -> Vec<String> {
     let mut by_resource: Vec<(String, Vec<String>)> = Vec::new();
-    for rule in lacking {
+    for rule in missing {
         for (group, resource) in rule.api_groups.iter().flat_map(|group| rule.resources.iter().map(move |r| (group, r)))
         {
-            let what = if group.is_empty() { resource.clone() } else { format!("{resource}.{group}") };
-            match by_resource.iter_mut().find(|(known, _)| *known == what) {
+            let name = if group.is_empty() { resource.clone() } else { format!("{resource}.{group}") };
+            match by_resource.iter_mut().find(|(seen, _)| *seen == name) {
                 Some((_, verbs)) => verbs.extend(rule.verbs.iter().cloned()),
-                None => by_resource.push((what, rule.verbs.clone())),
+                None => by_resource.push((name, rule.verbs.clone())),
             }
         }
     }
-    by_resource.into_iter().map(|(what, verbs)| format!("{} {what}", verbs.join(", "))).collect()
+    by_resource.into_iter().map(|(name, verbs)| format!("{} {name}", verbs.join(", "))).collect()
 }
 
 #[cfg(test)]
@@ -98,22 +98,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_lacks_is_told_by_resource() {
-        let needed = needed().expect("the manifest reads");
-        assert!(needed.len() > 5, "{needed:?}");
-        assert!(words(uncovered(&needed, &needed)).is_empty());
+    fn groups_missing_verbs_by_resource() {
+        let required = manifest_rules().expect("the manifest is valid");
+        assert!(required.len() > 5, "{required:?}");
+        assert!(describe(uncovered(&required, &required)).is_empty());
         let all = PolicyRule {
             verbs: vec!["*".to_owned()],
             api_groups: vec!["*".to_owned()],
             resources: vec!["*".to_owned()],
             ..PolicyRule::default()
         };
-        assert!(words(uncovered(&[all], &needed)).is_empty());
+        assert!(describe(uncovered(&[all], &required)).is_empty());
         let without = |resource: &str| -> Vec<PolicyRule> {
-            needed.iter().filter(|rule| !rule.resources.iter().any(|found| found == resource)).cloned().collect()
+            required.iter().filter(|rule| !rule.resources.iter().any(|found| found == resource)).cloned().collect()
         };
         let leases = "get, list, watch, create, update, patch, delete leases.coordination.k8s.io";
-        assert_eq!(words(uncovered(&without("leases"), &needed)), [leases]);
-        assert_eq!(words(uncovered(&without("configmaps"), &needed)), ["get, create, patch, delete configmaps"]);
+        assert_eq!(describe(uncovered(&without("leases"), &required)), [leases]);
+        assert_eq!(describe(uncovered(&without("configmaps"), &required)), ["get, create, patch, delete configmaps"]);
     }
 }

@@ -13,11 +13,11 @@ use crate::embedded::LandscapeError;
 use crate::install::manifests::call_failed;
 
 const API_VERSION: &str = "rbac.authorization.k8s.io/v1";
-/// Reads private profiles and Shoots; part of `view`.
+/// Read access to private profiles and Shoots, aggregated to `view`.
 const VIEW: &str = "allotment:catalog-view";
-/// Writes them; part of `edit`, and so of `admin`.
+/// Write access to private profiles and Shoots, aggregated to `edit` and `admin`.
 const EDIT: &str = "allotment:catalog-edit";
-/// Reads CloudProfiles; everybody has it who was authenticated.
+/// Read access to CloudProfiles, for all authenticated users.
 const PROFILES: &str = "allotment:cloudprofiles-view";
 
 /// Puts the roles there.

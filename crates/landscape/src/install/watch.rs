@@ -1,5 +1,4 @@
-//! Tells when somebody changes what was installed on another API server: webhook configurations, definitions, the
-//! webhooks' authority. What becomes of that the next look says.
+//! Watches the installed webhook configurations, CRDs and webhook CA on an external API server.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -19,57 +18,57 @@ use serde::de::DeserializeOwned;
 
 use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY};
 
-/// How long to wait after a watch broke: what it would have told is looked for now and then anyway.
-const RETRY: Duration = Duration::from_secs(5);
+/// Delay after a watch error. Periodic reconciliation covers any missed events.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// An end of waiting for each change, or several that come together.
+/// A stream of change notifications.
 pub(crate) struct Changes(SelectAll<BoxStream<'static, ()>>);
 
 impl Changes {
-    /// Waits for the next one.
+    /// Waits for the next change.
     pub(crate) async fn next(&mut self) {
-        // Watches are made anew for ever.
+        // Watchers restart themselves, so the stream should never end.
         if self.0.next().await.is_none() {
             std::future::pending::<()>().await;
         }
     }
 }
 
-/// Follows what was installed there.
+/// Starts watching the installed objects.
 pub(crate) fn changes(client: &Client) -> Changes {
-    let troubles = Troubles::default();
+    let throttle = Troubles::default();
     let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
     let mutating = Api::<PartialObjectMeta<MutatingWebhookConfiguration>>::all(client.clone());
     let validating = Api::<PartialObjectMeta<ValidatingWebhookConfiguration>>::all(client.clone());
     let secrets = Api::<PartialObjectMeta<Secret>>::namespaced(client.clone(), PLANES_NAMESPACE);
-    let definitions = Api::<PartialObjectMeta<CustomResourceDefinition>>::all(client.clone());
+    let crds = Api::<PartialObjectMeta<CustomResourceDefinition>>::all(client.clone());
     Changes(stream::select_all([
-        of(mutating, named(CONFIGURATIONS), &troubles),
-        of(validating, named(CONFIGURATIONS), &troubles),
-        of(secrets, named(WEBHOOK_AUTHORITY), &troubles),
-        of(definitions, watcher::Config::default(), &troubles),
+        watch_kind(mutating, named(CONFIGURATIONS), &throttle),
+        watch_kind(validating, named(CONFIGURATIONS), &throttle),
+        watch_kind(secrets, named(WEBHOOK_AUTHORITY), &throttle),
+        watch_kind(crds, watcher::Config::default(), &throttle),
     ]))
 }
 
-/// Changes of one kind. What is there when it begins is none.
-fn of<K>(api: Api<PartialObjectMeta<K>>, config: watcher::Config, troubles: &Troubles) -> BoxStream<'static, ()>
+/// Watches one kind. A list produces a single notification.
+fn watch_kind<K>(api: Api<PartialObjectMeta<K>>, config: watcher::Config, throttle: &Troubles) -> BoxStream<'static, ()>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let troubles = troubles.clone();
+    let throttle = throttle.clone();
     watcher(api, config)
         .filter_map(move |event| {
-            let troubles = troubles.clone();
+            let throttle = throttle.clone();
             async move {
                 match event {
                     Ok(Event::Apply(object) | Event::Delete(object)) => is_ours(&object.name_any()).then_some(()),
-                    // A watch that began anew may have missed something.
+                    // Events may have been missed before the relist.
                     Ok(Event::InitDone) => Some(()),
                     Ok(Event::Init | Event::InitApply(_)) => None,
                     Err(error) => {
-                        let what = format!("watch of {} broke, trying again", K::plural(&()));
-                        tell(&troubles, &what, &error);
-                        tokio::time::sleep(RETRY).await;
+                        let message = format!("watch of {} failed, retrying", K::plural(&()));
+                        tell(&throttle, &message, &error);
+                        tokio::time::sleep(RETRY_DELAY).await;
                         None
                     }
                 }

@@ -1,9 +1,9 @@
-//! The authority of the webhooks' certificates: one Secret for all replicas, made and renewed by who holds the
-//! Lease. What it can issue is believed to judge writes, so it lies where all lies that can mint rights.
+//! The CA that signs the webhook certificates. All replicas share it through a Secret, which the leader creates and
+//! renews. Its key can impersonate admission, so it is stored with the other admin credentials.
 //!
-//! # Flow
-//! A new authority is believed before it is used: it joins the bundle as the `next` one, becomes the
-//! current one when the bundle has been in force for a while, and is believed as the `previous` one until it ends.
+//! # Rotation
+//! A new CA is trusted before it is used. It joins the bundle as `next` and becomes current after an overlap period.
+//! The replaced CA stays in the bundle as `previous` until it expires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,41 +22,41 @@ use kube::{Api, Client};
 use crate::embedded::LandscapeError;
 use crate::install::manifests::call_failed;
 
-/// The Secret that keeps the authority, in namespace `allot-planes`.
+/// Name of the webhook CA's Secret in namespace `allot-planes`.
 pub const WEBHOOK_AUTHORITY: &str = "webhook-authority";
 
 const CURRENT: &str = "ca";
 const NEXT: &str = "next";
 const PREVIOUS: &str = "previous";
-/// How long an authority holds: a year.
+/// Lifetime of a CA.
 const LIFETIME_SECS: i64 = 365 * 24 * 3600;
-/// How long a certificate of a replica holds; it is issued anew after two thirds of that.
+/// Lifetime of a replica's serving certificate.
 const LEAF_LIFETIME_SECS: i64 = 30 * 24 * 3600;
-/// How long the next authority has been in the bundle when it is used: replicas and API servers look far more often.
+/// Time that the next CA is trusted before it is used. Replicas and API servers refresh much more often.
 const OVERLAP_SECS: i64 = 3600;
 
-/// What webhooks are served with.
+/// The CA that currently signs webhook serving certificates.
 #[derive(Clone)]
-pub struct Authority {
+pub struct WebhookCa {
     current: CertificateAuthority,
 }
 
-impl std::fmt::Debug for Authority {
+impl std::fmt::Debug for WebhookCa {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Authority").field("certificate", &self.fingerprint()).finish_non_exhaustive()
+        formatter.debug_struct("WebhookCa").field("certificate", &self.fingerprint()).finish_non_exhaustive()
     }
 }
 
-impl Authority {
-    /// Tells authorities apart.
+impl WebhookCa {
+    /// Returns the fingerprint of the CA certificate.
     pub fn fingerprint(&self) -> String {
         self.current.certificate().fingerprint()
     }
 
-    /// A serving certificate for these names.
+    /// Issues a serving certificate for `names`.
     ///
     /// # Errors
-    /// No key or certificate could be made.
+    /// Fails if key generation or signing fails.
     pub fn issue(&self, names: &[SubjectName], keys: &dyn KeySource, now: i64) -> Result<CertificatePair, PkiError> {
         let leaf = Leaf {
             common_name: "allotment-webhooks".to_owned(),
@@ -69,77 +69,77 @@ impl Authority {
     }
 }
 
-/// Whether a certificate has lived two thirds of its time at `now`, in seconds since 1970: it is time for the next one.
-pub fn is_due(certificate: &Certificate, now: i64) -> bool {
-    let whole = certificate.not_after() - certificate.not_before();
-    now >= certificate.not_before() + whole / 3 * 2
+/// Returns whether two thirds of a certificate's lifetime have passed at `now`, in Unix seconds.
+pub fn needs_renewal(certificate: &Certificate, now: i64) -> bool {
+    let lifetime = certificate.not_after() - certificate.not_before();
+    now >= certificate.not_before() + lifetime / 3 * 2
 }
 
-/// Keeps the Secret.
+/// Access to the webhook CA's Secret.
 #[derive(Clone)]
-pub(crate) struct Authorities {
+pub(crate) struct CaStore {
     secrets: Api<Secret>,
     keys: Arc<dyn KeySource>,
-    seams: Seams,
+    env: Seams,
     manager: &'static str,
 }
 
-/// What the Secret holds.
-struct Kept {
+/// The contents of the Secret.
+struct CaState {
     current: CertificateAuthority,
     next: Option<CertificateAuthority>,
     previous: Option<Certificate>,
 }
 
-impl Authorities {
-    pub(crate) fn new(client: Client, keys: Arc<dyn KeySource>, seams: Seams, manager: &'static str) -> Self {
-        Authorities { secrets: Api::namespaced(client, PLANES_NAMESPACE), keys, seams, manager }
+impl CaStore {
+    pub(crate) fn new(client: Client, keys: Arc<dyn KeySource>, env: Seams, manager: &'static str) -> Self {
+        CaStore { secrets: Api::namespaced(client, PLANES_NAMESPACE), keys, env, manager }
     }
 
-    /// The authority in use; none if nobody has made one yet.
-    pub(crate) async fn read(&self) -> Result<Option<Authority>, LandscapeError> {
-        let kept = self.get().await?.and_then(|secret| read(&secret));
-        Ok(kept.map(|kept| Authority { current: kept.current }))
+    /// Returns the current CA, if one exists.
+    pub(crate) async fn read(&self) -> Result<Option<WebhookCa>, LandscapeError> {
+        let state = self.get().await?.and_then(|secret| read(&secret));
+        Ok(state.map(|state| WebhookCa { current: state.current }))
     }
 
-    /// Makes the authority, or brings its renewal a step on; gives the bundle to believe, as PEM.
+    /// Creates the CA or advances its rotation. Returns the PEM bundle to trust.
     pub(crate) async fn ensure(&self) -> Result<String, LandscapeError> {
-        let there = self.get().await?;
-        let now = self.seams.now().as_second();
-        let (kept, changed) = match there.as_ref().and_then(read) {
-            // What cannot be read is replaced: nothing but the webhooks' certificates hangs on it.
-            None => (Kept { current: self.new_authority(now)?, next: None, previous: None }, true),
-            Some(kept) => self.renew(kept, now)?,
+        let existing = self.get().await?;
+        let now = self.env.now().as_second();
+        let (state, changed) = match existing.as_ref().and_then(read) {
+            // Replacing an undecodable CA is safe, because only the webhook certificates depend on it.
+            None => (CaState { current: self.new_ca(now)?, next: None, previous: None }, true),
+            Some(state) => self.renew(state, now)?,
         };
         if changed {
-            self.write(there, &kept).await?;
+            self.write(existing, &state).await?;
         }
-        Ok(kept.bundle(now))
+        Ok(state.bundle(now))
     }
 
-    fn new_authority(&self, now: i64) -> Result<CertificateAuthority, PkiError> {
+    fn new_ca(&self, now: i64) -> Result<CertificateAuthority, PkiError> {
         CertificateAuthority::new("allotment-webhooks", self.keys.generate()?, now, LIFETIME_SECS)
     }
 
-    /// The next step of the renewal, if it is time for one.
-    fn renew(&self, kept: Kept, now: i64) -> Result<(Kept, bool), PkiError> {
-        let Kept { current, next, previous } = kept;
-        let ended = |authority: &CertificateAuthority| now >= authority.certificate().not_after();
-        if ended(&current) {
-            // Nobody believes it any more, so there is nothing to overlap with.
-            let next = next.filter(|next| !ended(next)).map_or_else(|| self.new_authority(now), Ok)?;
-            return Ok((Kept { current: next, next: None, previous: None }, true));
+    /// Performs the next rotation step if one is due. Also returns whether the state changed.
+    fn renew(&self, state: CaState, now: i64) -> Result<(CaState, bool), PkiError> {
+        let CaState { current, next, previous } = state;
+        let expired = |ca: &CertificateAuthority| now >= ca.certificate().not_after();
+        if expired(&current) {
+            // An expired CA is no longer trusted, so an overlap would not help.
+            let next = next.filter(|next| !expired(next)).map_or_else(|| self.new_ca(now), Ok)?;
+            return Ok((CaState { current: next, next: None, previous: None }, true));
         }
         match next {
             Some(next) if now >= next.certificate().not_before() + BACKDATE_SECS + OVERLAP_SECS => {
                 let previous = Some(current.certificate().clone());
-                Ok((Kept { current: next, next: None, previous }, true))
+                Ok((CaState { current: next, next: None, previous }, true))
             }
-            None if is_due(current.certificate(), now) => {
-                let next = Some(self.new_authority(now)?);
-                Ok((Kept { current, next, previous }, true))
+            None if needs_renewal(current.certificate(), now) => {
+                let next = Some(self.new_ca(now)?);
+                Ok((CaState { current, next, previous }, true))
             }
-            next => Ok((Kept { current, next, previous }, false)),
+            next => Ok((CaState { current, next, previous }, false)),
         }
     }
 
@@ -148,16 +148,16 @@ impl Authorities {
         secret.map_err(|error| call_failed(format!("read Secret {PLANES_NAMESPACE}/{WEBHOOK_AUTHORITY}"), error))
     }
 
-    async fn write(&self, there: Option<Secret>, kept: &Kept) -> Result<(), LandscapeError> {
+    async fn write(&self, existing: Option<Secret>, state: &CaState) -> Result<(), LandscapeError> {
         let params = PostParams { field_manager: Some(self.manager.to_owned()), ..PostParams::default() };
-        let written = match there {
-            None => self.secrets.create(&params, &kept.secret(ObjectMeta::default())).await,
-            // In the state that was seen: of two who renew only one does.
-            Some(there) => self.secrets.replace(WEBHOOK_AUTHORITY, &params, &kept.secret(there.metadata)).await,
+        let written = match existing {
+            None => self.secrets.create(&params, &state.secret(ObjectMeta::default())).await,
+            // The resourceVersion ensures that only one of two concurrent renewals succeeds.
+            Some(existing) => self.secrets.replace(WEBHOOK_AUTHORITY, &params, &state.secret(existing.metadata)).await,
         };
         match written {
             Err(error) if is_conflict(&error) => Err(call_failed(
-                format!("renew Secret {PLANES_NAMESPACE}/{WEBHOOK_AUTHORITY}, which changed meanwhile"),
+                format!("renew Secret {PLANES_NAMESPACE}/{WEBHOOK_AUTHORITY}, which was modified concurrently"),
                 error,
             )),
             written => written
@@ -167,7 +167,7 @@ impl Authorities {
     }
 }
 
-impl Kept {
+impl CaState {
     fn bundle(&self, now: i64) -> String {
         let others = [self.next.as_ref().map(CertificateAuthority::certificate), self.previous.as_ref()];
         let valid = others.into_iter().flatten().filter(|certificate| now < certificate.not_after());
@@ -179,10 +179,10 @@ impl Kept {
     fn secret(&self, metadata: ObjectMeta) -> Secret {
         let mut data = BTreeMap::new();
         let mut put = |name: String, text: &str| data.insert(name, ByteString(text.as_bytes().to_vec()));
-        for (name, authority) in [(CURRENT, Some(&self.current)), (NEXT, self.next.as_ref())] {
-            if let Some(authority) = authority {
-                put(format!("{name}.crt"), &authority.pair().certificate_pem());
-                put(format!("{name}.key"), &authority.pair().key_pem());
+        for (name, ca) in [(CURRENT, Some(&self.current)), (NEXT, self.next.as_ref())] {
+            if let Some(ca) = ca {
+                put(format!("{name}.crt"), &ca.pair().certificate_pem());
+                put(format!("{name}.key"), &ca.pair().key_pem());
             }
         }
         if let Some(previous) = &self.previous {
@@ -193,16 +193,16 @@ impl Kept {
     }
 }
 
-/// What the Secret holds; none where its current authority cannot be read.
-fn read(secret: &Secret) -> Option<Kept> {
+/// Decodes the Secret. Returns `None` if its current CA is invalid.
+fn read(secret: &Secret) -> Option<CaState> {
     let text = |name: String| {
         let bytes = secret.data.as_ref()?.get(&name)?;
         std::str::from_utf8(&bytes.0).ok()
     };
-    let authority =
+    let ca =
         |name: &str| CertificateAuthority::from_pem(text(format!("{name}.crt"))?, text(format!("{name}.key"))?).ok();
     let previous = text(format!("{PREVIOUS}.crt")).and_then(|pem| Certificate::from_pem(pem).ok());
-    Some(Kept { current: authority(CURRENT)?, next: authority(NEXT), previous })
+    Some(CaState { current: ca(CURRENT)?, next: ca(NEXT), previous })
 }
 
 #[cfg(test)]
@@ -213,9 +213,9 @@ mod tests {
     use jiff::Timestamp;
 
     #[derive(Debug)]
-    struct At(i64);
+    struct FixedClock(i64);
 
-    impl Clock for At {
+    impl Clock for FixedClock {
         fn now(&self) -> Timestamp {
             Timestamp::from_second(self.0).expect("a time")
         }
@@ -230,54 +230,54 @@ mod tests {
         }
     }
 
-    fn authorities() -> Authorities {
+    fn store() -> CaStore {
         let unused = tower::service_fn(|_: http::Request<kube::client::Body>| async {
-            Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("nobody asks"))
+            Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("unexpected request"))
         });
-        let seams = Seams { clock: Arc::new(At(0)), entropy: Arc::new(Zeros) };
-        Authorities::new(Client::new(unused, "default"), Arc::new(RandomKeys), seams, "test")
+        let env = Seams { clock: Arc::new(FixedClock(0)), entropy: Arc::new(Zeros) };
+        CaStore::new(Client::new(unused, "default"), Arc::new(RandomKeys), env, "test")
     }
 
     #[tokio::test]
-    async fn an_authority_that_has_ended_is_replaced_at_once() {
-        let authorities = authorities();
+    async fn replaces_expired_ca_immediately() {
+        let store = store();
         let begin = 1_800_000_000;
-        let first = authorities.new_authority(begin).expect("made");
+        let first = store.new_ca(begin).expect("a CA");
         let late = begin + LIFETIME_SECS + 1;
-        let check = |next: Option<CertificateAuthority>, kept_next: bool| {
-            let kept = Kept { current: first.clone(), next: next.clone(), previous: None };
-            let (kept, changed) = authorities.renew(kept, late).expect("a step");
-            let current = kept.current.certificate();
+        let check = |next: Option<CertificateAuthority>, promotes_next: bool| {
+            let state = CaState { current: first.clone(), next: next.clone(), previous: None };
+            let (state, changed) = store.renew(state, late).expect("a step");
+            let current = state.current.certificate();
             assert!(changed && current != first.certificate() && late < current.not_after());
-            assert_eq!(next.is_some_and(|next| next.certificate() == current), kept_next);
-            assert_eq!(kept.bundle(late), current.to_pem(), "nothing else is believed");
+            assert_eq!(next.is_some_and(|next| next.certificate() == current), promotes_next);
+            assert_eq!(state.bundle(late), current.to_pem(), "no other CA is trusted");
         };
         check(None, false);
-        check(Some(authorities.new_authority(late - 60).expect("made")), true);
-        check(Some(authorities.new_authority(begin - 3600).expect("made")), false);
+        check(Some(store.new_ca(late - 60).expect("a CA")), true);
+        check(Some(store.new_ca(begin - 3600).expect("a CA")), false);
     }
 
     #[tokio::test]
-    async fn an_authority_is_believed_before_it_is_used_and_until_its_last_certificate_ends() {
-        let authorities = authorities();
+    async fn rotation_trusts_ca_before_and_after_use() {
+        let store = store();
         let begin = 1_800_000_000;
-        let first = authorities.new_authority(begin).expect("made");
-        let kept = Kept { current: first.clone(), next: None, previous: None };
-        let (kept, changed) = authorities.renew(kept, begin + LIFETIME_SECS / 3).expect("no step");
+        let first = store.new_ca(begin).expect("a CA");
+        let state = CaState { current: first.clone(), next: None, previous: None };
+        let (state, changed) = store.renew(state, begin + LIFETIME_SECS / 3).expect("no step");
         assert!(!changed);
         let due = begin + LIFETIME_SECS * 2 / 3 + 1;
-        let (kept, changed) = authorities.renew(kept, due).expect("a step");
-        assert!(changed && kept.current.certificate() == first.certificate(), "the old one is used on");
-        let next = kept.next.clone().expect("the next one is made");
-        assert!(kept.bundle(due).contains(&next.certificate().to_pem()), "and believed");
-        let (kept, changed) = authorities.renew(kept, due + OVERLAP_SECS - 1).expect("no step");
-        assert!(!changed, "not before everybody has heard of it");
-        let (kept, changed) = authorities.renew(kept, due + OVERLAP_SECS).expect("a step");
-        assert!(changed && kept.current.certificate() == next.certificate() && kept.next.is_none());
-        assert!(kept.bundle(due).contains(&first.certificate().to_pem()), "certificates of before are believed");
-        assert!(!kept.bundle(begin + LIFETIME_SECS + 1).contains(&first.certificate().to_pem()));
+        let (state, changed) = store.renew(state, due).expect("a step");
+        assert!(changed && state.current.certificate() == first.certificate(), "the old CA is still in use");
+        let next = state.next.clone().expect("the next CA exists");
+        assert!(state.bundle(due).contains(&next.certificate().to_pem()), "the next CA is trusted");
+        let (state, changed) = store.renew(state, due + OVERLAP_SECS - 1).expect("no step");
+        assert!(!changed, "the overlap has not ended");
+        let (state, changed) = store.renew(state, due + OVERLAP_SECS).expect("a step");
+        assert!(changed && state.current.certificate() == next.certificate() && state.next.is_none());
+        assert!(state.bundle(due).contains(&first.certificate().to_pem()), "the previous CA is trusted");
+        assert!(!state.bundle(begin + LIFETIME_SECS + 1).contains(&first.certificate().to_pem()));
 
-        let again = read(&kept.secret(ObjectMeta::default())).expect("it can be read");
-        assert_eq!(again.bundle(due), kept.bundle(due));
+        let again = read(&state.secret(ObjectMeta::default())).expect("the Secret decodes");
+        assert_eq!(again.bundle(due), state.bundle(due));
     }
 }

@@ -1,7 +1,7 @@
-//! The two configurations by which another API server asks this platform about writes of its kinds, and of
-//! no others: what is wrong here must hold up nobody else.
+//! The platform's mutating and validating webhook configurations.
 //!
-//! Their webhooks are ours as a whole: a condition or a selector that somebody adds would switch reviews off.
+//! They match only writes that concern the platform, so that an outage does not block other resources. The platform
+//! replaces their `webhooks` lists as a whole, because an added condition or selector could disable admission.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,47 +25,42 @@ use tracing::warn;
 use crate::embedded::LandscapeError;
 use crate::install::manifests::call_failed;
 
-/// Where reviews before the fields are looked at are asked for.
+/// URL path of the mutating webhook.
 pub const MUTATE_PATH: &str = "/mutate";
-/// Where reviews of final objects are asked for.
+/// URL path of the validating webhook.
 pub const VALIDATE_PATH: &str = "/validate";
 
-/// Annotation of both: who held the Lease when they were written last.
-const TERM: &str = "cluster.openmcp.cloud/kept-by";
-/// The catalog's kinds, with all that is below them.
+/// Annotation with the identity of the leader that last wrote a configuration.
+const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
 const CATALOG_RESOURCES: [&str; 6] =
     ["cloudprofiles", "cloudprofiles/*", "privatecloudprofiles", "privatecloudprofiles/*", "shoots", "shoots/*"];
-/// What both configurations are called.
+/// Name of both configurations.
 pub(crate) const NAME: &str = "allotment";
-/// Member of a webhook: where the server finds it.
 const CLIENT_CONFIG: &str = "clientConfig";
-/// What is told where somebody changed one of them, and where somebody deleted it.
-const TAMPERED: &str = "its webhooks were not what the platform needs, so that writes of its kinds might not have been \
-     reviewed; they are right again";
-const DELETED: &str =
-    "it was deleted, so that writes of the platform's kinds might not have been reviewed; it is there again";
-/// How long a review may take: most are computed from what is in memory, those of the catalog read the API as well, for
-/// half of it at most.
+const TAMPERED_MESSAGE: &str = "repaired modified webhooks; writes of the platform's kinds may have bypassed admission";
+const DELETED_MESSAGE: &str =
+    "recreated the deleted configuration; writes of the platform's kinds may have bypassed admission";
+/// Webhook timeout. Lookups may use up to half of it.
 const TIMEOUT_SECS: i32 = 10;
 
-/// Where the API server finds the webhooks.
+/// The address at which the API server reaches the webhooks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WebhookAddress {
     /// `https://HOST:PORT`, no trailing slash.
     Url(String),
-    /// A Service that leads to every replica.
+    /// A Service in front of all replicas.
     Service {
-        /// Its namespace.
+        /// The Service's namespace.
         namespace: String,
-        /// Its name.
+        /// The Service's name.
         name: String,
-        /// Its port.
+        /// The Service's port.
         port: u16,
     },
 }
 
 impl WebhookAddress {
-    /// The name that the serving certificate has to bear.
+    /// Returns the host name that the serving certificate must contain.
     pub fn server_name(&self) -> String {
         match self {
             WebhookAddress::Url(url) => {
@@ -99,56 +94,56 @@ impl WebhookAddress {
     }
 }
 
-/// Writes the configurations.
+/// The inputs for reconciling both configurations.
 #[derive(Clone)]
 pub(crate) struct Configurations<'a> {
     pub(crate) client: &'a Client,
-    pub(crate) seams: &'a Seams,
+    pub(crate) env: &'a Seams,
     pub(crate) manager: &'a str,
-    /// Who holds the Lease. Each term writes both once, so that no write of an earlier one that comes late still fits.
+    /// The leader's identity. Each new leader writes it, so that a delayed write by an earlier leader conflicts.
     pub(crate) term: &'a str,
     pub(crate) address: &'a WebhookAddress,
     /// The platform's own user name.
     pub(crate) user: &'a str,
-    /// Authorities that the webhooks' certificates may be of, as PEM.
+    /// The PEM bundle of CAs that may sign the webhook certificates.
     pub(crate) bundle: &'a str,
-    /// The catalog's kinds are somebody else's.
     pub(crate) without_catalog: bool,
-    /// The landscape was made before: configurations that lack were there once.
-    pub(crate) is_made: bool,
+    /// Whether the landscape was installed before, in which case a missing configuration was deleted.
+    pub(crate) is_initialized: bool,
 }
 
 impl Configurations<'_> {
-    /// Puts both in force, or right where somebody changed them, and tells of that.
+    /// Creates or repairs both configurations. Emits a warning event if admission may have been bypassed.
     pub(crate) async fn apply(&self) -> Result<(), LandscapeError> {
-        self.keep(&self.mutating()).await?;
-        self.keep(&self.validating()).await
+        self.ensure(&self.mutating()).await?;
+        self.ensure(&self.validating()).await
     }
 
-    async fn keep<K>(&self, wanted: &K) -> Result<(), LandscapeError>
+    async fn ensure<K>(&self, desired: &K) -> Result<(), LandscapeError>
     where
         K: Resource<DynamicType = ()> + Serialize + DeserializeOwned,
     {
         let (kind, plural) = (K::kind(&()), K::plural(&()));
-        let unreadable = |error: serde_json::Error| LandscapeError::Manifest {
+        let invalid = |error: serde_json::Error| LandscapeError::Manifest {
             kind: "webhook configuration",
             source: Box::new(error),
         };
-        let object = serde_json::to_value(wanted).map_err(unreadable)?;
+        let object = serde_json::to_value(desired).map_err(invalid)?;
         let api = Api::all_with(self.client.clone(), &ApiResource::erase::<K>(&()));
-        let whole = Whole { object: &object, members: &["webhooks"], manager: self.manager };
-        let kept = whole.keep(&api).await.map_err(|error| call_failed(format!("keep {plural} {NAME}"), error))?;
-        let (about, text) = match kept {
-            Kept::Mended(mended) if was_tampered(&mended.before.data["webhooks"], &object["webhooks"]) => {
-                (mended.after, TAMPERED)
+        let target = Whole { object: &object, members: &["webhooks"], manager: self.manager };
+        let outcome =
+            target.keep(&api).await.map_err(|error| call_failed(format!("reconcile {plural} {NAME}"), error))?;
+        let (subject, text) = match outcome {
+            Kept::Mended(repaired) if was_tampered(&repaired.before.data["webhooks"], &object["webhooks"]) => {
+                (repaired.after, TAMPERED_MESSAGE)
             }
-            Kept::Made(made) if self.is_made => (*made, DELETED),
+            Kept::Made(created) if self.is_initialized => (*created, DELETED_MESSAGE),
             Kept::Same(_) | Kept::Made(_) | Kept::Mended(_) => return Ok(()),
         };
         warn!(%kind, name = NAME, "{text}");
-        let about: K = serde_json::to_value(&about).and_then(serde_json::from_value).map_err(unreadable)?;
-        let told = warn_of(self.client, self.seams, &about, EventReason::Repaired, text).await;
-        told.map_err(|error| call_failed(format!("tell of {plural} {NAME}"), error))
+        let subject: K = serde_json::to_value(&subject).and_then(serde_json::from_value).map_err(invalid)?;
+        let emitted = warn_of(self.client, self.env, &subject, EventReason::Repaired, text).await;
+        emitted.map_err(|error| call_failed(format!("emit an event for {plural} {NAME}"), error))
     }
 
     fn mutating(&self) -> MutatingWebhookConfiguration {
@@ -194,8 +189,8 @@ impl Configurations<'_> {
         let providers = ValidatingWebhook {
             name: format!("providers.{GROUP}"),
             rules: Some(vec![
-                rule_about(&["apiextensions.k8s.io"], &["customresourcedefinitions"]),
-                rule_about(&["*"], &["providerconfigs"]),
+                write_rule(&["apiextensions.k8s.io"], &["customresourcedefinitions"]),
+                write_rule(&["*"], &["providerconfigs"]),
             ]),
             match_conditions: Some(vec![by_provider]),
             ..webhook.clone()
@@ -206,19 +201,19 @@ impl Configurations<'_> {
     /// Every write of our kinds: any version, subresources too. Our own group has no others; the catalog's may.
     fn rules(&self) -> Vec<RuleWithOperations> {
         let groups: Vec<&str> = std::iter::once(GROUP).chain(BUILT_IN_GROUPS).collect();
-        let catalog = (!self.without_catalog).then(|| rule_about(&[CATALOG_GROUP], &CATALOG_RESOURCES));
-        std::iter::once(rule_about(&groups, &["*/*"])).chain(catalog).collect()
+        let catalog = (!self.without_catalog).then(|| write_rule(&[CATALOG_GROUP], &CATALOG_RESOURCES));
+        std::iter::once(write_rule(&groups, &["*/*"])).chain(catalog).collect()
     }
 
     fn metadata(&self) -> ObjectMeta {
-        let term = BTreeMap::from([(TERM.to_owned(), self.term.to_owned())]);
+        let term = BTreeMap::from([(LEADER_ANNOTATION.to_owned(), self.term.to_owned())]);
         ObjectMeta { name: Some(NAME.to_owned()), annotations: Some(term), ..ObjectMeta::default() }
     }
 
-    /// Asks about every write of others, and about those of the platform of which `else_if` holds: its own writes of
-    /// status are most of all, and nothing about them is judged.
+    /// Matches all writes by other users, and the platform's own writes that satisfy `else_if`. This skips the
+    /// platform's status updates, which are the most frequent writes and need no admission.
     fn unless_platform(&self, else_if: &str) -> MatchCondition {
-        // A text in JSON is a text in CEL.
+        // A JSON string is also a valid CEL string literal.
         let user = Value::from(self.user);
         MatchCondition {
             name: format!("judged.{GROUP}"),
@@ -227,28 +222,28 @@ impl Configurations<'_> {
     }
 }
 
-/// Whether writes might not have been reviewed while the webhooks were like that: anything differed but where we are found
-/// and by what we are known, which changes with each process and each renewal.
-fn was_tampered(before: &Value, wanted: &Value) -> bool {
-    let (Some(before), Some(wanted)) = (before.as_array(), wanted.as_array()) else { return before != wanted };
-    let same = |(before, wanted): (&Value, &Value)| {
+/// Returns whether writes could have bypassed admission under the previous webhooks. Ignores the harmless changes of
+/// address and CA bundle that come with restarts and renewals.
+fn was_tampered(before: &Value, desired: &Value) -> bool {
+    let (Some(before), Some(desired)) = (before.as_array(), desired.as_array()) else { return before != desired };
+    let same = |(before, desired): (&Value, &Value)| {
         let mut before = before.clone();
-        if reaches_none_but_us(&before[CLIENT_CONFIG], &wanted[CLIENT_CONFIG]) {
-            before[CLIENT_CONFIG] = wanted[CLIENT_CONFIG].clone();
+        if reaches_only_platform(&before[CLIENT_CONFIG], &desired[CLIENT_CONFIG]) {
+            before[CLIENT_CONFIG] = desired[CLIENT_CONFIG].clone();
         }
-        before == *wanted
+        before == *desired
     };
-    before.len() != wanted.len() || !before.iter().zip(wanted).all(same)
+    before.len() != desired.len() || !before.iter().zip(desired).all(same)
 }
 
-/// Whether a review could be answered by nobody but the platform, there where such reviews are: it was asked for at our
-/// address, or of a server that only our authorities vouch for. Else writes were refused, since nothing goes unreviewed.
-fn reaches_none_but_us(before: &Value, wanted: &Value) -> bool {
-    let same_address = before["url"] == wanted["url"] && before["service"] == wanted["service"];
-    same_address || (path(before) == path(wanted) && believes_no_other(before, wanted))
+/// Returns whether only the platform could have responded: the address is the same, or the path is the same and only
+/// the platform's CAs were trusted. Failed calls are safe, because the webhooks fail closed.
+fn reaches_only_platform(before: &Value, desired: &Value) -> bool {
+    let same_address = before["url"] == desired["url"] && before["service"] == desired["service"];
+    same_address || (path(before) == path(desired) && trusts_only_platform(before, desired))
 }
 
-/// The path at which a webhook is asked.
+/// Returns a webhook's URL path without the leading slash.
 fn path(config: &Value) -> Option<&str> {
     match config["url"].as_str() {
         Some(url) => url.strip_prefix("https://")?.split_once('/').map(|(_, path)| path),
@@ -256,26 +251,26 @@ fn path(config: &Value) -> Option<&str> {
     }
 }
 
-/// Whether each authority that is believed is one of ours; where none is named, the machine's are believed.
-fn believes_no_other(before: &Value, wanted: &Value) -> bool {
-    let (Some(before), Some(wanted)) = (authorities(before), authorities(wanted)) else { return false };
-    !before.is_empty() && before.is_subset(&wanted)
+/// Returns whether `before` trusted only the platform's CAs. An empty bundle trusts the system roots.
+fn trusts_only_platform(before: &Value, desired: &Value) -> bool {
+    let (Some(before), Some(desired)) = (ca_certificates(before), ca_certificates(desired)) else { return false };
+    !before.is_empty() && before.is_subset(&desired)
 }
 
-/// The certificates of a bundle, as PEM.
-fn authorities(config: &Value) -> Option<BTreeSet<String>> {
+/// Splits a CA bundle into PEM certificates.
+fn ca_certificates(config: &Value) -> Option<BTreeSet<String>> {
     let bundle = serde_json::from_value::<ByteString>(config["caBundle"].clone()).ok()?;
     let text = String::from_utf8(bundle.0).ok()?;
     Some(
         text.split_inclusive("-----END CERTIFICATE-----")
-            .map(|one| one.trim().to_owned())
-            .filter(|one| !one.is_empty())
+            .map(|item| item.trim().to_owned())
+            .filter(|item| !item.is_empty())
             .collect(),
     )
 }
 
-/// Every write of these resources in any version.
-fn rule_about(groups: &[&str], resources: &[&str]) -> RuleWithOperations {
+/// Returns a rule that matches every write of these resources, in any version.
+fn write_rule(groups: &[&str], resources: &[&str]) -> RuleWithOperations {
     let all = |items: &[&str]| Some(items.iter().map(|item| (*item).to_owned()).collect());
     RuleWithOperations {
         api_groups: all(groups),
@@ -293,8 +288,8 @@ mod tests {
     #[test]
     fn all_of_the_catalogs_kinds_are_asked_about_and_no_others() {
         let mut plurals: Vec<String> = Vec::new();
-        for definition in allotment_api::catalog_crds() {
-            let plural = definition.spec.names.plural;
+        for crd in allotment_api::catalog_crds() {
+            let plural = crd.spec.names.plural;
             plurals.extend([plural.clone(), format!("{plural}/*")]);
         }
         plurals.sort();
@@ -302,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn the_certificate_bears_the_name_by_which_the_server_is_asked() {
+    fn server_name_matches_address() {
         let url = |text: &str| WebhookAddress::Url(text.to_owned()).server_name();
         assert_eq!(url("https://127.0.0.1:9443"), "127.0.0.1");
         assert_eq!(url("https://[::1]:9443"), "::1");
@@ -311,43 +306,43 @@ mod tests {
         assert_eq!(service.server_name(), "s.n.svc");
     }
     #[test]
-    fn only_what_could_leave_a_write_unreviewed_is_told_of() {
+    fn reports_only_changes_that_could_bypass_admission() {
         let pem = |name: &str| format!("-----BEGIN CERTIFICATE-----\n{name}\n-----END CERTIFICATE-----\n");
         let (ours, next, foreign) = (pem("ours"), pem("next"), pem("foreign"));
         let webhook = |address: &WebhookAddress, path: &str, bundle: &str| {
             let webhook = ValidatingWebhook {
                 name: "w".to_owned(),
                 client_config: address.client_config(path, bundle),
-                rules: Some(vec![rule_about(&[GROUP], &["*/*"])]),
+                rules: Some(vec![write_rule(&[GROUP], &["*/*"])]),
                 ..ValidatingWebhook::default()
             };
             serde_json::to_value(webhook).expect("a webhook")
         };
         let url = |text: &str| WebhookAddress::Url(text.to_owned());
         let service = WebhookAddress::Service { namespace: "n".into(), name: "s".into(), port: 443 };
-        let (here, before) = (url("https://127.0.0.1:40001"), url("https://127.0.0.1:9443"));
+        let (current, before) = (url("https://127.0.0.1:40001"), url("https://127.0.0.1:9443"));
         let both = format!("{ours}{next}");
-        let wanted = Value::from(vec![webhook(&here, VALIDATE_PATH, &both)]);
+        let desired = Value::from(vec![webhook(&current, VALIDATE_PATH, &both)]);
         let check = |name: &str, webhook: Value, expect: bool| {
-            assert_eq!(was_tampered(&Value::from(vec![webhook]), &wanted), expect, "{name}");
+            assert_eq!(was_tampered(&Value::from(vec![webhook]), &desired), expect, "{name}");
         };
-        check("the same", webhook(&here, VALIDATE_PATH, &both), false);
-        check("the process before us", webhook(&before, VALIDATE_PATH, &ours), false);
-        check("a Service before us", webhook(&service, VALIDATE_PATH, &both), false);
-        check("before the renewal", webhook(&here, VALIDATE_PATH, &ours), false);
-        check("our address, which cannot be believed", webhook(&here, VALIDATE_PATH, &foreign), false);
+        check("unchanged", webhook(&current, VALIDATE_PATH, &both), false);
+        check("previous process", webhook(&before, VALIDATE_PATH, &ours), false);
+        check("previous Service", webhook(&service, VALIDATE_PATH, &both), false);
+        check("before the renewal", webhook(&current, VALIDATE_PATH, &ours), false);
+        check("same address, foreign CA", webhook(&current, VALIDATE_PATH, &foreign), false);
         check("another server", webhook(&before, VALIDATE_PATH, &foreign), true);
-        check("another server too", webhook(&before, VALIDATE_PATH, &format!("{ours}{foreign}")), true);
-        check("a server the machine believes", webhook(&before, VALIDATE_PATH, ""), true);
-        check("what we answer otherwise", webhook(&before, MUTATE_PATH, &ours), true);
-        check("what we answer otherwise here", webhook(&here, MUTATE_PATH, &both), true);
+        check("additional foreign CA", webhook(&before, VALIDATE_PATH, &format!("{ours}{foreign}")), true);
+        check("system roots", webhook(&before, VALIDATE_PATH, ""), true);
+        check("wrong path at the previous address", webhook(&before, MUTATE_PATH, &ours), true);
+        check("wrong path at the current address", webhook(&current, MUTATE_PATH, &both), true);
         let mut narrowed = webhook(&before, VALIDATE_PATH, &ours);
         narrowed["matchConditions"] = serde_json::json!([{"name": "never", "expression": "false"}]);
         check("a condition", narrowed, true);
-        let one = webhook(&here, VALIDATE_PATH, &both);
-        assert!(was_tampered(&Value::from(vec![one.clone(), one]), &wanted), "one more");
+        let item = webhook(&current, VALIDATE_PATH, &both);
+        assert!(was_tampered(&Value::from(vec![item.clone(), item]), &desired), "one more");
         assert!(
-            was_tampered(&Value::from(Vec::<Value>::new()), &wanted) && was_tampered(&Value::Null, &wanted),
+            was_tampered(&Value::from(Vec::<Value>::new()), &desired) && was_tampered(&Value::Null, &desired),
             "none"
         );
     }

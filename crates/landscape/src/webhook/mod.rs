@@ -1,13 +1,15 @@
-//! Admission of our kinds as webhooks of another API server: what it asks, where it asks, and by which
-//! certificate it knows whom it asks. Sockets and TLS are the binary's.
+//! Admission webhooks for an external API server: the review handler, the webhook configurations and the CA. The binary
+//! provides sockets and TLS.
 
 mod ca;
 mod configuration;
+mod deprecated;
 mod review;
 
-pub use ca::{Authority, WEBHOOK_AUTHORITY, is_due};
+pub use ca::{WEBHOOK_AUTHORITY, WebhookCa, needs_renewal};
 pub use configuration::{MUTATE_PATH, VALIDATE_PATH, WebhookAddress};
+pub use deprecated::*;
 pub use review::{Stage, Webhook};
 
-pub(crate) use ca::Authorities;
+pub(crate) use ca::CaStore;
 pub(crate) use configuration::{Configurations, NAME as CONFIGURATIONS};

@@ -1,4 +1,4 @@
-//! `AdmissionReview` (admission.k8s.io/v1) in and out, around the same rules as in-process.
+//! Runs the admission chain for an `AdmissionReview` (admission.k8s.io/v1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,44 +15,43 @@ use crate::admission::OurKinds;
 
 const API_VERSION: &str = "admission.k8s.io/v1";
 
-/// When the API server asks.
+/// The webhook that the API server calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Before it looks at the fields; the object may be changed.
+    /// Runs before schema validation and may change the object.
     Mutate,
-    /// Once the object is final.
+    /// Runs on the final object.
     Validate,
 }
 
-/// Answers reviews.
+/// A handler for admission reviews.
 #[derive(Clone, Debug)]
 pub struct Webhook {
-    kinds: Arc<OurKinds>,
+    admission: Arc<OurKinds>,
 }
 
 impl Webhook {
-    pub(crate) fn new(kinds: Arc<OurKinds>) -> Self {
-        Webhook { kinds }
+    pub(crate) fn new(admission: Arc<OurKinds>) -> Self {
+        Webhook { admission }
     }
 
-    /// Answers one `AdmissionReview`, as JSON.
+    /// Handles one JSON-encoded `AdmissionReview` and returns the response body.
     ///
     /// # Errors
-    /// The text is no `AdmissionReview` that can be answered: 400, and why.
-    pub async fn answer(&self, stage: Stage, body: &[u8]) -> Result<Vec<u8>, ApiError> {
-        let unreadable = |why: String| ApiError::bad_request(format!("not an AdmissionReview: {why}"));
-        let mut review = json::parse(body).map_err(|error| unreadable(error.to_string()))?;
+    /// Returns 400 if `body` is not a valid `AdmissionReview`.
+    pub async fn handle(&self, stage: Stage, body: &[u8]) -> Result<Vec<u8>, ApiError> {
+        let malformed = |reason: String| ApiError::bad_request(format!("not an AdmissionReview: {reason}"));
+        let mut review = json::parse(body).map_err(|error| malformed(error.to_string()))?;
         if review.get("apiVersion").and_then(Value::as_str) != Some(API_VERSION) {
-            return Err(unreadable(format!("apiVersion is not {API_VERSION}")));
+            return Err(malformed(format!("apiVersion is not {API_VERSION}")));
         }
-        let asked = review.as_object_mut().and_then(|review| review.remove("request"));
-        let asked = asked.ok_or_else(|| unreadable("it has no request".to_owned()))?;
-        let uid =
-            asked.get("uid").and_then(Value::as_str).ok_or_else(|| unreadable("request.uid is missing".into()))?;
+        let input = review.as_object_mut().and_then(|review| review.remove("request"));
+        let input = input.ok_or_else(|| malformed("it has no request".to_owned()))?;
+        let uid = input.get("uid").and_then(Value::as_str).ok_or_else(|| malformed("request.uid is missing".into()))?;
         let mut response = Map::default();
         response.insert("uid", uid);
-        match self.judge(stage, &asked).await {
-            Ok(Verdict { warnings, patch }) => {
+        match self.admit(stage, &input).await {
+            Ok(Admitted { warnings, patch }) => {
                 response.insert("allowed", true);
                 if !patch.is_empty() {
                     response.insert("patchType", "JSONPatch");
@@ -67,15 +66,15 @@ impl Webhook {
                 response.insert("status", error.to_value());
             }
         }
-        let mut answer = Map::default();
-        answer.insert("apiVersion", API_VERSION);
-        answer.insert("kind", "AdmissionReview");
-        answer.insert("response", Value::Object(response));
-        Ok(Value::Object(answer).to_vec())
+        let mut envelope = Map::default();
+        envelope.insert("apiVersion", API_VERSION);
+        envelope.insert("kind", "AdmissionReview");
+        envelope.insert("response", Value::Object(response));
+        Ok(Value::Object(envelope).to_vec())
     }
 
-    async fn judge(&self, stage: Stage, asked: &Value) -> Result<Verdict, ApiError> {
-        let text = |path: &[&str]| asked.at(path).and_then(Value::as_str).unwrap_or_default();
+    async fn admit(&self, stage: Stage, input: &Value) -> Result<Admitted, ApiError> {
+        let text = |path: &[&str]| input.at(path).and_then(Value::as_str).unwrap_or_default();
         let operation = match text(&["operation"]) {
             "CREATE" => AdmissionOperation::Create,
             "UPDATE" => AdmissionOperation::Update,
@@ -84,21 +83,21 @@ impl Webhook {
             other => return Err(ApiError::bad_request(format!("operation {other:?} is unknown"))),
         };
         let group = text(&["kind", "group"]);
-        if !self.kinds.covers(group, text(&["resource", "resource"]), text(&["namespace"])) {
-            return Ok(Verdict::default());
+        if !self.admission.covers(group, text(&["resource", "resource"]), text(&["namespace"])) {
+            return Ok(Admitted::default());
         }
-        let groups = asked.at(&["userInfo", "groups"]).and_then(Value::as_array).unwrap_or_default();
+        let groups = input.at(&["userInfo", "groups"]).and_then(Value::as_array).unwrap_or_default();
         let user = UserInfo {
             name: text(&["userInfo", "username"]).to_owned(),
             uid: text(&["userInfo", "uid"]).to_owned(),
-            groups: texts(groups),
-            extra: extra(asked),
+            groups: strings(groups),
+            extra: extra(input),
         };
-        let part = |name: &str| asked.get(name).cloned().unwrap_or(Value::Null);
+        let part = |name: &str| input.get(name).cloned().unwrap_or(Value::Null);
         let (sent, old) = (part("object"), part("oldObject"));
         let mut object = sent.clone();
         let mut request = AdmissionRequest {
-            // Everything that is asked about is of the platform's own API.
+            // An external API server hosts only the platform API.
             tenant: &Tenant::platform(),
             user: &user,
             operation,
@@ -109,63 +108,64 @@ impl Webhook {
             subresource: text(&["subResource"]),
             namespace: text(&["namespace"]),
             name: text(&["name"]),
-            dry_run: asked.get("dryRun").and_then(Value::as_bool).unwrap_or(false),
+            dry_run: input.get("dryRun").and_then(Value::as_bool).unwrap_or(false),
             object: &mut object,
             old: &old,
         };
         match stage {
             Stage::Mutate => {
-                let warnings = self.kinds.mutate(&mut request).await?;
+                let warnings = self.admission.mutate(&mut request).await?;
                 let mut patch = Vec::new();
-                difference("", &sent, &object, &mut patch);
-                Ok(Verdict { warnings, patch })
+                diff("", &sent, &object, &mut patch);
+                Ok(Admitted { warnings, patch })
             }
-            Stage::Validate => Ok(Verdict { warnings: self.kinds.validate(&request).await?, patch: Vec::new() }),
+            Stage::Validate => Ok(Admitted { warnings: self.admission.validate(&request).await?, patch: Vec::new() }),
         }
     }
 }
 
-fn texts(items: &[Value]) -> Vec<String> {
+fn strings(items: &[Value]) -> Vec<String> {
     items.iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// What else the server's authenticator said of the caller.
-fn extra(asked: &Value) -> BTreeMap<String, Vec<String>> {
-    let members = asked.at(&["userInfo", "extra"]).and_then(Value::as_object);
-    let said = members.into_iter().flat_map(Map::iter);
-    said.map(|(name, values)| (name.to_owned(), texts(values.as_array().unwrap_or_default()))).collect()
+/// Returns the caller's `userInfo.extra`.
+fn extra(input: &Value) -> BTreeMap<String, Vec<String>> {
+    let fields = input.at(&["userInfo", "extra"]).and_then(Value::as_object);
+    let entries = fields.into_iter().flat_map(Map::iter);
+    entries.map(|(name, values)| (name.to_owned(), strings(values.as_array().unwrap_or_default()))).collect()
 }
 
-/// A write that may go on.
+/// The result of admitting a write.
 #[derive(Debug, Default)]
-struct Verdict {
+struct Admitted {
     warnings: Vec<String>,
     /// Operations of a JSON patch (RFC 6902).
     patch: Vec<Value>,
 }
 
-/// What has to be done to `before` to make `after` of it: members of objects one by one, all else as a whole.
-fn difference(path: &str, before: &Value, after: &Value, patch: &mut Vec<Value>) {
+/// Appends the JSON patch operations that turn `before` into `after`. Compares objects by field and replaces other
+/// values as a whole.
+fn diff(path: &str, before: &Value, after: &Value, patch: &mut Vec<Value>) {
     if before == after {
         return;
     }
-    let (Some(had), Some(have)) = (before.as_object(), after.as_object()) else {
+    let (Some(old), Some(new)) = (before.as_object(), after.as_object()) else {
         patch.push(operation("replace", path, Some(after)));
         return;
     };
-    for key in had.keys().filter(|key| !have.contains_key(key)) {
-        patch.push(operation("remove", &member(path, key), None));
+    for key in old.keys().filter(|key| !new.contains_key(key)) {
+        patch.push(operation("remove", &pointer(path, key), None));
     }
-    for (key, value) in have.iter() {
-        match had.get(key) {
-            Some(before) => difference(&member(path, key), before, value, patch),
-            None => patch.push(operation("add", &member(path, key), Some(value))),
+    for (key, value) in new.iter() {
+        match old.get(key) {
+            Some(before) => diff(&pointer(path, key), before, value, patch),
+            None => patch.push(operation("add", &pointer(path, key), Some(value))),
         }
     }
 }
 
-/// A step of a JSON pointer (RFC 6901).
-fn member(path: &str, key: &str) -> String {
+/// Appends a key to a JSON pointer (RFC 6901).
+fn pointer(path: &str, key: &str) -> String {
     format!("{path}/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
@@ -189,22 +189,22 @@ mod tests {
     const PLATFORM: &str = "system:serviceaccount:allot-system:allot-controllers";
 
     #[derive(Debug)]
-    struct Noon;
+    struct FixedClock;
 
-    impl Clock for Noon {
+    impl Clock for FixedClock {
         fn now(&self) -> Timestamp {
             Timestamp::UNIX_EPOCH
         }
     }
 
-    async fn ask(stage: Stage, request: Value) -> Value {
+    async fn send(stage: Stage, request: Value) -> Value {
         let mut review = Map::default();
         review.insert("apiVersion", API_VERSION);
         review.insert("kind", "AdmissionReview");
         review.insert("request", request);
-        let webhook = Webhook::new(Arc::new(OurKinds::new(PLATFORM, Arc::new(Noon))));
-        let answer = webhook.answer(stage, &Value::Object(review).to_vec()).await;
-        json::parse(&answer.expect("an answer")).expect("JSON").get("response").expect("a response").clone()
+        let webhook = Webhook::new(Arc::new(OurKinds::new(PLATFORM, Arc::new(FixedClock))));
+        let response = webhook.handle(stage, &Value::Object(review).to_vec()).await;
+        json::parse(&response.expect("a response")).expect("JSON").get("response").expect("a response").clone()
     }
 
     fn access(user: &str, object: Value) -> Value {
@@ -219,58 +219,58 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_is_stamped_by_a_patch_and_an_object_without_the_stamp_does_not_pass() {
-        let unstamped = json!({"metadata": {"name": "a"},
+    async fn patches_requested_by_and_rejects_unmutated_objects() {
+        let unmutated = json!({"metadata": {"name": "a"},
             "spec": {"requestRef": {"name": "r"}, "permissions": (rules())}});
-        let answer = ask(Stage::Mutate, access("alice", unstamped.clone())).await;
-        assert_eq!(answer.at(&["allowed"]).and_then(Value::as_bool), Some(true));
-        let patch = STANDARD.decode(answer.get("patch").and_then(Value::as_str).expect("a patch")).expect("base64");
+        let response = send(Stage::Mutate, access("alice", unmutated.clone())).await;
+        assert_eq!(response.at(&["allowed"]).and_then(Value::as_bool), Some(true));
+        let patch = STANDARD.decode(response.get("patch").and_then(Value::as_str).expect("a patch")).expect("base64");
         let expect = json!([{"op": "add", "path": "/spec/requestedBy",
             "value": {"username": "alice", "uid": "7", "groups": ["team"]}}]);
         assert_eq!(json::parse(&patch).expect("JSON"), expect);
 
-        let refused = ask(Stage::Validate, access("alice", unstamped)).await;
-        assert_eq!(refused.at(&["allowed"]).and_then(Value::as_bool), Some(false));
-        assert_eq!(refused.at(&["status", "code"]).and_then(Value::as_i64), Some(403));
+        let denied = send(Stage::Validate, access("alice", unmutated)).await;
+        assert_eq!(denied.at(&["allowed"]).and_then(Value::as_bool), Some(false));
+        assert_eq!(denied.at(&["status", "code"]).and_then(Value::as_i64), Some(403));
         let forged = json!({"metadata": {"name": "a"}, "spec": {"requestRef": {"name": "r"},
             "permissions": (rules()), "requestedBy": {"username": "bob"}}});
-        let refused = ask(Stage::Validate, access("alice", forged)).await;
-        assert_eq!(refused.at(&["allowed"]).and_then(Value::as_bool), Some(false));
+        let denied = send(Stage::Validate, access("alice", forged)).await;
+        assert_eq!(denied.at(&["allowed"]).and_then(Value::as_bool), Some(false));
     }
 
     #[tokio::test]
-    async fn a_refusal_names_its_fields_as_the_embedded_server_does() {
+    async fn denial_lists_invalid_fields() {
         let request = json!({"uid": "u-2", "operation": "CREATE", "name": "p",
             "kind": {"group": "cluster.openmcp.cloud", "version": "v1alpha1", "kind": "Purpose"},
             "resource": {"group": "cluster.openmcp.cloud", "version": "v1alpha1", "resource": "purposes"},
             "userInfo": {"username": "alice"}, "object": {"metadata": {"name": "p"}, "spec": {"idleGrace": "soon"}}});
-        let answer = ask(Stage::Validate, request).await;
-        assert_eq!(answer.at(&["uid"]).and_then(Value::as_str), Some("u-2"));
-        assert_eq!(answer.at(&["status", "code"]).and_then(Value::as_i64), Some(422));
-        let causes = answer.at(&["status", "details", "causes"]).and_then(Value::as_array).expect("causes");
+        let response = send(Stage::Validate, request).await;
+        assert_eq!(response.at(&["uid"]).and_then(Value::as_str), Some("u-2"));
+        assert_eq!(response.at(&["status", "code"]).and_then(Value::as_i64), Some(422));
+        let causes = response.at(&["status", "details", "causes"]).and_then(Value::as_array).expect("causes");
         assert_eq!(causes[0].get("field").and_then(Value::as_str), Some("spec.idleGrace"));
     }
 
     #[tokio::test]
-    async fn what_is_no_review_is_refused_with_its_reason() {
-        let webhook = Webhook::new(Arc::new(OurKinds::new(PLATFORM, Arc::new(Noon))));
+    async fn rejects_malformed_reviews() {
+        let webhook = Webhook::new(Arc::new(OurKinds::new(PLATFORM, Arc::new(FixedClock))));
         for (body, expect) in [
             ("{", "not an AdmissionReview"),
             ("{}", "apiVersion is not"),
             (r#"{"apiVersion":"admission.k8s.io/v1"}"#, "it has no request"),
             (r#"{"apiVersion":"admission.k8s.io/v1","request":{}}"#, "request.uid is missing"),
         ] {
-            let error = webhook.answer(Stage::Validate, body.as_bytes()).await;
-            let message = error.expect_err("refused").message;
+            let error = webhook.handle(Stage::Validate, body.as_bytes()).await;
+            let message = error.expect_err("rejected").message;
             assert!(message.contains(expect), "{body}: {message}");
         }
     }
 
     #[test]
-    fn a_patch_says_no_more_than_what_changed() {
+    fn patch_contains_only_changes() {
         let check = |before: Value, after: Value, expect: Value| {
             let mut patch = Vec::new();
-            difference("", &before, &after, &mut patch);
+            diff("", &before, &after, &mut patch);
             assert_eq!(Value::Array(patch), expect);
         };
         check(json!({"a": 1}), json!({"a": 1}), json!([]));

@@ -1,4 +1,4 @@
-//! A landscape in this process, and those who write to it.
+//! An embedded landscape with request helpers and sample objects.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -20,24 +20,23 @@ use kube::Client;
 pub(crate) const PROFILES: &str = "/apis/core.gardener.cloud/v1beta1/cloudprofiles";
 pub(crate) const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
 
-/// 2026-01-01, and as many seconds later as a test says.
+/// A clock that starts at 2026-01-01 and advances only on request.
 #[derive(Debug, Default)]
-pub(crate) struct Moved(AtomicI64);
+pub(crate) struct ManualClock(AtomicI64);
 
-impl Moved {
-    /// So many seconds pass.
-    pub(crate) fn pass(&self, seconds: i64) {
+impl ManualClock {
+    pub(crate) fn advance(&self, seconds: i64) {
         self.0.fetch_add(seconds, Ordering::SeqCst);
     }
 }
 
-impl Clock for Moved {
+impl Clock for ManualClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_second(1_767_225_600 + self.0.load(Ordering::SeqCst)).expect("a time")
     }
 }
 
-/// Draws nothing that a test looks at.
+/// A deterministic random source.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicI64);
 
@@ -48,14 +47,14 @@ impl Entropy for Counter {
     }
 }
 
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) code: u16,
     pub(crate) warnings: String,
     pub(crate) text: String,
     pub(crate) body: Value,
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn at(&self, path: &[&str]) -> Option<&Value> {
         self.body.at(path)
     }
@@ -67,7 +66,7 @@ impl Answer {
     }
 
     #[track_caller]
-    pub(crate) fn refused(self, code: u16, expect: &[&str]) -> Self {
+    pub(crate) fn rejected(self, code: u16, expect: &[&str]) -> Self {
         assert_eq!(self.code, code, "{}", self.text);
         let message = self.at(&["message"]).and_then(Value::as_str).unwrap_or_default();
         for part in expect {
@@ -77,42 +76,42 @@ impl Answer {
     }
 }
 
-pub(crate) struct World {
+pub(crate) struct Fixture {
     pub(crate) landscape: Landscape,
-    pub(crate) clock: Arc<Moved>,
+    pub(crate) clock: Arc<ManualClock>,
     pub(crate) tasks: Tasks,
 }
 
-impl Drop for World {
+impl Drop for Fixture {
     fn drop(&mut self) {
         self.tasks.stopping().cancel();
         self.landscape.server().stopping().cancel();
     }
 }
 
-impl World {
+impl Fixture {
     pub(crate) async fn new() -> Self {
-        let clock = Arc::new(Moved::default());
-        let seams = Seams { clock: clock.clone(), entropy: Arc::<Counter>::default() };
+        let clock = Arc::new(ManualClock::default());
+        let env = Seams { clock: clock.clone(), entropy: Arc::<Counter>::default() };
         let key = || RandomKeys.generate().expect("a key");
         let authority = CertificateAuthority::new("test", key(), 1_767_225_600, 10 * 365 * 24 * 3600);
         let config = Config {
             store: Arc::new(Memory::new(0, HistoryLimits::default())),
-            seams: seams.clone(),
+            seams: env.clone(),
             keys: Arc::new(RandomKeys),
             authority: authority.expect("an authority"),
             service_account_key: key(),
-            created: seams.now(),
+            created: env.now(),
             url: "https://127.0.0.1:1".to_owned(),
             programs: Arc::new(NoPrograms),
         };
         let landscape = Landscape::serve(config).await.expect("a landscape");
-        landscape.ensure().await.expect("it begins");
-        let world = World { landscape, clock, tasks: Tasks::default() };
+        landscape.ensure().await.expect("installation succeeds");
+        let fixture = Fixture { landscape, clock, tasks: Tasks::default() };
         for name in ["team", "other"] {
-            world.post("/api/v1/namespaces", json!({"metadata": {"name": name}})).await.accepted();
+            fixture.post("/api/v1/namespaces", json!({"metadata": {"name": name}})).await.accepted();
         }
-        world
+        fixture
     }
 
     pub(crate) fn client(&self, user: &str, groups: &[&str]) -> Client {
@@ -121,34 +120,34 @@ impl World {
         client_of(self.landscape.server(), &Tenant::platform(), user)
     }
 
-    pub(crate) async fn ask(&self, user: &str, method: &str, path: &str, body: &[u8]) -> Answer {
+    pub(crate) async fn request_raw(&self, user: &str, method: &str, path: &str, body: &[u8]) -> Response {
         let media = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
         self.send(user, method, path, media, body).await
     }
 
-    pub(crate) async fn send(&self, user: &str, method: &str, path: &str, media: &str, body: &[u8]) -> Answer {
+    pub(crate) async fn send(&self, user: &str, method: &str, path: &str, media: &str, body: &[u8]) -> Response {
         let groups: &[&str] = if user == "admin" { &[GROUP_MASTERS] } else { &[] };
         let request = http::Request::builder().method(method).uri(path).header("content-type", media);
         let request = request.body(kube::client::Body::from(body.to_vec())).expect("a request");
-        let response = self.client(user, groups).send(request).await.expect("an answer");
+        let response = self.client(user, groups).send(request).await.expect("a response");
         let headers = response.headers().get_all("warning").iter();
         let warnings =
             headers.map(|value| value.to_str().unwrap_or_default().to_owned()).collect::<Vec<_>>().join("\n");
         let code = response.status().as_u16();
         let body = response.into_body().collect_bytes().await.expect("a body");
         let text = String::from_utf8_lossy(&body).into_owned();
-        Answer { code, warnings, text, body: json::parse(&body).unwrap_or_default() }
+        Response { code, warnings, text, body: json::parse(&body).unwrap_or_default() }
     }
 
-    pub(crate) async fn by(&self, user: &str, method: &str, path: &str, body: Value) -> Answer {
-        self.ask(user, method, path, &body.to_vec()).await
+    pub(crate) async fn request(&self, user: &str, method: &str, path: &str, body: Value) -> Response {
+        self.request_raw(user, method, path, &body.to_vec()).await
     }
 
-    pub(crate) async fn post(&self, path: &str, body: Value) -> Answer {
-        self.by("admin", "POST", path, body).await
+    pub(crate) async fn post(&self, path: &str, body: Value) -> Response {
+        self.request("admin", "POST", path, body).await
     }
 
-    /// Gives a user that ClusterRole in namespace `team`.
+    /// Binds a ClusterRole to a user in namespace `team`.
     pub(crate) async fn bind(&self, user: &str, role: &str) {
         let binding = json!({"metadata": {"name": (format!("{user}-{role}"))},
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
@@ -156,8 +155,8 @@ impl World {
         self.post("/apis/rbac.authorization.k8s.io/v1/namespaces/team/rolebindings", binding).await.accepted();
     }
 
-    /// Somebody who may write private profiles and Shoots in `team`, and holds none of the verbs.
-    pub(crate) async fn member(&self) {
+    /// Lets `alice` write private profiles and Shoots in `team`, without the custom verbs.
+    pub(crate) async fn add_member(&self) {
         let rule = json!({"apiGroups": ["core.gardener.cloud"], "resources": ["privatecloudprofiles", "shoots"],
             "verbs": ["get", "list", "watch", "create", "update", "patch", "delete"]});
         self.post(ROLES, json!({"metadata": {"name": "member"}, "rules": [rule]})).await.accepted();
@@ -178,7 +177,7 @@ impl World {
     }
 }
 
-pub(crate) fn of(namespace: &str, plural: &str) -> String {
+pub(crate) fn collection(namespace: &str, plural: &str) -> String {
     format!("/apis/core.gardener.cloud/v1beta1/namespaces/{namespace}/{plural}")
 }
 
