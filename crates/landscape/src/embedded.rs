@@ -8,18 +8,18 @@ use std::sync::Arc;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{ApiServer, TenantConfig};
-use allotment_apiserver::status::ApiError;
 use allotment_controllers::frame::{Seams, Tasks, keep};
 use allotment_controllers::providers::Runner;
 use allotment_controllers::providers::kind::Programs;
 use allotment_controllers::{Controllers, Settings, start};
-use allotment_pki::{CertificateAuthority, KeySource, PkiError, PrivateKey};
+use allotment_pki::{CertificateAuthority, KeySource, PrivateKey};
 use allotment_store::{Store, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::{CONTROLLERS, OurKinds};
 use crate::client::{client_of, weak_client_of};
+use crate::error::LandscapeError;
 use crate::install::manifests::Installer;
 use crate::logical_clusters::{LogicalClusters, LogicalClustersConfig};
 use crate::readiness::ControllersSynced;
@@ -49,69 +49,6 @@ pub struct Config {
     pub url: String,
     /// Runner for host programs, such as `kind`.
     pub programs: Arc<dyn Programs>,
-}
-
-/// An error while starting or installing a landscape.
-#[derive(Debug, thiserror::Error)]
-pub enum LandscapeError {
-    /// The platform's own API cannot be served.
-    #[error("cannot serve the platform's API")]
-    Serve(#[source] ApiError),
-    /// The platform's keys cannot be used.
-    #[error("cannot use the platform's keys")]
-    Keys(#[from] PkiError),
-    /// A request to the API server failed.
-    #[error("cannot {what}")]
-    Call {
-        /// The failed action, such as `create Purpose mcp`.
-        what: String,
-        /// The client error.
-        #[source]
-        source: kube::Error,
-    },
-    /// Waiting for the API server failed or timed out.
-    #[error("failed to wait for {what}")]
-    Wait {
-        /// The subject of the wait, such as `CRD purposes.cluster.openmcp.cloud`.
-        what: String,
-        /// The last error.
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// The API server did not report the platform's user name.
-    #[error(
-        "the API server's SelfSubjectReview returned no username, so admission cannot recognize the platform's \
-         own writes; check the credentials in the kubeconfig"
-    )]
-    Nobody,
-    /// Another system already serves the catalog's kinds.
-    #[error(
-        "another system manages kinds of core.gardener.cloud on this API server: {found}; start with \
-         --without-catalog to leave CloudProfiles, PrivateCloudProfiles and Shoots to that system, remove them \
-         first, or use another API server"
-    )]
-    ForeignCatalog {
-        /// The conflicting objects.
-        found: String,
-    },
-    /// Another server already serves kinds that the platform requires.
-    #[error(
-        "the API server delegates the platform's kinds to another server: {found}; remove that registration \
-         first, or use another API server"
-    )]
-    Foreign {
-        /// The conflicting objects.
-        found: String,
-    },
-    /// An embedded manifest is invalid.
-    #[error("cannot decode the embedded {kind}")]
-    Manifest {
-        /// The manifest's kind.
-        kind: &'static str,
-        /// The decoding error.
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
 }
 
 /// A landscape with an embedded API server.

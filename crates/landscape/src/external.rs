@@ -25,9 +25,9 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::admission::OurKinds;
-use crate::embedded::LandscapeError;
+use crate::error::{LandscapeError, call_failed};
 use crate::install::conflicts;
-use crate::install::manifests::{Installer, call_failed};
+use crate::install::manifests::Installer;
 use crate::install::permissions;
 use crate::install::watch;
 use crate::logical_clusters::LogicalClusters;

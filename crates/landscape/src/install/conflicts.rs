@@ -8,8 +8,8 @@ use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use crate::embedded::LandscapeError;
-use crate::install::manifests::{call_failed, is_installed_by_us};
+use crate::error::{LandscapeError, call_failed};
+use crate::install::manifests::is_installed_by_us;
 
 /// Describes the APIServices that delegate a matching group to another server, even one that is down.
 pub(crate) async fn foreign_api_services(

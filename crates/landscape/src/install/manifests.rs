@@ -18,7 +18,7 @@ use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::embedded::LandscapeError;
+use crate::error::{LandscapeError, call_failed};
 use crate::install::roles;
 
 const PROVIDER: &str = include_str!("../../../../examples/provider.yaml");
@@ -252,10 +252,6 @@ fn ignore_conflict<T>(result: Result<T, kube::Error>, what: impl FnOnce() -> Str
         Err(error) if !is_conflict(&error) => Err(call_failed(what(), error)),
         _ => Ok(()),
     }
-}
-
-pub(crate) fn call_failed(what: String, source: kube::Error) -> LandscapeError {
-    LandscapeError::Call { what, source }
 }
 
 fn to_value<T: Serialize>(object: &T) -> Result<serde_json::Value, LandscapeError> {

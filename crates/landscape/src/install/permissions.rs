@@ -10,8 +10,7 @@ use k8s_openapi::api::authorization::v1::{SelfSubjectRulesReview, SelfSubjectRul
 use kube::api::PostParams;
 use kube::{Api, Client};
 
-use crate::embedded::LandscapeError;
-use crate::install::manifests::call_failed;
+use crate::error::{LandscapeError, call_failed};
 
 /// The published manifest, which is the source of the required rules.
 const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");

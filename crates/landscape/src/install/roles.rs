@@ -9,8 +9,7 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::embedded::LandscapeError;
-use crate::install::manifests::call_failed;
+use crate::error::{LandscapeError, call_failed};
 
 const API_VERSION: &str = "rbac.authorization.k8s.io/v1";
 /// Read access to private profiles and Shoots, aggregated to `view`.

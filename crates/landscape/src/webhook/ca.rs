@@ -19,8 +19,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
 
-use crate::embedded::LandscapeError;
-use crate::install::manifests::call_failed;
+use crate::error::{LandscapeError, call_failed};
 
 /// Name of the webhook CA's Secret in namespace `allot-planes`.
 pub const WEBHOOK_AUTHORITY: &str = "webhook-authority";

@@ -22,8 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tracing::warn;
 
-use crate::embedded::LandscapeError;
-use crate::install::manifests::call_failed;
+use crate::error::{LandscapeError, call_failed};
 
 /// URL path of the mutating webhook.
 pub const MUTATE_PATH: &str = "/mutate";
