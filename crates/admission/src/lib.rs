@@ -8,11 +8,11 @@
 
 pub mod catalog;
 mod deprecated;
+pub mod lookup;
 mod requests;
 mod warnings;
+mod write;
 
 pub use deprecated::*;
-pub use requests::{
-    Caller, Config, Denial, Operation, Request, RequiredStages, Reviewed, is_provider_restricted, mutate,
-    required_stages, review,
-};
+pub use requests::{Request, RequiredStages, Reviewed, is_provider_restricted, mutate, required_stages, review};
+pub use write::{Caller, Config, Denial, Operation, Stage, Write};

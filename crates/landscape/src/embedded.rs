@@ -17,7 +17,7 @@ use allotment_store::{Store, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::{CONTROLLERS, OurKinds};
+use crate::admission::{CONTROLLERS, Context};
 use crate::client::{client_of, weak_client_of};
 use crate::error::LandscapeError;
 use crate::install::manifests::Installer;
@@ -55,7 +55,7 @@ pub struct Config {
 pub struct Landscape {
     clusters: LogicalClusters,
     client: Client,
-    admission: Arc<OurKinds>,
+    admission: Arc<Context>,
     readiness: Arc<ControllersSynced>,
     runner: Option<Arc<dyn Runner>>,
 }
@@ -73,7 +73,7 @@ impl Landscape {
     /// Fails if the store is unavailable or the keys are invalid.
     pub async fn serve(config: Config) -> Result<Self, LandscapeError> {
         let Config { store, seams: env, keys, authority, service_account_key, created, url, programs } = config;
-        let admission = Arc::new(OurKinds::new(CONTROLLERS, env.clock.clone()));
+        let admission = Arc::new(Context::new(CONTROLLERS, env.clock.clone()));
         let readiness = Arc::new(ControllersSynced::default());
         let access = access(authority.bundle(), service_account_key, &url)?;
         let clusters = LogicalClustersConfig {
@@ -86,7 +86,8 @@ impl Landscape {
             home: String::new(),
             programs,
         };
-        let clusters = LogicalClusters::serve(clusters, Some(admission.clone()), vec![readiness.clone()]);
+        let chain = Arc::new(crate::admission::chain(&admission, false));
+        let clusters = LogicalClusters::serve(clusters, Some(chain), vec![readiness.clone()]);
         let platform = TenantConfig {
             tenant: Tenant::platform(),
             version: PLATFORM_VERSION.to_owned(),
@@ -127,9 +128,9 @@ impl Landscape {
             None => directory,
         };
         let controllers = Arc::new(start(tasks, client, directory, self.clusters.env(), settings));
-        self.admission.set_controllers(controllers.clone());
+        self.admission.controllers.set(controllers.clone());
         self.clusters.set_controllers(&controllers);
-        self.readiness.set_controllers(controllers.clone());
+        self.readiness.controllers.set(controllers.clone());
         controllers
     }
 
@@ -170,8 +171,8 @@ impl Landscape {
     }
 
     fn clear_caches(&self) {
-        self.admission.clear_controllers();
-        self.readiness.clear_controllers();
+        self.admission.controllers.clear();
+        self.readiness.controllers.clear();
     }
 
     /// Returns the controllers' in-process client.

@@ -24,7 +24,7 @@ use kube::{Api, Client};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::admission::OurKinds;
+use crate::admission::Context;
 use crate::error::{LandscapeError, call_failed};
 use crate::install::conflicts;
 use crate::install::manifests::Installer;
@@ -84,7 +84,8 @@ pub struct ExternalLandscape {
     throttle: Troubles,
     /// The platform's user name on the API server.
     user: String,
-    admission: Arc<OurKinds>,
+    admission: Arc<Context>,
+    webhook: Webhook,
 }
 
 impl fmt::Debug for ExternalLandscape {
@@ -110,11 +111,23 @@ impl ExternalLandscape {
             warn!(%user, "{reason}; admission treats every client with this identity as the platform, so use a dedicated \
              ServiceAccount");
         }
-        let admission = OurKinds::new(&user, env.clock.clone());
-        let admission = Arc::new(if without_catalog { admission.without_catalog() } else { admission });
+        let admission = Arc::new(Context::new(&user, env.clock.clone()));
+        let webhook = Webhook::new(crate::admission::chain(&admission, without_catalog));
         admission.set_client(client.clone());
         let throttle = Troubles::default();
-        Ok(ExternalLandscape { client, env, keys, address, settings, environment, identity, throttle, user, admission })
+        Ok(ExternalLandscape {
+            client,
+            env,
+            keys,
+            address,
+            settings,
+            environment,
+            identity,
+            throttle,
+            user,
+            admission,
+            webhook,
+        })
     }
 
     /// Returns the platform's user name on the API server.
@@ -163,7 +176,7 @@ impl ExternalLandscape {
 
     /// Returns the handler for admission reviews.
     pub fn webhook(&self) -> Webhook {
-        Webhook::new(self.admission.clone())
+        self.webhook.clone()
     }
 
     /// Creates the platform's namespaces, which the Lease requires. Retries transient errors indefinitely.
@@ -193,12 +206,12 @@ impl ExternalLandscape {
     pub async fn stand_by(&self, tasks: &Tasks) {
         let controllers = Arc::new(observe(tasks, &self.client, &self.settings));
         controllers.synced().await;
-        self.admission.set_controllers(controllers);
+        self.admission.controllers.set(controllers);
     }
 
     /// Stops admission from using the caches. Call it when their watches end, because they then become stale.
     pub fn clear_caches(&self) {
-        self.admission.clear_controllers();
+        self.admission.controllers.clear();
     }
 
     /// Returns a client that rejects writes after leadership is lost.
@@ -237,7 +250,7 @@ impl ExternalLandscape {
         tasks.spawn(async move {
             // The standby caches are more complete until these have synced.
             started.synced().await;
-            admission.set_controllers(started);
+            admission.controllers.set(started);
         });
         controllers
     }

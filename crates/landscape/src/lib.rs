@@ -7,6 +7,7 @@
 
 mod admission;
 mod client;
+mod controllers;
 mod deprecated;
 mod embedded;
 mod error;

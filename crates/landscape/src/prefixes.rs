@@ -13,6 +13,8 @@ use allotment_core::requests::owns;
 use allotment_machinery::json::Value;
 use async_trait::async_trait;
 
+use crate::controllers::CurrentControllers;
+
 /// API groups of the review resources, which are never stored.
 const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
 
@@ -37,7 +39,7 @@ impl ClusterIndex {
 /// An admission plugin that restricts tenants to cluster-scoped names with their prefix.
 pub(crate) struct PrefixPolicy {
     index: Arc<ClusterIndex>,
-    controllers: RwLock<Option<Arc<Controllers>>>,
+    controllers: CurrentControllers,
 }
 
 impl fmt::Debug for PrefixPolicy {
@@ -48,16 +50,16 @@ impl fmt::Debug for PrefixPolicy {
 
 impl PrefixPolicy {
     pub(crate) fn new(index: Arc<ClusterIndex>) -> Self {
-        PrefixPolicy { index, controllers: RwLock::default() }
+        PrefixPolicy { index, controllers: CurrentControllers::default() }
     }
 
     /// Sets the controllers whose cache provides the prefixes.
     pub(crate) fn set_controllers(&self, controllers: Arc<Controllers>) {
-        *self.controllers.write().unwrap_or_else(PoisonError::into_inner) = Some(controllers);
+        self.controllers.set(controllers);
     }
 
     fn allowed(&self, id: &str, username: &str) -> NamesAllowed {
-        let controllers = self.controllers.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let controllers = self.controllers.get();
         // The cache of stopped controllers is still correct, because no prefix is assigned while they are down.
         let cached = controllers.zip(self.index.get(id)).and_then(|(controllers, (cluster, uid))| {
             controllers.with_whole_snapshot(|snapshot| names_allowed(snapshot, &cluster, &uid, username))

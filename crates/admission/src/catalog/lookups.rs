@@ -1,12 +1,12 @@
 //! The data that the catalog rules need in addition to the written object.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use allotment_api::catalog::KeptProfile;
 use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey, Verb};
 use allotment_core::write::ObjectKey;
 
-use allotment_api::catalog::KeptProfile;
+use crate::lookup::Results;
 
 /// A query that the catalog rules ask their caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,33 +68,18 @@ pub enum Found {
 }
 
 /// The results of the catalog lookups performed so far.
-#[derive(Clone, Debug, Default)]
-pub struct LookupResults(BTreeMap<Lookup, Found>);
+pub type LookupResults = Results<Lookup, Found>;
 
 impl LookupResults {
-    /// Records the result of a lookup.
-    pub fn put(&mut self, lookup: Lookup, found: Found) {
-        self.0.insert(lookup, found);
-    }
-
-    /// Returns the lookups that have no result yet.
-    pub(super) fn missing(&self, required: impl IntoIterator<Item = Lookup>) -> Vec<Lookup> {
-        required.into_iter().filter(|lookup| !self.0.contains_key(lookup)).collect()
-    }
-
-    pub(super) fn has(&self, lookup: &Lookup) -> bool {
-        self.0.contains_key(lookup)
-    }
-
     pub(super) fn profile(&self, name: &str) -> Option<&Arc<Offer>> {
-        match self.0.get(&Lookup::Profile(name.to_owned())) {
+        match self.get(&Lookup::Profile(name.to_owned())) {
             Some(Found::Profile(profile)) => profile.as_ref(),
             _ => None,
         }
     }
 
     pub(super) fn private(&self, name: &str) -> Option<&Arc<KeptProfile>> {
-        match self.0.get(&Lookup::Private(name.to_owned())) {
+        match self.get(&Lookup::Private(name.to_owned())) {
             Some(Found::Private(profile)) => profile.as_ref(),
             _ => None,
         }
@@ -102,28 +87,28 @@ impl LookupResults {
 
     /// Returns the decoding error if the profile exists but cannot be decoded.
     pub(super) fn decode_error(&self, lookup: &Lookup) -> Option<&str> {
-        match self.0.get(lookup) {
+        match self.get(lookup) {
             Some(Found::Unread(error)) => Some(error),
             _ => None,
         }
     }
 
     pub(super) fn dependents(&self, name: &str) -> Option<&Dependents> {
-        match self.0.get(&Lookup::Family(name.to_owned())) {
+        match self.get(&Lookup::Family(name.to_owned())) {
             Some(Found::Family(dependents)) => Some(dependents),
             _ => None,
         }
     }
 
     pub(super) fn users(&self, name: &str) -> &[(ObjectKey, Arc<KeptShoot>)] {
-        match self.0.get(&Lookup::Users(name.to_owned())) {
+        match self.get(&Lookup::Users(name.to_owned())) {
             Some(Found::Users(users)) => users,
             _ => &[],
         }
     }
 
     pub(super) fn allows(&self, lookup: &Lookup) -> bool {
-        matches!(self.0.get(lookup), Some(Found::Allowed(true)))
+        matches!(self.get(lookup), Some(Found::Allowed(true)))
     }
 }
 

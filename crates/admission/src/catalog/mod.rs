@@ -11,13 +11,16 @@
 mod changes;
 mod cloud;
 mod deprecated;
+mod locks;
 mod lookups;
 mod messages;
 mod private;
 mod request;
 mod shoot;
 
+pub use crate::{Stage, Write};
 pub use changes::Changes;
 pub use deprecated::*;
+pub use locks::RequiredLocks;
 pub use lookups::{DependentShoots, Dependents, Found, Lookup, LookupResults, dependent_shoots};
-pub use request::{ParsedRequest, Stage, Write, handles_kind};
+pub use request::{ParsedRequest, handles_kind};

@@ -14,9 +14,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::lookups::{Lookup, LookupResults};
 use super::messages::{list_shoots, removed_in_use};
-use super::request::{ParsedRequest, PrivateSpecs, Stage};
+use super::request::{ParsedRequest, PrivateSpecs};
 use crate::warnings::bounded;
-use crate::{Denial, Operation};
+use crate::{Denial, Operation, Stage};
 
 /// Hint appended to a truncated list of warnings.
 const TRUNCATION_HINT: &str = "; see status.conflicts for conflicts with the parent";
@@ -61,7 +61,7 @@ impl Private {
         }
         for verb in self.verbs(request, results).iter().copied() {
             let lookup = Lookup::Allowed(verb);
-            if results.has(&lookup) && !results.allows(&lookup) {
+            if results.get(&lookup).is_some() && !results.allows(&lookup) {
                 required.push(Lookup::AllowedBySource(verb));
             }
             required.push(lookup);

@@ -7,54 +7,19 @@ use allotment_api::catalog::{
 use allotment_core::catalog::{reference, removed_versions, written};
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use allotment_machinery::json::Value;
-use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
 use super::changes::Changes;
 use super::lookups::{Lookup, LookupResults};
 use super::private::{self, Private};
 use super::{cloud, shoot};
-use crate::{Caller, Config, Denial, Operation};
+use crate::{Config, Denial, Operation, Stage, Write};
 
 const PRIVATE: &str = "PrivateCloudProfile";
 /// Denial message for an object that bypassed mutating admission.
 const NOT_MUTATED: &str = "the object was not mutated as required (finalizer allotment.dev/catalog, preserved annotation \
  allotment.dev/removed-versions, normalized profile reference): the platform's MutatingWebhookConfiguration is \
  missing or overridden; contact a platform operator";
-
-/// A write under admission. Its JSON values preserve the original text of numbers.
-#[derive(Clone, Copy, Debug)]
-pub struct Write<'a> {
-    /// The operation.
-    pub operation: Operation,
-    /// Kind of the object.
-    pub kind: &'a str,
-    /// The subresource written; empty for the object itself.
-    pub subresource: &'a str,
-    /// Namespace; empty for cluster-scoped objects.
-    pub namespace: &'a str,
-    /// Name; empty on a create with `generateName`.
-    pub name: &'a str,
-    /// The object as it would be stored; null on delete.
-    pub object: &'a Value,
-    /// The object as it is stored; null on create.
-    pub old: &'a Value,
-    /// The authenticated user.
-    pub caller: &'a Caller,
-    /// The time of admission.
-    pub now: Timestamp,
-}
-
-/// A stage of admission.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
-    /// Runs before schema validation and may change the object.
-    Mutate,
-    /// Runs on the final object and may reject it.
-    Validate,
-    /// Runs after validation and adds derived fields, such as a status. Embedded mode only.
-    Complete,
-}
 
 /// Returns whether the catalog rules apply to this kind.
 pub fn handles_kind(group: &str, kind: &str) -> bool {

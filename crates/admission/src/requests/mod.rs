@@ -12,6 +12,4 @@ mod traits;
 mod validate;
 
 pub use providers::is_provider_restricted;
-pub use review::{
-    Caller, Config, Denial, Operation, Request, RequiredStages, Reviewed, mutate, required_stages, review,
-};
+pub use review::{Request, RequiredStages, Reviewed, mutate, required_stages, review};

@@ -7,7 +7,8 @@ use allotment_api::names;
 use allotment_api::reasons::ConditionType;
 use serde_json::Value;
 
-use super::review::{Denial, Operation, Request};
+use super::review::Request;
+use crate::{Denial, Operation};
 
 /// Fields of a Cluster's spec that the platform writes.
 const CLUSTER_FIELDS: [&str; 4] = ["tenants", "deletionPolicy", "idleGrace", "ceilings"];

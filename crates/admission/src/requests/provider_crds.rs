@@ -11,7 +11,8 @@ use allotment_core::providers::PackageRef;
 use allotment_core::requests::Snapshot;
 use serde_json::Value;
 
-use super::review::{Denial, Operation, Request};
+use super::review::Request;
+use crate::{Denial, Operation};
 
 pub(crate) const GROUP: &str = "apiextensions.k8s.io";
 pub(crate) const RESOURCE: &str = "customresourcedefinitions";

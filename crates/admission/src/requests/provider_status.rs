@@ -7,9 +7,10 @@ use allotment_core::requests::Version;
 use allotment_machinery::field::{FieldError, Path, ShownValue};
 use serde_json::Value;
 
-use super::review::{Denial, Report};
+use super::review::Report;
 use super::traits;
 use super::validate::name;
+use crate::Denial;
 
 /// Maximum JSON size of a Cluster's `providerStatus`. It holds only recoverable data, and every update of the Cluster
 /// carries it.

@@ -9,7 +9,8 @@ use serde_json::{Map, Value};
 
 use super::provider_crds;
 use super::provider_status;
-use super::review::{Denial, Operation, Request};
+use super::review::Request;
+use crate::{Denial, Operation};
 
 /// Cluster status fields that a provider may write, in addition to its condition.
 const CLUSTER_STATUS: [&str; 4] = ["phase", "kubernetes", "providerStatus", "lastReconcileTime"];
@@ -162,7 +163,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::requests::review::{Caller, Config, Reviewed, review};
+    use crate::requests::review::{Reviewed, review};
+    use crate::{Caller, Config};
 
     /// Reviews a write by an external provider.
     fn by_provider(provider: &str, kind: &str, subresource: &str, new: Value, old: Value) -> Result<Reviewed, Denial> {

@@ -4,7 +4,8 @@ use allotment_api::requests::RequestedBy;
 use allotment_machinery::field::{FieldError, Path};
 use serde_json::{Value, json};
 
-use super::review::{Denial, Operation, Request};
+use super::review::Request;
+use crate::{Denial, Operation};
 
 /// Sets `spec.requestedBy` on create and preserves it on update. Only the platform may supply its own value, to copy an
 /// existing request.

@@ -1,7 +1,5 @@
 //! Entry points for mutating and validating the kinds of the requests area.
 
-use std::collections::BTreeSet;
-
 use allotment_api::names;
 use allotment_core::requests::Snapshot;
 use allotment_machinery::field::FieldError;
@@ -10,36 +8,7 @@ use serde_json::Value;
 
 use super::{ownership, provider_crds, providers, validate};
 use crate::warnings::bounded;
-
-/// The operation of a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
-    /// Creates the object.
-    Create,
-    /// Updates or patches the object.
-    Update,
-    /// Deletes the object.
-    Delete,
-}
-
-/// The authenticated user of a write.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Caller {
-    /// User name.
-    pub username: String,
-    /// UID; empty if the authenticator provides none.
-    pub uid: String,
-    /// Groups.
-    pub groups: Vec<String>,
-}
-
-/// The identities that admission treats as the platform.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Config {
-    /// User names of the platform's own identities: its controllers and providers, such as
-    /// `system:serviceaccount:allot-system:allot-controllers`. The group `system:masters` always counts.
-    pub platform_users: BTreeSet<String>,
-}
+use crate::{Caller, Config, Denial, Operation};
 
 /// A write under review.
 #[derive(Clone, Debug)]
@@ -77,17 +46,6 @@ pub struct Reviewed {
     pub object: Option<Value>,
     /// Warnings about likely mistakes.
     pub warnings: Vec<String>,
-}
-
-/// The reason for rejecting a write.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Denial {
-    /// Invalid fields: 422, reason `Invalid`, one cause per field.
-    #[error("{} is invalid", .0.first().map(ToString::to_string).unwrap_or_default())]
-    Invalid(Vec<FieldError>),
-    /// The caller may not do this: 403, reason `Forbidden`.
-    #[error("{0}")]
-    Forbidden(String),
 }
 
 /// Returns whether [`mutate`] and [`review`] need to see a write.
@@ -195,14 +153,5 @@ impl Config {
     /// Returns the name of the ClusterProvider that the caller acts for, if any.
     fn provider_of<'a>(&self, caller: &'a Caller) -> Option<&'a str> {
         names::provider_of_user(&caller.username).filter(|_| !self.is_platform(caller))
-    }
-
-    /// Returns whether the caller is one of the platform's own identities. Administrators are not.
-    pub(crate) fn is_own(&self, caller: &Caller) -> bool {
-        self.platform_users.contains(&caller.username)
-    }
-
-    pub(crate) fn is_platform(&self, caller: &Caller) -> bool {
-        self.is_own(caller) || caller.groups.iter().any(|group| group == "system:masters")
     }
 }

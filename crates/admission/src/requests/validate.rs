@@ -14,8 +14,9 @@ use allotment_machinery::names;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::review::{Operation, Report, Request};
+use super::review::{Report, Request};
 use super::{configs, selectors, traits};
+use crate::Operation;
 
 /// Validates the spec of the mutated object.
 pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Snapshot>, report: &mut Report) {

@@ -1,371 +1,287 @@
-//! Admission of the catalog's kinds: looks up what the rules of `allotment-admission` ask for, in this process and beside
-//! another API server alike.
+//! The admission plugin of the catalog.
 //!
-//! # Guarantees
-//! - Whoever uses a profile is judged by its newest state: the API is asked for its metadata, and the prepared profile at
-//!   hand counts only if it is of that resourceVersion.
-//! - Lookups are reads and SubjectAccessReviews, which are not admitted themselves, and end in time. Where one fails, the
-//!   write does.
+//! # Consistency
+//! A dependent object is validated against the latest version of its profile. A cached profile is used only if its
+//! resourceVersion matches the API server's.
 //!
-//! # Caveats
-//! Who depends on a profile is what the controllers have seen, and what Shoots the API lists in two seconds beyond that. Before
-//! they have seen everything, it is listed by pages: for a private profile the Shoots of its namespace, for a CloudProfile all of
-//! both kinds, one such list at a time; a write that does not come to its turn is refused for now. A deletion, of which it is
-//! told only, goes on without.
+//! The dependents of a profile come from the cache, after a refresh of up to two seconds. Until the cache has synced,
+//! they are listed instead: the namespace's Shoots for a private profile, and all private profiles and Shoots for a
+//! CloudProfile. A failed lookup rejects the write, unless the write is a deletion.
 
-use std::fmt::{Debug, Display};
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_admission::catalog::{Case, Facts, Family, Found, Lookup, Stage, Users, Write, users_of};
-use allotment_api::catalog::{CloudProfile, GROUP, KeptProfile, Parts, Shoot, Stored};
+use allotment_admission::Stage;
+use allotment_admission::catalog::{
+    DependentShoots, Dependents, Found, Lookup, LookupResults, ParsedRequest, RequiredLocks, dependent_shoots,
+};
+use allotment_api::catalog::{CloudProfile, GROUP, KeptProfile, Shoot, Stored};
 use allotment_apiserver::auth::UserInfo;
+use allotment_apiserver::server::{AdmissionRequest, AdmissionTurn, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::frame::chain;
 use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey, UnreadProfile, Verb};
 use allotment_core::write::ObjectKey;
-use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::json::Value;
 use async_trait::async_trait;
-use futures::future::try_join_all;
-use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{ListParams, PostParams};
-use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
+use kube::{Api, Client};
 use tokio::sync::Mutex;
-use tokio::time::timeout;
 
-/// How long all lookups of one review may take: half of what an API server gives a webhook.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
-/// How often a write says that it wants to know more. Each time it knows more before; none needs more than four.
-const MOST_ROUNDS: usize = 8;
-/// The resource that verbs are checked on, and what the proposal of private profiles called it.
+use super::context::{Context, caller, denial_error, to_json};
+use super::locks::{self, KeyedLocks};
+use super::lookup::{
+    Latest, LookupError, Permission, Resolver, failed, for_each_object, get_latest, is_allowed, resolve_all,
+};
+use super::pending_writes::PendingWrites;
+
+/// Timeout for refreshing a profile's dependents, after which the cache is used as it is. It must be shorter than the
+/// lookup timeout.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
+/// The resource on which the custom verbs are checked.
 const RESOURCE: &str = "privatecloudprofiles";
-const SOURCE_RESOURCE: &str = "privatecloudprofile";
+/// The misspelling of [`RESOURCE`] in Gardener's design proposal.
+const PROPOSAL_RESOURCE: &str = "privatecloudprofile";
 
-/// How many objects a page has: of private profiles each may take a hundred kilobytes.
-const PAGE: u32 = 100;
+/// Admission for CloudProfiles, PrivateCloudProfiles and Shoots.
+#[derive(Debug)]
+pub(crate) struct CatalogAdmission {
+    context: Arc<Context>,
+    locks: KeyedLocks<ProfileKey>,
+    pending: PendingWrites,
+    /// Allows only one list of all private profiles and Shoots at a time.
+    full_list: Mutex<()>,
+}
 
-/// What is known without asking.
 #[async_trait]
-pub(crate) trait Known: Sync {
-    /// Looks at the index of profiles and Shoots, if everything has been seen once.
-    fn with_catalog(&self, look: &mut dyn FnMut(&Catalog));
-
-    /// Has the index know all users of a profile that the API knows now, as far as that can be had in time.
-    async fn hear_of_users(&self, client: &Client, profile: &ProfileKey);
-}
-
-/// Looks things up.
-#[derive(Default)]
-pub(crate) struct Lookups {
-    client: OnceLock<Client>,
-    /// Held by whoever lists everything.
-    listing: Mutex<()>,
-}
-
-/// Why a write cannot be judged.
-#[derive(Debug, thiserror::Error)]
-enum LookupError {
-    #[error("{what} cannot be looked up")]
-    Call {
-        what: String,
-        #[source]
-        source: kube::Error,
-    },
-    #[error("what it depends on was not looked up within {} s", LOOKUP_LIMIT.as_secs())]
-    TimedOut,
-    #[error("the platform has only just started")]
-    NoClient,
-    #[error("it depends on more than can be looked up")]
-    TooMuch,
-}
-
-impl Lookups {
-    /// From now on this client is asked. It has to be allowed to read the group's kinds and to make SubjectAccessReviews.
-    pub(crate) fn set_client(&self, client: Client) {
-        // Whoever was there first is as good.
-        let _ = self.client.set(client);
+impl InProcessAdmission for CatalogAdmission {
+    fn covers(&self, group: &str, _resource: &str, _namespace: &str) -> bool {
+        // The rules skip the other kinds in this group.
+        group == GROUP
     }
 
-    /// All that a write is judged by at that stage.
-    pub(crate) async fn facts(
+    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionTurn>, ApiError> {
+        let caller = caller(request.user);
+        let Some(write) = self.context.write(request, &caller) else { return Ok(None) };
+        locks::with_timeout("profile", self.lock(RequiredLocks::of(&write))).await
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let caller = caller(request.user);
+        let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
+        let parsed = ParsedRequest::parse_for_mutation(&self.context.config, &write);
+        let Some(parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
+        let changes = parsed.changes(&self.look_up(request, &parsed, Stage::Mutate).await?);
+        if !changes.is_empty() {
+            changes.apply(request.object);
+        }
+        Ok(changes.warnings)
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let caller = caller(request.user);
+        let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
+        let parsed = ParsedRequest::parse(&self.context.config, &write);
+        let Some(parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
+        let results = self.look_up(request, &parsed, Stage::Validate).await?;
+        let warnings = parsed.validate(&results).map_err(|denial| denial_error(denial, request))?;
+        if request.kind == "PrivateCloudProfile" && request.subresource.is_empty() && !request.dry_run {
+            let replaces = request.old.at(&["metadata", "resourceVersion"]).and_then(Value::as_str);
+            self.record_pending(ObjectKey::new(request.namespace, parsed.name()), replaces);
+        }
+        Ok(warnings)
+    }
+
+    async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let caller = caller(request.user);
+        let Some(write) = self.context.write(request, &caller) else { return Ok(()) };
+        let Some(parsed) = ParsedRequest::parse_for_completion(&write) else { return Ok(()) };
+        let status = parsed.status(&self.look_up(request, &parsed, Stage::Complete).await?);
+        if let (Some(status), Some(object)) = (status, request.object.as_object_mut()) {
+            object.insert("status", to_json(&status)?);
+        }
+        Ok(())
+    }
+}
+
+impl CatalogAdmission {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        CatalogAdmission {
+            context,
+            locks: KeyedLocks::new(),
+            pending: PendingWrites::default(),
+            full_list: Mutex::default(),
+        }
+    }
+
+    /// Acquires a write's locks. A private profile is always locked before its parent, which prevents deadlocks.
+    async fn lock(&self, required: RequiredLocks) -> Result<Option<AdmissionTurn>, ApiError> {
+        let share_cloud = |name: String| self.locks.shared(ProfileKey::Cloud(name));
+        Ok(Some(match required {
+            RequiredLocks::None => return Ok(None),
+            RequiredLocks::Cloud(name) => self.locks.exclusive(ProfileKey::Cloud(name)).await,
+            // A profile whose name is not generated yet has no dependents.
+            RequiredLocks::Private(key, parent) if key.name.is_empty() => share_cloud(parent).await,
+            RequiredLocks::Private(key, parent) => {
+                let child = self.locks.exclusive(ProfileKey::Private(key)).await;
+                Box::new((child, share_cloud(parent).await))
+            }
+            RequiredLocks::Shoot(ProfileKey::Cloud(name)) => share_cloud(name).await,
+            RequiredLocks::Shoot(ProfileKey::Private(key)) => {
+                let child = self.locks.shared(ProfileKey::Private(key.clone())).await;
+                match self.private_profile(&key).await? {
+                    Found::Private(Some(profile)) => {
+                        Box::new((child, share_cloud(profile.spec.parent.name.clone()).await))
+                    }
+                    _ => child,
+                }
+            }
+        }))
+    }
+
+    async fn look_up(
         &self,
-        case: &Case<'_>,
+        request: &AdmissionRequest<'_>,
+        parsed: &ParsedRequest<'_>,
         stage: Stage,
-        known: &dyn Known,
-        user: &UserInfo,
-        write: &Write<'_>,
-    ) -> Result<Facts, ApiError> {
-        let found = match timeout(LOOKUP_LIMIT, self.find(case, known, user, write, stage)).await {
-            Ok(found) => found,
-            Err(_) => Err(LookupError::TimedOut),
+    ) -> Result<LookupResults, LookupError> {
+        let resolver =
+            CatalogResolver { plugin: self, user: request.user, namespace: request.namespace, name: parsed.name() };
+        match resolve_all(&resolver, |results| parsed.required_lookups(stage, results)).await {
+            // The lookups of a deletion only produce warnings.
+            Err(_) if parsed.is_deletion() => Ok(LookupResults::default()),
+            results => results,
+        }
+    }
+
+    fn record_pending(&self, profile: ObjectKey, replaces: Option<&str>) {
+        self.pending.prune(None);
+        self.read_cache(|catalog| self.pending.prune(Some(catalog)));
+        self.pending.record(profile, replaces.map(str::to_owned));
+    }
+
+    fn client(&self) -> Result<Client, LookupError> {
+        self.context.client().cloned().ok_or(LookupError::NoClient)
+    }
+
+    /// Reads the cache. Returns `None` until it has synced.
+    fn read_cache<T>(&self, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
+        self.context.controllers.get()?.with_catalog(read)
+    }
+
+    /// Refreshes the cached dependents of `profile`, then reads the cache. Returns `None` until it has synced.
+    async fn read_refreshed<T>(&self, profile: &ProfileKey, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
+        let stale = |catalog: &Catalog| match profile {
+            ProfileKey::Cloud(_) => self.pending.stale_keys(catalog),
+            ProfileKey::Private(_) => BTreeSet::new(),
         };
-        if found.is_err() && case.is_deletion() {
-            return Ok(Facts::default());
-        }
-        found.map_err(|error| unjudged(&error))
+        self.context.controllers.get()?.hear_of_users(self.context.client()?, profile, stale, REFRESH_TIMEOUT).await;
+        self.read_cache(read)
     }
 
-    /// The CloudProfile of a private profile; nothing where that is not there, or cannot be read.
-    pub(crate) async fn parent_of(&self, key: &ObjectKey, known: &dyn Known) -> Result<Option<String>, ApiError> {
-        let Some(client) = self.client.get() else { return Err(unjudged(&LookupError::NoClient)) };
-        match private(client, known, key).await.map_err(|error| unjudged(&error))? {
-            Found::Private(Some(profile)) => Ok(Some(profile.spec.parent.name.clone())),
-            _ => Ok(None),
-        }
-    }
-
-    async fn find(
-        &self,
-        case: &Case<'_>,
-        known: &dyn Known,
-        user: &UserInfo,
-        write: &Write<'_>,
-        stage: Stage,
-    ) -> Result<Facts, LookupError> {
-        let mut facts = Facts::default();
-        for _ in 0..MOST_ROUNDS {
-            let wanted = case.wants(stage, &facts);
-            if wanted.is_empty() {
-                return Ok(facts);
-            }
-            let client = self.client.get().ok_or(LookupError::NoClient)?;
-            let look = Look { client, known, user, write, name: case.name(), listing: &self.listing };
-            let found = try_join_all(wanted.iter().map(|lookup| look.up(lookup))).await?;
-            wanted.into_iter().zip(found).for_each(|(lookup, found)| facts.put(lookup, found));
-        }
-        Err(LookupError::TooMuch)
-    }
-}
-
-fn unjudged(error: &LookupError) -> ApiError {
-    let text = format!("the write could not be judged: {}; nothing was written, try again", chain(error));
-    ApiError::unavailable(text)
-}
-
-/// What one write needs to know.
-struct Look<'a> {
-    client: &'a Client,
-    known: &'a dyn Known,
-    user: &'a UserInfo,
-    write: &'a Write<'a>,
-    /// Name of the object, be it made up.
-    name: &'a str,
-    listing: &'a Mutex<()>,
-}
-
-fn failed(what: impl Display) -> impl FnOnce(kube::Error) -> LookupError {
-    move |source| LookupError::Call { what: what.to_string(), source }
-}
-
-impl Look<'_> {
-    async fn up(&self, lookup: &Lookup) -> Result<Found, LookupError> {
-        Ok(match lookup {
-            Lookup::Profile(name) => self.profile(name).await?,
-            Lookup::Private(name) => self.private(name).await?,
-            Lookup::Family(name) => Found::Family(self.family(name).await?),
-            Lookup::Users(name) => {
-                Found::Users(self.users(&ObjectKey::new(self.write.namespace, name.as_str())).await?)
-            }
-            Lookup::Allowed(verb) => Found::Allowed(self.allowed(*verb, GROUP, RESOURCE).await?),
-            Lookup::AllowedBySource(verb) => Found::Allowed(self.allowed(*verb, "", SOURCE_RESOURCE).await?),
+    async fn cloud_profile(&self, name: &str) -> Result<Found, LookupError> {
+        let cached = self.read_cache(|catalog| catalog.profile(name).cloned()).flatten();
+        let api = Api::<Stored<CloudProfile>>::all(self.client()?);
+        let latest = get_latest(&api, name, cached.as_ref().map(|profile| &profile.metadata)).await;
+        Ok(match latest.map_err(failed(format!("CloudProfile {name:?}")))? {
+            Latest::NotFound => Found::Profile(None),
+            Latest::Cached => Found::Profile(cached),
+            Latest::Fetched(Stored::Read(profile)) => Found::Profile(Some(Arc::new(Offer::new(profile)))),
+            Latest::Fetched(Stored::Unread(profile)) => Found::Unread(profile.why),
         })
     }
 
-    async fn profile(&self, name: &str) -> Result<Found, LookupError> {
-        let mut at_hand = None;
-        self.known.with_catalog(&mut |catalog| at_hand = catalog.profile(name).cloned());
-        let at_hand = at_hand.map(|offer| (version(&offer.metadata), offer));
-        let api = Api::<Stored<CloudProfile>>::all(self.client.clone());
-        let found = newest(&api, name, at_hand, Offer::new, Found::Profile).await;
-        found.map_err(failed(format!("CloudProfile {name:?}")))
+    async fn private_profile(&self, key: &ObjectKey) -> Result<Found, LookupError> {
+        let cached = self.read_cache(|catalog| catalog.private(key).cloned()).flatten();
+        let api = Api::<Stored<KeptProfile>>::namespaced(self.client()?, &key.namespace);
+        let latest = get_latest(&api, &key.name, cached.as_ref().map(|profile| &profile.metadata)).await;
+        Ok(match latest.map_err(failed(format!("PrivateCloudProfile {key}")))? {
+            Latest::NotFound => Found::Private(None),
+            Latest::Cached => Found::Private(cached),
+            Latest::Fetched(Stored::Read(profile)) => Found::Private(Some(Arc::new(profile))),
+            Latest::Fetched(Stored::Unread(profile)) => Found::Unread(profile.why),
+        })
     }
 
-    async fn private(&self, name: &str) -> Result<Found, LookupError> {
-        private(self.client, self.known, &ObjectKey::new(self.write.namespace, name)).await
-    }
-
-    /// Looks at who uses a profile now, if everything has been seen once.
-    async fn up_to_date<T>(&self, profile: &ProfileKey, look: impl Fn(&Catalog) -> T) -> Option<T> {
-        self.known.hear_of_users(self.client, profile).await;
-        let mut seen = None;
-        self.known.with_catalog(&mut |catalog| seen = Some(look(catalog)));
-        seen
-    }
-
-    async fn users(&self, profile: &ObjectKey) -> Result<Users, LookupError> {
-        if let Some(seen) =
-            self.up_to_date(&ProfileKey::Private(profile.clone()), |catalog| users_of(catalog, profile)).await
-        {
-            return Ok(seen);
+    async fn shoots_of(&self, profile: &ObjectKey) -> Result<DependentShoots, LookupError> {
+        let read = |catalog: &Catalog| dependent_shoots(catalog, profile);
+        if let Some(shoots) = self.read_refreshed(&ProfileKey::Private(profile.clone()), read).await {
+            return Ok(shoots);
         }
         let mut catalog = Catalog::default();
-        self.list_shoots(&Api::namespaced(self.client.clone(), &profile.namespace), &mut catalog).await?;
-        Ok(users_of(&catalog, profile))
+        list_shoots(&Api::namespaced(self.client()?, &profile.namespace), &mut catalog).await?;
+        Ok(read(&catalog))
     }
 
-    async fn family(&self, parent: &str) -> Result<Family, LookupError> {
-        let profile = ProfileKey::Cloud(parent.to_owned());
-        if let Some(seen) = self.up_to_date(&profile, |catalog| Family::of(catalog, parent)).await {
-            return Ok(seen);
+    async fn dependents_of(&self, parent: &str) -> Result<Dependents, LookupError> {
+        let key = ProfileKey::Cloud(parent.to_owned());
+        let read = |catalog: &Catalog| Dependents::of(catalog, parent);
+        if let Some(dependents) = self.read_refreshed(&key, read).await {
+            return Ok(dependents);
         }
-        let _turn = self.listing.lock().await;
-        // Meanwhile it may have been seen.
-        if let Some(seen) = self.up_to_date(&profile, |catalog| Family::of(catalog, parent)).await {
-            return Ok(seen);
+        let _guard = self.full_list.lock().await;
+        // The cache may have synced during the wait.
+        if let Some(dependents) = self.read_refreshed(&key, read).await {
+            return Ok(dependents);
         }
         let mut catalog = Catalog::default();
-        let api = Api::<Stored<KeptProfile>>::all(self.client.clone());
-        let profiles = pages(&api, |profile| match profile {
-            Stored::Read(profile) if profile.spec.parent.name == parent => {
-                catalog.set_private(&ObjectKey::of(&profile.metadata), Some(Arc::new(profile)));
-            }
-            Stored::Read(_) => {}
-            Stored::Unread(profile) => {
-                catalog.set_unread_private(&ObjectKey::of(&profile.metadata), Arc::new(UnreadProfile::read(*profile)));
-            }
-        });
-        profiles.await.map_err(failed("which PrivateCloudProfiles there are"))?;
-        self.list_shoots(&Api::all(self.client.clone()), &mut catalog).await?;
-        Ok(Family::of(&catalog, parent))
-    }
-
-    async fn list_shoots(&self, api: &Api<Stored<Shoot>>, catalog: &mut Catalog) -> Result<(), LookupError> {
-        let keep = |shoot: Stored<Shoot>| {
-            let shoot = KeptShoot::from(shoot);
-            catalog.set_shoot(&ObjectKey::of(&shoot.metadata), Some(Arc::new(shoot)));
-        };
-        pages(api, keep).await.map_err(failed("which Shoots there are"))
-    }
-
-    async fn allowed(&self, verb: Verb, group: &str, resource: &str) -> Result<bool, LookupError> {
-        let some = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
-        let attributes = ResourceAttributes {
-            group: some(group),
-            name: some(self.name),
-            namespace: some(self.write.namespace),
-            resource: some(resource),
-            verb: some(verb.as_str()),
-            ..ResourceAttributes::default()
-        };
-        let user = self.user;
-        let spec = SubjectAccessReviewSpec {
-            extra: (!user.extra.is_empty()).then(|| user.extra.clone()),
-            groups: Some(user.groups.clone()),
-            resource_attributes: Some(attributes),
-            uid: some(&user.uid),
-            user: some(&user.name),
-            ..SubjectAccessReviewSpec::default()
-        };
-        let review = SubjectAccessReview { spec, ..SubjectAccessReview::default() };
-        let api = Api::<SubjectAccessReview>::all(self.client.clone());
-        let what = || format!("whether {:?} holds verb {} on {resource}", user.name, verb.as_str());
-        let answer = api.create(&PostParams::default(), &review).await.map_err(failed(what()))?;
-        Ok(answer.status.is_some_and(|status| status.allowed))
+        list_children(&Api::all(self.client()?), parent, &mut catalog).await?;
+        list_shoots(&Api::all(self.client()?), &mut catalog).await?;
+        Ok(read(&catalog))
     }
 }
 
-async fn private(client: &Client, known: &dyn Known, key: &ObjectKey) -> Result<Found, LookupError> {
-    let mut at_hand = None;
-    known.with_catalog(&mut |catalog| at_hand = catalog.private(key).cloned());
-    let at_hand = at_hand.map(|profile| (version(&profile.metadata), profile));
-    let api = Api::<Stored<KeptProfile>>::namespaced(client.clone(), &key.namespace);
-    let found = newest(&api, &key.name, at_hand, |profile| profile, Found::Private).await;
-    found.map_err(failed(format!("PrivateCloudProfile {key}")))
+/// The resolver for the lookups of one write.
+struct CatalogResolver<'a> {
+    plugin: &'a CatalogAdmission,
+    user: &'a UserInfo,
+    namespace: &'a str,
+    name: &'a str,
 }
 
-/// Which state of which object it is.
-type Version = (Option<String>, Option<String>);
+#[async_trait]
+impl Resolver for CatalogResolver<'_> {
+    type Lookup = Lookup;
+    type Value = Found;
 
-fn version(metadata: &ObjectMeta) -> Version {
-    (metadata.uid.clone(), metadata.resource_version.clone())
-}
-
-/// A profile as it is now: what is at hand, if it is that. Nobody has a name that cannot be one: as part of a path it would
-/// mean something else.
-async fn newest<K, T>(
-    api: &Api<Stored<K>>,
-    name: &str,
-    at_hand: Option<(Version, Arc<T>)>,
-    prepare: impl FnOnce(K) -> T,
-    found: impl FnOnce(Option<Arc<T>>) -> Found,
-) -> Result<Found, kube::Error>
-where
-    K: Parts + Resource<DynamicType = ()> + Clone + Debug,
-{
-    if !dns1123_subdomain(name).is_empty() {
-        return Ok(found(None));
-    }
-    let is_asked_for = |metadata: &ObjectMeta| metadata.name.as_deref() == Some(name);
-    let now = api.get_metadata_opt(name).await?.filter(|now| is_asked_for(&now.metadata));
-    let Some(now) = now else { return Ok(found(None)) };
-    if let Some((_, at_hand)) = at_hand.filter(|(known, _)| *known == version(&now.metadata)) {
-        return Ok(found(Some(at_hand)));
-    }
-    Ok(match api.get_opt(name).await?.filter(|object| is_asked_for(object.meta())) {
-        None => found(None),
-        Some(Stored::Read(object)) => found(Some(Arc::new(prepare(object)))),
-        Some(Stored::Unread(object)) => Found::Unread(object.why),
-    })
-}
-
-/// Shows all objects one after another, of which no more than a page is held at a time.
-async fn pages<K>(api: &Api<K>, mut show: impl FnMut(K)) -> Result<(), kube::Error>
-where
-    K: Clone + DeserializeOwned + Debug,
-{
-    let mut page = ListParams::default().limit(PAGE);
-    loop {
-        let list = api.list(&page).await?;
-        list.items.into_iter().for_each(&mut show);
-        match list.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => page = page.continue_token(&token),
-            None => return Ok(()),
+    async fn resolve(&self, lookup: &Lookup) -> Result<Found, LookupError> {
+        let key = |name: &str| ObjectKey::new(self.namespace, name);
+        match lookup {
+            Lookup::Profile(name) => self.plugin.cloud_profile(name).await,
+            Lookup::Private(name) => self.plugin.private_profile(&key(name)).await,
+            Lookup::Family(name) => self.plugin.dependents_of(name).await.map(Found::Family),
+            Lookup::Users(name) => self.plugin.shoots_of(&key(name)).await.map(Found::Users),
+            Lookup::Allowed(verb) => self.authorize(*verb, GROUP, RESOURCE).await,
+            Lookup::AllowedBySource(verb) => self.authorize(*verb, "", PROPOSAL_RESOURCE).await,
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::convert::Infallible;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use http::{Request, Response};
-    use kube::client::Body;
-    use serde_json::json;
-
-    use super::*;
-
-    /// A server that answers whatever it is asked with CloudProfile `central`, and how often it was asked.
-    fn server() -> (Client, Arc<AtomicUsize>) {
-        let asked = Arc::<AtomicUsize>::default();
-        let counted = asked.clone();
-        let service = tower::service_fn(move |_: Request<Body>| {
-            counted.fetch_add(1, Ordering::SeqCst);
-            let central = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "CloudProfile",
-                "metadata": {"name": "central"}, "spec": {"type": "local"}});
-            async move { Ok::<_, Infallible>(Response::new(Body::from(central.to_string().into_bytes()))) }
-        });
-        (Client::new(service, "default"), asked)
+impl CatalogResolver<'_> {
+    async fn authorize(&self, verb: Verb, group: &str, resource: &str) -> Result<Found, LookupError> {
+        let permission =
+            Permission { verb: verb.as_str(), group, resource, namespace: self.namespace, name: self.name };
+        is_allowed(&self.plugin.client()?, self.user, permission).await.map(Found::Allowed)
     }
+}
 
-    #[tokio::test]
-    async fn what_is_called_otherwise_than_what_was_asked_for_is_nobody() {
-        for (name, is_there, calls) in [
-            ("central", true, 2),
-            ("second", false, 1),
-            ("central?", false, 0),
-            ("central/status", false, 0),
-            ("%63entral", false, 0),
-            ("../cloudprofiles/central", false, 0),
-            ("", false, 0),
-        ] {
-            let (client, asked) = server();
-            let api = Api::<Stored<CloudProfile>>::all(client);
-            let found = newest(&api, name, None, Offer::new, Found::Profile).await.expect("a response");
-            let is_found = matches!(found, Found::Profile(Some(_)));
-            assert_eq!((is_found, asked.load(Ordering::SeqCst)), (is_there, calls), "{name}");
+/// Adds the children of `parent` to `catalog`, along with undecodable profiles, which could be children too.
+async fn list_children(api: &Api<Stored<KeptProfile>>, parent: &str, catalog: &mut Catalog) -> Result<(), LookupError> {
+    let insert = |profile: Stored<KeptProfile>| match profile {
+        Stored::Read(profile) if profile.spec.parent.name == parent => {
+            catalog.set_private(&ObjectKey::of(&profile.metadata), Some(Arc::new(profile)));
         }
-    }
+        Stored::Read(_) => {}
+        Stored::Unread(profile) => {
+            catalog.set_unread_private(&ObjectKey::of(&profile.metadata), Arc::new(UnreadProfile::read(*profile)));
+        }
+    };
+    for_each_object(api, insert).await.map_err(failed("PrivateCloudProfiles"))
+}
+
+async fn list_shoots(api: &Api<Stored<Shoot>>, catalog: &mut Catalog) -> Result<(), LookupError> {
+    let insert = |shoot: Stored<Shoot>| {
+        let shoot = KeptShoot::from(shoot);
+        catalog.set_shoot(&ObjectKey::of(&shoot.metadata), Some(Arc::new(shoot)));
+    };
+    for_each_object(api, insert).await.map_err(failed("Shoots"))
 }

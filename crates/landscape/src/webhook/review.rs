@@ -11,7 +11,7 @@ use allotment_store::Tenant;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::admission::OurKinds;
+use crate::admission::Chain;
 
 const API_VERSION: &str = "admission.k8s.io/v1";
 
@@ -27,12 +27,12 @@ pub enum Stage {
 /// A handler for admission reviews.
 #[derive(Clone, Debug)]
 pub struct Webhook {
-    admission: Arc<OurKinds>,
+    chain: Arc<Chain>,
 }
 
 impl Webhook {
-    pub(crate) fn new(admission: Arc<OurKinds>) -> Self {
-        Webhook { admission }
+    pub(crate) fn new(chain: Chain) -> Self {
+        Webhook { chain: Arc::new(chain) }
     }
 
     /// Handles one JSON-encoded `AdmissionReview` and returns the response body.
@@ -83,7 +83,7 @@ impl Webhook {
             other => return Err(ApiError::bad_request(format!("operation {other:?} is unknown"))),
         };
         let group = text(&["kind", "group"]);
-        if !self.admission.covers(group, text(&["resource", "resource"]), text(&["namespace"])) {
+        if !self.chain.covers(group, text(&["resource", "resource"]), text(&["namespace"])) {
             return Ok(Admitted::default());
         }
         let groups = input.at(&["userInfo", "groups"]).and_then(Value::as_array).unwrap_or_default();
@@ -114,12 +114,12 @@ impl Webhook {
         };
         match stage {
             Stage::Mutate => {
-                let warnings = self.admission.mutate(&mut request).await?;
+                let warnings = self.chain.mutate(&mut request).await?;
                 let mut patch = Vec::new();
                 diff("", &sent, &object, &mut patch);
                 Ok(Admitted { warnings, patch })
             }
-            Stage::Validate => Ok(Admitted { warnings: self.admission.validate(&request).await?, patch: Vec::new() }),
+            Stage::Validate => Ok(Admitted { warnings: self.chain.validate(&request).await?, patch: Vec::new() }),
         }
     }
 }
@@ -182,6 +182,7 @@ fn operation(name: &str, path: &str, value: Option<&Value>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admission::Context;
     use allotment_machinery::json;
     use allotment_machinery::seams::Clock;
     use jiff::Timestamp;
@@ -197,12 +198,17 @@ mod tests {
         }
     }
 
+    fn webhook() -> Webhook {
+        let context = Arc::new(Context::new(PLATFORM, Arc::new(FixedClock)));
+        Webhook::new(crate::admission::chain(&context, false))
+    }
+
     async fn send(stage: Stage, request: Value) -> Value {
         let mut review = Map::default();
         review.insert("apiVersion", API_VERSION);
         review.insert("kind", "AdmissionReview");
         review.insert("request", request);
-        let webhook = Webhook::new(Arc::new(OurKinds::new(PLATFORM, Arc::new(FixedClock))));
+        let webhook = webhook();
         let response = webhook.handle(stage, &Value::Object(review).to_vec()).await;
         json::parse(&response.expect("a response")).expect("JSON").get("response").expect("a response").clone()
     }
@@ -253,7 +259,7 @@ mod tests {
 
     #[tokio::test]
     async fn rejects_malformed_reviews() {
-        let webhook = Webhook::new(Arc::new(OurKinds::new(PLATFORM, Arc::new(FixedClock))));
+        let webhook = webhook();
         for (body, expect) in [
             ("{", "not an AdmissionReview"),
             ("{}", "apiVersion is not"),

@@ -1,0 +1,92 @@
+//! The dependencies that all plugins share, and conversions between the API server's types and the rules' types.
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use allotment_admission::{Caller, Config, Denial, Operation, Write};
+use allotment_apiserver::auth::UserInfo;
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
+use allotment_apiserver::status::{About, ApiError};
+use allotment_machinery::json;
+use allotment_machinery::seams::Clock;
+use kube::Client;
+use serde::Serialize;
+
+use crate::controllers::CurrentControllers;
+
+/// The dependencies of an admission plugin.
+pub(crate) struct Context {
+    pub(super) config: Config,
+    pub(super) clock: Arc<dyn Clock>,
+    /// The source of cached objects. It is empty during startup and restarts, so plugins must work without it.
+    pub(crate) controllers: CurrentControllers,
+    client: OnceLock<Client>,
+}
+
+impl fmt::Debug for Context {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Context").field("config", &self.config).finish_non_exhaustive()
+    }
+}
+
+impl Context {
+    /// Creates a context that treats `platform_user` as the platform's own identity.
+    pub(crate) fn new(platform_user: &str, clock: Arc<dyn Clock>) -> Self {
+        let config = Config { platform_users: [platform_user.to_owned()].into() };
+        Context { config, clock, controllers: CurrentControllers::default(), client: OnceLock::new() }
+    }
+
+    /// Sets the client for lookups, unless one is set. The embedded server needs its plugins before it has clients.
+    pub(crate) fn set_client(&self, client: Client) {
+        let _ = self.client.set(client);
+    }
+
+    pub(super) fn client(&self) -> Option<&Client> {
+        self.client.get()
+    }
+
+    /// Converts a request to the input of the pure rules. Returns `None` for CONNECT.
+    pub(super) fn write<'a>(&self, request: &'a AdmissionRequest<'_>, caller: &'a Caller) -> Option<Write<'a>> {
+        Some(Write {
+            operation: operation(request)?,
+            kind: request.kind,
+            subresource: request.subresource,
+            namespace: request.namespace,
+            name: request.name,
+            object: &*request.object,
+            old: request.old,
+            caller,
+            now: self.clock.now(),
+        })
+    }
+}
+
+/// Returns the request's operation, or `None` for CONNECT, which stores nothing.
+pub(super) fn operation(request: &AdmissionRequest<'_>) -> Option<Operation> {
+    match request.operation {
+        AdmissionOperation::Create => Some(Operation::Create),
+        AdmissionOperation::Update => Some(Operation::Update),
+        AdmissionOperation::Delete => Some(Operation::Delete),
+        AdmissionOperation::Connect => None,
+    }
+}
+
+pub(super) fn caller(user: &UserInfo) -> Caller {
+    Caller { username: user.name.clone(), uid: user.uid.clone(), groups: user.groups.clone() }
+}
+
+pub(super) fn denial_error(denial: Denial, request: &AdmissionRequest<'_>) -> ApiError {
+    match denial {
+        Denial::Invalid(errors) => ApiError::invalid(request.group, request.kind, request.name, &errors),
+        Denial::Forbidden(message) => {
+            let about = About { group: request.group, resource: request.resource, name: request.name };
+            ApiError::forbidden(about, &message)
+        }
+    }
+}
+
+/// Encodes a value for insertion into the admitted object.
+pub(super) fn to_json(value: &impl Serialize) -> Result<json::Value, ApiError> {
+    let text = serde_json::to_vec(value).map_err(|error| ApiError::internal(error.to_string()))?;
+    json::parse(&text).map_err(|error| ApiError::internal(error.to_string()))
+}

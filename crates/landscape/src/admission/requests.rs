@@ -1,0 +1,148 @@
+//! The admission plugin of the requests area.
+//!
+//! Its rules read `serde_json` values and the scheduler's snapshot, so the plugin converts objects and needs no
+//! lookups. New areas should follow the catalog plugin instead.
+
+use std::sync::Arc;
+
+use allotment_admission::{Denial, Request, RequiredStages, is_provider_restricted, mutate, required_stages, review};
+use allotment_api::names::{is_judged_group, provider_of_user};
+use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_machinery::json;
+use async_trait::async_trait;
+
+use super::context::{Context, caller, denial_error, operation, to_json};
+
+/// Maximum nesting depth of an object.
+const MAX_DEPTH: usize = 120;
+const MANAGED_FIELDS: &str = "managedFields";
+const REQUESTED_BY: &str = "requestedBy";
+/// Denial message for an object that bypassed mutating admission.
+const NOT_MUTATED: &str =
+    "spec.requestedBy was not set by admission; the platform's MutatingWebhookConfiguration is missing or overridden";
+
+/// Admission for requests, access, Clusters and providers.
+#[derive(Debug)]
+pub(crate) struct RequestsAdmission {
+    context: Arc<Context>,
+}
+
+impl RequestsAdmission {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        RequestsAdmission { context }
+    }
+
+    fn stages(&self, request: &AdmissionRequest<'_>) -> RequiredStages {
+        required_stages(&self.context.config, &caller(request.user), request.kind, request.subresource)
+    }
+
+    /// Converts the request and passes it to `rules`. Returns `None` if no rule applies to it.
+    fn run<T>(
+        &self,
+        request: &AdmissionRequest<'_>,
+        rules: impl FnOnce(&Request<'_>) -> Result<T, Denial>,
+    ) -> Result<Option<T>, ApiError> {
+        let Some(operation) = operation(request) else { return Ok(None) };
+        let is_restricted =
+            provider_of_user(&request.user.name).is_some() && is_provider_restricted(request.group, request.resource);
+        if !is_judged_group(request.group) && !is_restricted {
+            return Ok(None);
+        }
+        let too_deep = || ApiError::bad_request(format!("the object is nested more than {MAX_DEPTH} deep"));
+        let converted = Request {
+            operation,
+            group: request.group,
+            kind: request.kind,
+            resource: request.resource,
+            subresource: request.subresource,
+            namespace: request.namespace,
+            name: request.name,
+            object: &convert_object(request.object).ok_or_else(too_deep)?,
+            old_object: &convert_object(request.old).ok_or_else(too_deep)?,
+            caller: &caller(request.user),
+            dry_run: request.dry_run,
+            now: self.context.clock.now(),
+        };
+        rules(&converted).map(Some).map_err(|denial| denial_error(denial, request))
+    }
+}
+
+#[async_trait]
+impl InProcessAdmission for RequestsAdmission {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        is_judged_group(group) || is_provider_restricted(group, resource)
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !self.stages(request).stamp {
+            return Ok(Vec::new());
+        }
+        if let Some(mutated) = self.run(request, |request| mutate(&self.context.config, request))?.flatten() {
+            copy_requested_by(request.object, &mutated)?;
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !self.stages(request).review {
+            return Ok(Vec::new());
+        }
+        let config = &self.context.config;
+        let reviewed = self.run(request, |request| {
+            if mutate(config, request)?.is_some() {
+                // Authorization relies on `spec.requestedBy`, so fail closed if the mutation was skipped or undone.
+                return Err(Denial::Forbidden(NOT_MUTATED.to_owned()));
+            }
+            match self.context.controllers.get() {
+                Some(controllers) => controllers.with_snapshot(|snapshot| review(config, Some(snapshot), request)),
+                None => review(config, None, request),
+            }
+        })?;
+        Ok(reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default())
+    }
+}
+
+/// Converts an object without its `managedFields`, which are large and which no rule reads.
+fn convert_object(object: &json::Value) -> Option<serde_json::Value> {
+    let Some(fields) = object.as_object() else { return convert(object, MAX_DEPTH) };
+    let convert_field = |(name, value): (&str, &json::Value)| {
+        let value = match value.as_object().filter(|_| name == "metadata") {
+            Some(metadata) => {
+                let kept = metadata.iter().filter(|(name, _)| *name != MANAGED_FIELDS);
+                kept.map(|(name, value)| Some((name.to_owned(), convert(value, MAX_DEPTH - 2)?)))
+                    .collect::<Option<_>>()?
+            }
+            None => convert(value, MAX_DEPTH - 1)?,
+        };
+        Some((name.to_owned(), value))
+    };
+    fields.iter().map(convert_field).collect()
+}
+
+/// Converts a value to `serde_json`. Returns `None` if it is nested too deeply.
+fn convert(value: &json::Value, max_depth: usize) -> Option<serde_json::Value> {
+    Some(match value {
+        json::Value::Null => serde_json::Value::Null,
+        json::Value::Bool(value) => serde_json::Value::Bool(*value),
+        json::Value::Number(number) => serde_json::from_str(number.as_str()).ok()?,
+        json::Value::String(text) => serde_json::Value::String(text.clone()),
+        json::Value::Array(items) => {
+            let max_depth = max_depth.checked_sub(1)?;
+            items.iter().map(|item| convert(item, max_depth)).collect::<Option<_>>()?
+        }
+        json::Value::Object(fields) => {
+            let max_depth = max_depth.checked_sub(1)?;
+            let convert_field =
+                |(name, value): (&str, &json::Value)| Some((name.to_owned(), convert(value, max_depth)?));
+            fields.iter().map(convert_field).collect::<Option<_>>()?
+        }
+    })
+}
+
+/// Copies only `spec.requestedBy` back, so that numbers elsewhere keep their original text.
+fn copy_requested_by(object: &mut json::Value, mutated: &serde_json::Value) -> Result<(), ApiError> {
+    let Some(spec) = object.get_mut("spec").and_then(json::Value::as_object_mut) else { return Ok(()) };
+    spec.insert(REQUESTED_BY, to_json(&mutated["spec"][REQUESTED_BY])?);
+    Ok(())
+}
