@@ -11,13 +11,14 @@ use allotment_apiserver::server::{ApiServer, TenantConfig};
 use allotment_controllers::frame::{Seams, Tasks, keep};
 use allotment_controllers::providers::Runner;
 use allotment_controllers::providers::kind::Programs;
-use allotment_controllers::{Controllers, Settings, start};
+use allotment_controllers::{Controllers, Settings};
 use allotment_pki::{CertificateAuthority, KeySource, PrivateKey};
 use allotment_store::{Store, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::{CONTROLLERS, Context};
+use crate::areas;
 use crate::client::{client_of, weak_client_of};
 use crate::error::LandscapeError;
 use crate::install::manifests::Installer;
@@ -86,7 +87,7 @@ impl Landscape {
             home: String::new(),
             programs,
         };
-        let chain = Arc::new(crate::admission::chain(&admission, false));
+        let chain = Arc::new(areas::admission_chain(areas::ALL, &admission));
         let clusters = LogicalClusters::serve(clusters, Some(chain), vec![readiness.clone()]);
         let platform = TenantConfig {
             tenant: Tenant::platform(),
@@ -115,21 +116,20 @@ impl Landscape {
     /// # Errors
     /// Fails if a request to the API server fails.
     pub async fn ensure(&self) -> Result<(), LandscapeError> {
-        Installer::new(self.client.clone(), FIELD_MANAGER).ensure().await
+        Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure().await
     }
 
     /// Starts all controllers in `tasks`, using `client` for the platform API.
     ///
     /// Several instances can run safely at once. Admission and readiness use the one that started last.
     pub fn start_controllers(&self, tasks: &Tasks, client: &Client, settings: &Settings) -> Arc<Controllers> {
-        let directory = self.clusters.providers(self.client.clone());
-        let directory = match &self.runner {
-            Some(runner) => directory.with_runner(runner.clone()),
-            None => directory,
+        let providers = self.clusters.providers(self.client.clone());
+        let providers = match &self.runner {
+            Some(runner) => providers.with_runner(runner.clone()),
+            None => providers,
         };
-        let controllers = Arc::new(start(tasks, client, directory, self.clusters.env(), settings));
+        let controllers = self.clusters.start_controllers(tasks, client, providers, self.clusters.env(), settings);
         self.admission.controllers.set(controllers.clone());
-        self.clusters.set_controllers(&controllers);
         self.readiness.controllers.set(controllers.clone());
         controllers
     }

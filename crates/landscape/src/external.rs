@@ -9,13 +9,12 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::catalog::GROUP as CATALOG_GROUP;
-use allotment_api::names::{SYSTEM_NAMESPACE, is_judged_group};
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_controllers::frame::{Candidate, Holdings, Pace, Seams, Tasks, Term, Troubles, advice, chain, tell};
 use allotment_controllers::providers::Deployments;
-use allotment_controllers::{Controllers, Settings, observe, start};
+use allotment_controllers::{Controllers, Settings, observe};
 use allotment_machinery::backoff::exponential;
 use allotment_pki::KeySource;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
@@ -25,11 +24,10 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::admission::Context;
+use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
-use crate::install::conflicts;
 use crate::install::manifests::Installer;
-use crate::install::permissions;
-use crate::install::watch;
+use crate::install::{conflicts, permissions, watch};
 use crate::logical_clusters::LogicalClusters;
 use crate::webhook::{CaStore, Configurations, Webhook, WebhookAddress, WebhookCa};
 
@@ -84,6 +82,7 @@ pub struct ExternalLandscape {
     throttle: Troubles,
     /// The platform's user name on the API server.
     user: String,
+    areas: Vec<Area>,
     admission: Arc<Context>,
     webhook: Webhook,
 }
@@ -101,7 +100,7 @@ impl ExternalLandscape {
     /// Fails if the SelfSubjectReview fails or returns no user name.
     pub async fn connect(config: ExternalConfig) -> Result<Self, LandscapeError> {
         let ExternalConfig { client, seams: env, keys, address, settings, environment, identity } = config;
-        let without_catalog = settings.without_catalog;
+        let areas = areas::enabled(&settings);
         let reviews = Api::<SelfSubjectReview>::all(client.clone());
         let response = reviews.create(&PostParams::default(), &SelfSubjectReview::default()).await;
         let response = response.map_err(|error| call_failed("determine the platform's user name".to_owned(), error))?;
@@ -112,7 +111,7 @@ impl ExternalLandscape {
              ServiceAccount");
         }
         let admission = Arc::new(Context::new(&user, env.clock.clone()));
-        let webhook = Webhook::new(crate::admission::chain(&admission, without_catalog));
+        let webhook = Webhook::new(areas::admission_chain(&areas, &admission));
         admission.set_client(client.clone());
         let throttle = Troubles::default();
         Ok(ExternalLandscape {
@@ -125,6 +124,7 @@ impl ExternalLandscape {
             identity,
             throttle,
             user,
+            areas,
             admission,
             webhook,
         })
@@ -140,7 +140,7 @@ impl ExternalLandscape {
     /// # Errors
     /// Fails if the API server is unavailable.
     pub async fn missing_permissions(&self) -> Result<Vec<String>, LandscapeError> {
-        permissions::missing(&self.client, self.settings.without_catalog).await
+        permissions::missing(&self.client, &self.areas).await
     }
 
     /// Checks that no other system serves the kinds of the enabled areas.
@@ -149,29 +149,12 @@ impl ExternalLandscape {
     /// Fails on a conflict, or if the API server is unavailable.
     pub async fn check_kinds(&self) -> Result<(), LandscapeError> {
         // Check APIServices first, because discovery fails while an aggregated server is down.
-        with_timeout(self.check_registered(&self.client)).await?;
-        if self.settings.without_catalog {
-            return Ok(());
-        }
-        conflicts::found(&self.client).await?.map_or(Ok(()), |found| Err(LandscapeError::ForeignCatalog { found }))
+        with_timeout(conflicts::check_api_services(&self.client, &self.areas)).await?;
+        conflicts::check_resources(&self.client, &self.areas).await
     }
 
-    /// Makes sure that no other server is to serve our groups there.
-    async fn check_registered(&self, client: &Client) -> Result<(), LandscapeError> {
-        if let Some(found) = conflicts::foreign_api_services(client, is_judged_group).await? {
-            return Err(LandscapeError::Foreign { found });
-        }
-        if self.settings.without_catalog {
-            return Ok(());
-        }
-        let found = conflicts::foreign_api_services(client, |group| group == CATALOG_GROUP).await?;
-        found.map_or(Ok(()), |found| Err(LandscapeError::ForeignCatalog { found }))
-    }
-
-    fn installer(&self, client: &Client) -> Installer {
-        Installer::new(client.clone(), FIELD_MANAGER)
-            .without_catalog(self.settings.without_catalog)
-            .leaving_foreign(self.throttle.clone())
+    fn installer(&self, client: &Client) -> Installer<'_> {
+        Installer::new(client.clone(), FIELD_MANAGER, &self.areas).preserving_foreign(self.throttle.clone())
     }
 
     /// Returns the handler for admission reviews.
@@ -184,7 +167,7 @@ impl ExternalLandscape {
     /// # Errors
     /// Fails if the API server rejects a request.
     pub async fn namespaces(&self) -> Result<(), LandscapeError> {
-        let installer = Installer::new(self.client.clone(), FIELD_MANAGER);
+        let installer = self.installer(&self.client);
         retry(|| installer.namespaces()).await
     }
 
@@ -243,9 +226,8 @@ impl ExternalLandscape {
     /// Starts the controllers in `tasks`. The leader calls it with its [`Self::leader_client`].
     pub fn run_controllers(&self, tasks: &Tasks, client: &Client, clusters: &LogicalClusters) -> Arc<Controllers> {
         let images = Deployments::new(client.clone(), self.environment.clone());
-        let directory = clusters.providers(client.clone()).with_runner(Arc::new(images));
-        let controllers = Arc::new(start(tasks, client, directory, &self.env, &self.settings));
-        clusters.set_controllers(&controllers);
+        let providers = clusters.providers(client.clone()).with_runner(Arc::new(images));
+        let controllers = clusters.start_controllers(tasks, client, providers, &self.env, &self.settings);
         let (admission, started) = (self.admission.clone(), controllers.clone());
         tasks.spawn(async move {
             // The standby caches are more complete until these have synced.
@@ -258,7 +240,7 @@ impl ExternalLandscape {
     /// Repairs the webhook configurations and CRDs after every change, and periodically. Runs until dropped.
     pub async fn reconcile_installation(&self, client: &Client) {
         let installer = self.installer(client);
-        let (mut changes, mut changed) = (watch::changes(client), 0_u32);
+        let (mut changes, mut changed) = (watch::changes(client, &self.areas), 0_u32);
         loop {
             tokio::select! {
                 biased;
@@ -275,7 +257,7 @@ impl ExternalLandscape {
             if let Err(error) = with_timeout(installer.crds()).await {
                 tell(&self.throttle, "failed to reconcile CRDs, retrying", &error);
             }
-            if let Err(error) = with_timeout(self.check_registered(client)).await {
+            if let Err(error) = with_timeout(conflicts::check_api_services(client, &self.areas)).await {
                 tell(&self.throttle, "the check for conflicting APIServices failed, retrying in a minute", &error);
             }
         }
@@ -286,11 +268,9 @@ impl ExternalLandscape {
         let is_initialized = self.installer(client).is_initialized().await?;
         let bundle = self.ca_store(client.clone()).ensure().await?;
         let (address, user) = (&self.address, self.user.as_str());
-        let (env, term, without_catalog) = (&self.env, self.identity.as_str(), self.settings.without_catalog);
+        let (env, term, areas) = (&self.env, self.identity.as_str(), &self.areas);
         let (manager, bundle) = (FIELD_MANAGER, bundle.as_str());
-        Configurations { client, env, manager, term, address, user, bundle, without_catalog, is_initialized }
-            .apply()
-            .await
+        Configurations { client, env, manager, term, address, user, bundle, areas, is_initialized }.apply().await
     }
 
     fn ca_store(&self, client: Client) -> CaStore {

@@ -6,6 +6,7 @@
 //! The binary and the simulation share this crate. The binary handles files, sockets and TLS.
 
 mod admission;
+mod areas;
 mod client;
 mod controllers;
 mod deprecated;

@@ -8,13 +8,13 @@ use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, bootstrap_template};
-use allotment_controllers::Controllers;
-use allotment_controllers::frame::Seams;
+use allotment_controllers::frame::{Seams, Tasks};
 use allotment_controllers::providers::Directory;
 use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::runtimes::logical::LogicalRuntime;
+use allotment_controllers::{Controllers, Settings, start};
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
 use kube::Client;
@@ -101,6 +101,21 @@ impl LogicalClusters {
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
         let runtime = LogicalRuntime::new(platform, Arc::new(tenants), self.keys.clone(), self.env.clone());
         Directory::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
+    }
+
+    /// Starts all controllers in `tasks` and connects the name prefix policy to their cache. The caller decides when
+    /// admission starts to use them.
+    pub(crate) fn start_controllers(
+        &self,
+        tasks: &Tasks,
+        client: &Client,
+        providers: Directory,
+        env: &Seams,
+        settings: &Settings,
+    ) -> Arc<Controllers> {
+        let controllers = Arc::new(start(tasks, client, providers, env, settings));
+        self.set_controllers(&controllers);
+        controllers
     }
 
     /// Sets the controllers whose cache the name prefix policy uses.

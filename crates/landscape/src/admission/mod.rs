@@ -16,12 +16,3 @@ pub(crate) use context::Context;
 
 /// The user name of the platform's controllers in embedded mode.
 pub const CONTROLLERS: &str = "system:allotment:controllers";
-
-/// Builds the chain of the enabled plugins.
-pub(crate) fn chain(context: &std::sync::Arc<Context>, without_catalog: bool) -> Chain {
-    let requests = Box::new(requests::RequestsAdmission::new(context.clone()));
-    if without_catalog {
-        return Chain::new(vec![requests]);
-    }
-    Chain::new(vec![requests, Box::new(catalog::CatalogAdmission::new(context.clone()))])
-}

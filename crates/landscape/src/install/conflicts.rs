@@ -2,17 +2,42 @@
 //!
 //! The platform never takes over such kinds. It refuses to start unless the affected area is disabled.
 
-use allotment_api::catalog::GROUP;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
+use crate::areas::{Area, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::is_installed_by_us;
 
+/// Checks that no APIService delegates an area's API group to another server.
+pub(crate) async fn check_api_services(client: &Client, areas: &[Area]) -> Result<(), LandscapeError> {
+    for area in areas {
+        let resources = area.resources();
+        if let Some(found) =
+            foreign_api_services(client, |name| resources.iter().any(|(group, _)| group == name)).await?
+        {
+            return Err((area.conflict_error)(found));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no other system serves an area's resources in a shared API group.
+pub(crate) async fn check_resources(client: &Client, areas: &[Area]) -> Result<(), LandscapeError> {
+    for area in areas {
+        if area.ownership == Ownership::Resources
+            && let Some(found) = foreign_resources(client, area).await?
+        {
+            return Err((area.conflict_error)(found));
+        }
+    }
+    Ok(())
+}
+
 /// Describes the APIServices that delegate a matching group to another server, even one that is down.
-pub(crate) async fn foreign_api_services(
+async fn foreign_api_services(
     client: &Client,
     matches_group: impl Fn(&str) -> bool,
 ) -> Result<Option<String>, LandscapeError> {
@@ -34,30 +59,34 @@ pub(crate) async fn foreign_api_services(
     Ok((!found.is_empty()).then(|| found.join(", ")))
 }
 
-/// What of the catalog's kinds is there and not ours, in words; nothing where all may be installed.
-pub(crate) async fn found(client: &Client) -> Result<Option<String>, LandscapeError> {
+/// Describes the area's resources that have a foreign CRD or are served without one.
+async fn foreign_resources(client: &Client, area: &Area) -> Result<Option<String>, LandscapeError> {
     let crds = Api::<CustomResourceDefinition>::all(client.clone());
     let (mut found, mut undefined) = (Vec::new(), Vec::new());
-    for desired in allotment_api::catalog_crds() {
+    for desired in (area.crds)() {
         let name = desired.name_any();
         let existing = crds.get_opt(&name).await;
-        match existing.map_err(|error| call_failed(format!("read the definition {name}"), error))? {
+        match existing.map_err(|error| call_failed(format!("read CRD {name}"), error))? {
             Some(existing) if is_installed_by_us(&existing, &desired)? => {}
             Some(_) => found.push(format!("CustomResourceDefinition {name}")),
-            None => undefined.push(desired.spec.names.plural),
+            None => undefined.push(name),
         }
     }
-    let served = served(client).await?;
-    let aggregated = served.iter().filter(|(_, plural)| undefined.contains(plural));
-    found.extend(aggregated.map(|(version, plural)| format!("{plural} of {version}, served without a CRD")));
+    for (group, _) in area.resources() {
+        for (version, plural) in served(client, &group).await? {
+            if undefined.contains(&format!("{plural}.{group}")) {
+                found.push(format!("{plural} of {version}, served without a CRD"));
+            }
+        }
+    }
     Ok((!found.is_empty()).then(|| found.join(", ")))
 }
 
 /// Returns the group's resources from discovery, as group version and plural name.
-async fn served(client: &Client) -> Result<Vec<(String, String)>, LandscapeError> {
-    let failed = |error| call_failed(format!("discover the resources of {GROUP}"), error);
+async fn served(client: &Client, name: &str) -> Result<Vec<(String, String)>, LandscapeError> {
+    let failed = |error| call_failed(format!("discover the resources of {name}"), error);
     let groups = client.list_api_groups().await.map_err(failed)?;
-    let versions = groups.groups.into_iter().filter(|group| group.name == GROUP).flat_map(|group| group.versions);
+    let versions = groups.groups.into_iter().filter(|group| group.name == name).flat_map(|group| group.versions);
     let mut served = Vec::new();
     for version in versions {
         let version = version.group_version;
@@ -73,11 +102,13 @@ async fn served(client: &Client) -> Result<Vec<(String, String)>, LandscapeError
 
 #[cfg(test)]
 mod tests {
+    use allotment_api::catalog::GROUP;
     use http::{Request, Response};
     use kube::client::Body;
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::areas::catalog;
 
     /// Returns a mock API server with these CRDs and these resources in the catalog group.
     fn server(crds: Vec<CustomResourceDefinition>, resources: &[&str]) -> Client {
@@ -142,9 +173,9 @@ mod tests {
     #[tokio::test]
     async fn reports_only_foreign_resources() {
         let kinds = ["cloudprofiles", "privatecloudprofiles", "shoots"];
-        let ours = allotment_api::catalog_crds;
+        let ours = catalog::AREA.crds;
         let check = async |crds: Vec<CustomResourceDefinition>, resources: &[&str], expect: Option<&str>| {
-            let found = found(&server(crds, resources)).await.expect("a response");
+            let found = foreign_resources(&server(crds, resources), &catalog::AREA).await.expect("a response");
             assert_eq!(found.as_deref(), expect);
         };
         check(Vec::new(), &[], None).await;

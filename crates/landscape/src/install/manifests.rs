@@ -1,14 +1,9 @@
 //! Installs namespaces, CRDs, roles and default objects.
 
-use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::catalog::GROUP as CATALOG_GROUP;
-use allotment_api::names::{CLUSTERS_NAMESPACE, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
-use allotment_api::requests::{ClusterProvider, ProviderConfig, Purpose};
+use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_controllers::frame::{Troubles, is_conflict, tell};
-use allotment_machinery::json::Value;
-use allotment_machinery::yaml;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -16,15 +11,10 @@ use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::runtime::wait::await_condition;
 use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
+use crate::areas::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::roles;
-
-const PROVIDER: &str = include_str!("../../../../examples/provider.yaml");
-const PURPOSES: &str = include_str!("../../../../examples/purposes.yaml");
-/// Says that the landscape was made: what its owner deletes from it stays deleted.
-const MADE: &str = "landscape-made";
 
 /// Annotation with the version of the platform that installed a CRD.
 const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
@@ -34,29 +24,22 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An installer for one API server and field manager.
-#[derive(Clone)]
-pub(crate) struct Installer {
+pub(crate) struct Installer<'a> {
     client: Client,
     manager: &'static str,
-    /// The catalog's kinds are somebody else's.
-    without_catalog: bool,
-    /// Definitions of the catalog that are somebody else's are left alone, and told here.
-    foreign: Option<Troubles>,
+    areas: &'a [Area],
+    /// If set, foreign CRDs in shared groups are logged here instead of being overwritten.
+    foreign_log: Option<Troubles>,
 }
 
-impl Installer {
-    pub(crate) fn new(client: Client, manager: &'static str) -> Self {
-        Installer { client, manager, without_catalog: false, foreign: None }
+impl<'a> Installer<'a> {
+    pub(crate) fn new(client: Client, manager: &'static str, areas: &'a [Area]) -> Self {
+        Installer { client, manager, areas, foreign_log: None }
     }
 
-    /// The same, which leaves the catalog's kinds alone if that is asked for.
-    pub(crate) fn without_catalog(self, without_catalog: bool) -> Self {
-        Installer { without_catalog, ..self }
-    }
-
-    /// The same, which leaves a definition of the catalog alone that somebody else made, and tells of it.
-    pub(crate) fn leaving_foreign(self, throttle: Troubles) -> Self {
-        Installer { foreign: Some(throttle), ..self }
+    /// Makes the installer preserve and log CRDs that another system installed in a shared group.
+    pub(crate) fn preserving_foreign(self, throttle: Troubles) -> Self {
+        Installer { foreign_log: Some(throttle), ..self }
     }
 
     /// Installs everything that is missing.
@@ -65,44 +48,52 @@ impl Installer {
         self.defaults().await
     }
 
-    /// The roles that come with the catalog.
+    /// Applies the roles of all areas.
     pub(crate) async fn roles(&self) -> Result<(), LandscapeError> {
-        if self.without_catalog {
-            return Ok(());
+        for area in self.areas {
+            roles::apply(&self.client, self.manager, (area.roles)()).await?;
         }
-        roles::apply(&self.client, self.manager).await
+        Ok(())
     }
 
     /// Creates the platform's namespaces.
     pub(crate) async fn namespaces(&self) -> Result<(), LandscapeError> {
-        let names = [SYSTEM_NAMESPACE, PLANES_NAMESPACE, CLUSTERS_NAMESPACE];
-        try_join_all(names.map(|name| self.namespace(name))).await.map(drop)
+        let mut names = vec![SYSTEM_NAMESPACE, PLANES_NAMESPACE];
+        names.extend(self.areas.iter().flat_map(|area| area.namespaces));
+        try_join_all(names.into_iter().map(|name| self.namespace(name))).await.map(drop)
     }
 
-    /// Provider `local` and the Purposes, unless they have been made before.
+    /// Creates each area's default objects, unless they were created before.
     pub(crate) async fn defaults(&self) -> Result<(), LandscapeError> {
-        if self.is_initialized().await? {
+        for area in self.areas {
+            if let Some(defaults) = area.defaults {
+                self.create_defaults(defaults).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a landscape was installed on this server before.
+    pub(crate) async fn is_initialized(&self) -> Result<bool, LandscapeError> {
+        self.has_marker(INITIALIZED_MARKER).await
+    }
+
+    async fn create_defaults(&self, Defaults { marker, objects }: Defaults) -> Result<(), LandscapeError> {
+        if self.has_marker(marker).await? {
             return Ok(());
         }
-        let providers: Vec<ClusterProvider> = parse(PROVIDER, "ClusterProvider")?;
-        let configs: Vec<ProviderConfig> = parse(PROVIDER, "ProviderConfig")?;
-        let purposes: Vec<Purpose> = parse(PURPOSES, "Purpose")?;
-        futures::future::try_join3(self.create_all(&providers), self.create_all(&configs), self.create_all(&purposes))
-            .await?;
-        let mark = ConfigMap {
-            metadata: ObjectMeta { name: Some(MADE.to_owned()), ..ObjectMeta::default() },
-            ..ConfigMap::default()
-        };
-        ignore_conflict(self.marks().create(&self.params(), &mark).await, || format!("create ConfigMap {MADE}"))
+        try_join_all(objects()?.into_iter().map(|manifest| self.create(manifest))).await?;
+        let metadata = ObjectMeta { name: Some(marker.to_owned()), ..ObjectMeta::default() };
+        let created = self.markers().create(&self.params(), &ConfigMap { metadata, ..ConfigMap::default() }).await;
+        ignore_conflict(created, || format!("create ConfigMap {marker}"))
     }
 
-    /// Whether a landscape was made here before.
-    pub(crate) async fn is_initialized(&self) -> Result<bool, LandscapeError> {
-        let made = self.marks().get_opt(MADE).await;
-        Ok(made.map_err(|error| call_failed(format!("read ConfigMap {MADE}"), error))?.is_some())
+    async fn has_marker(&self, name: &str) -> Result<bool, LandscapeError> {
+        let marker = self.markers().get_opt(name).await;
+        Ok(marker.map_err(|error| call_failed(format!("read ConfigMap {name}"), error))?.is_some())
     }
 
-    fn marks(&self) -> Api<ConfigMap> {
+    fn markers(&self) -> Api<ConfigMap> {
         Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)
     }
 
@@ -121,12 +112,14 @@ impl Installer {
 
     /// Installs or upgrades all CRDs concurrently and waits until they are established.
     pub(crate) async fn crds(&self) -> Result<(), LandscapeError> {
-        let desired = if self.without_catalog { allotment_api::request_crds() } else { allotment_api::crds() };
-        try_join_all(desired.into_iter().map(|desired| self.ensure_crd(desired))).await.map(drop)
+        let mut installs = Vec::new();
+        for area in self.areas {
+            installs.extend((area.crds)().into_iter().map(|crd| self.ensure_crd(area, crd)));
+        }
+        try_join_all(installs).await.map(drop)
     }
 
-    async fn ensure_crd(&self, mut desired: CustomResourceDefinition) -> Result<(), LandscapeError> {
-        let plain = desired.clone();
+    async fn ensure_crd(&self, area: &Area, mut desired: CustomResourceDefinition) -> Result<(), LandscapeError> {
         desired.annotations_mut().insert(INSTALLED_BY.to_owned(), VERSION.to_owned());
         let api = Api::<CustomResourceDefinition>::all(self.client.clone());
         let name = desired.name_any();
@@ -139,7 +132,7 @@ impl Installer {
             {
                 existing
             }
-            Some(existing) if self.leaves(&existing, &plain)? => return Ok(()),
+            Some(existing) if self.preserves(area, &existing, &desired)? => return Ok(()),
             _ => {
                 let params = PatchParams::apply(self.manager).force();
                 let applied = api.patch(&name, &params, &Patch::Apply(&desired)).await;
@@ -160,37 +153,29 @@ impl Installer {
         }
     }
 
-    /// Whether this is a definition of somebody else's to leave alone; then it is told.
-    fn leaves(
+    /// Returns whether `existing` is a foreign CRD that must not be overwritten, and logs it if so.
+    fn preserves(
         &self,
+        area: &Area,
         existing: &CustomResourceDefinition,
         desired: &CustomResourceDefinition,
     ) -> Result<bool, LandscapeError> {
-        let Some(throttle) = self.foreign.as_ref().filter(|_| desired.spec.group == CATALOG_GROUP) else {
-            return Ok(false);
-        };
-        if is_installed_by_us(existing, desired)? {
+        let Some(throttle) = &self.foreign_log else { return Ok(false) };
+        if area.ownership == Ownership::Groups || is_installed_by_us(existing, desired)? {
             return Ok(false);
         }
-        let error =
-            LandscapeError::ForeignCatalog { found: format!("CustomResourceDefinition {}", existing.name_any()) };
-        tell(throttle, "a definition is left as it is", &error);
+        let error = (area.conflict_error)(format!("CustomResourceDefinition {}", existing.name_any()));
+        tell(throttle, "skipping a CRD that another system installed", &error);
         Ok(true)
     }
 
-    async fn create_all<K>(&self, objects: &[K]) -> Result<(), LandscapeError>
-    where
-        K: kube::Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
-    {
-        let api = Api::<K>::all(self.client.clone());
-        let creations = objects.iter().map(|object| {
-            let api = &api;
-            async move {
-                let what = || format!("create {} {}", K::kind(&()), object.name_any());
-                ignore_conflict(api.create(&self.params(), object).await, what)
-            }
-        });
-        try_join_all(creations).await.map(drop)
+    async fn create(&self, Manifest { resource, object }: Manifest) -> Result<(), LandscapeError> {
+        let api = match &object.metadata.namespace {
+            Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, &resource),
+            None => Api::all_with(self.client.clone(), &resource),
+        };
+        let created = api.create(&self.params(), &object).await;
+        ignore_conflict(created, || format!("create {} {}", resource.kind, object.name_any()))
     }
 }
 
@@ -234,19 +219,6 @@ fn covers(existing: &serde_json::Value, desired: &serde_json::Value) -> bool {
     }
 }
 
-/// The manifests of one kind in a file of several.
-fn parse<K: DeserializeOwned>(text: &str, kind: &'static str) -> Result<Vec<K>, LandscapeError> {
-    let documents = yaml::parse_stream(text);
-    let documents = documents.map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })?;
-    let is_of_kind = |value: &Value| value.get("kind").and_then(Value::as_str) == Some(kind);
-    let of_kind = documents.into_iter().map(|document| document.value).filter(is_of_kind);
-    let read = |value: Value| {
-        serde_json::from_slice(&value.to_vec())
-            .map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })
-    };
-    of_kind.map(read).collect()
-}
-
 fn ignore_conflict<T>(result: Result<T, kube::Error>, what: impl FnOnce() -> String) -> Result<(), LandscapeError> {
     match result {
         Err(error) if !is_conflict(&error) => Err(call_failed(what(), error)),
@@ -263,16 +235,6 @@ fn to_value<T: Serialize>(object: &T) -> Result<serde_json::Value, LandscapeErro
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn the_embedded_manifests_are_what_our_kinds_read() {
-        assert_eq!(parse::<ClusterProvider>(PROVIDER, "ClusterProvider").unwrap().len(), 1);
-        assert_eq!(parse::<ProviderConfig>(PROVIDER, "ProviderConfig").unwrap().len(), 1);
-        let purposes = parse::<Purpose>(PURPOSES, "Purpose").unwrap();
-        let names: Vec<_> = purposes.iter().map(ResourceExt::name_any).collect();
-        assert_eq!(names, ["platform", "onboarding", "workload", "mcp"]);
-        assert_eq!(purposes[2].spec.permission_ceiling.as_ref().map(Vec::len), Some(2));
-    }
 
     #[test]
     fn detects_crds_of_newer_versions() {

@@ -1,7 +1,6 @@
 //! Compares the platform's permissions on an external API server with the required ones, so that startup can report all
 //! missing permissions at once.
 
-use allotment_api::catalog::GROUP;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_machinery::json::Value;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
@@ -10,6 +9,7 @@ use k8s_openapi::api::authorization::v1::{SelfSubjectRulesReview, SelfSubjectRul
 use kube::api::PostParams;
 use kube::{Api, Client};
 
+use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 
 /// The published manifest, which is the source of the required rules.
@@ -20,15 +20,10 @@ const NO_NAMESPACE: &str = "-";
 /// Resources that the platform uses only in its system namespace, where a RoleBinding is sufficient.
 const SYSTEM_RESOURCES: [&str; 4] = ["configmaps", "deployments", "leases", "serviceaccounts"];
 
-/// The groups of which nothing is touched without the catalog.
-const CATALOG_ONLY: [&str; 2] = [GROUP, "authorization.k8s.io"];
-
 /// Describes the missing permissions. Reports none if the server cannot list all rules.
-pub(crate) async fn missing(client: &Client, without_catalog: bool) -> Result<Vec<String>, LandscapeError> {
-    let is_of_catalog = |rule: &PolicyRule| rule.api_groups.iter().any(|group| CATALOG_ONLY.contains(&group.as_str()));
-    let (in_system, cluster_wide): (Vec<PolicyRule>, Vec<PolicyRule>) = manifest_rules()?
+pub(crate) async fn missing(client: &Client, enabled: &[Area]) -> Result<Vec<String>, LandscapeError> {
+    let (in_system, cluster_wide): (Vec<PolicyRule>, Vec<PolicyRule>) = required_rules(enabled)?
         .into_iter()
-        .filter(|rule| !(without_catalog && is_of_catalog(rule)))
         .partition(|rule| rule.resources.iter().all(|resource| SYSTEM_RESOURCES.contains(&resource.as_str())));
     let mut missing = Vec::new();
     for (namespace, required) in [(NO_NAMESPACE, cluster_wide), (SYSTEM_NAMESPACE, in_system)] {
@@ -66,6 +61,20 @@ async fn granted_in(client: &Client, namespace: &str) -> Result<Option<Vec<Polic
     Ok((!status.incomplete).then_some(granted))
 }
 
+/// Returns the manifest's rules, except those that only disabled areas need.
+fn required_rules(enabled: &[Area]) -> Result<Vec<PolicyRule>, LandscapeError> {
+    let is_listed = |areas: &[Area], rule: &PolicyRule| {
+        areas.iter().flat_map(|area| area.permissions).any(|permission| matches(rule, *permission))
+    };
+    let mut rules = manifest_rules()?;
+    rules.retain(|rule| is_listed(enabled, rule) || !is_listed(areas::ALL, rule));
+    Ok(rules)
+}
+
+fn matches(rule: &PolicyRule, (group, resource): (&str, &str)) -> bool {
+    rule.api_groups.iter().any(|name| name == group) && rule.resources.iter().any(|name| name == resource)
+}
+
 /// Returns the rules of the manifest's ClusterRole.
 fn manifest_rules() -> Result<Vec<PolicyRule>, LandscapeError> {
     let kind = "ClusterRole";
@@ -95,6 +104,32 @@ fn describe(missing: Vec<PolicyRule>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::areas::{catalog, requests};
+
+    #[test]
+    fn manifest_covers_every_area() {
+        let rules = manifest_rules().unwrap();
+        let has_rule = |permission: (&str, &str)| rules.iter().any(|rule| matches(rule, permission));
+        for area in areas::ALL {
+            for permission in area.permissions {
+                assert!(has_rule(*permission), "rbac.yaml has no rule for {permission:?}");
+            }
+            for crd in (area.crds)() {
+                let (group, plural) = (&crd.spec.group, &crd.spec.names.plural);
+                assert!(has_rule((group, "*")) || has_rule((group, plural)), "rbac.yaml lacks {plural}.{group}");
+            }
+        }
+    }
+
+    #[test]
+    fn rules_of_disabled_areas_are_optional() {
+        let all = required_rules(&[requests::AREA, catalog::AREA]).unwrap();
+        let optional = |enabled: &[Area]| describe(uncovered(&required_rules(enabled).unwrap(), &all));
+        let (group, reviews) = ("* *.core.gardener.cloud", "create subjectaccessreviews.authorization.k8s.io");
+        assert_eq!(optional(&[requests::AREA]), [group, reviews]);
+        let same_group = Area { permissions: &[("core.gardener.cloud", "*")], ..catalog::AREA };
+        assert_eq!(optional(&[requests::AREA, same_group]), [reviews]);
+    }
 
     #[test]
     fn groups_missing_verbs_by_resource() {

@@ -3,11 +3,10 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::catalog::GROUP as CATALOG_GROUP;
-use allotment_api::names::{GROUP, PLANES_NAMESPACE};
+use allotment_api::names::PLANES_NAMESPACE;
 use allotment_controllers::frame::{Troubles, tell};
-use futures::StreamExt;
 use futures::stream::{self, BoxStream, SelectAll};
+use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -16,6 +15,7 @@ use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
+use crate::areas::Area;
 use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY};
 
 /// Delay after a watch error. Periodic reconciliation covers any missed events.
@@ -35,7 +35,8 @@ impl Changes {
 }
 
 /// Starts watching the installed objects.
-pub(crate) fn changes(client: &Client) -> Changes {
+pub(crate) fn changes(client: &Client, areas: &[Area]) -> Changes {
+    let crd_names: Vec<String> = areas.iter().flat_map(|area| (area.crds)()).map(|crd| crd.name_any()).collect();
     let throttle = Troubles::default();
     let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
     let mutating = Api::<PartialObjectMeta<MutatingWebhookConfiguration>>::all(client.clone());
@@ -43,28 +44,38 @@ pub(crate) fn changes(client: &Client) -> Changes {
     let secrets = Api::<PartialObjectMeta<Secret>>::namespaced(client.clone(), PLANES_NAMESPACE);
     let crds = Api::<PartialObjectMeta<CustomResourceDefinition>>::all(client.clone());
     Changes(stream::select_all([
-        watch_kind(mutating, named(CONFIGURATIONS), &throttle),
-        watch_kind(validating, named(CONFIGURATIONS), &throttle),
-        watch_kind(secrets, named(WEBHOOK_AUTHORITY), &throttle),
-        watch_kind(crds, watcher::Config::default(), &throttle),
+        watch_kind(mutating, named(CONFIGURATIONS), |_| true, &throttle),
+        watch_kind(validating, named(CONFIGURATIONS), |_| true, &throttle),
+        watch_kind(secrets, named(WEBHOOK_AUTHORITY), |_| true, &throttle),
+        watch_kind(crds, watcher::Config::default(), move |name| crd_names.contains(&name), &throttle),
     ]))
 }
 
-/// Watches one kind. A list produces a single notification.
-fn watch_kind<K>(api: Api<PartialObjectMeta<K>>, config: watcher::Config, throttle: &Troubles) -> BoxStream<'static, ()>
+/// Watches the objects of one kind whose name is relevant. A list produces a single notification.
+fn watch_kind<K>(
+    api: Api<PartialObjectMeta<K>>,
+    config: watcher::Config,
+    is_relevant: impl Fn(String) -> bool + Send + 'static,
+    throttle: &Troubles,
+) -> BoxStream<'static, ()>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let throttle = throttle.clone();
     watcher(api, config)
+        .try_filter(move |event| {
+            std::future::ready(match event {
+                Event::Apply(object) | Event::Delete(object) => is_relevant(object.name_any()),
+                // Events may have been missed before the relist.
+                Event::InitDone => true,
+                Event::Init | Event::InitApply(_) => false,
+            })
+        })
         .filter_map(move |event| {
             let throttle = throttle.clone();
             async move {
                 match event {
-                    Ok(Event::Apply(object) | Event::Delete(object)) => is_ours(&object.name_any()).then_some(()),
-                    // Events may have been missed before the relist.
-                    Ok(Event::InitDone) => Some(()),
-                    Ok(Event::Init | Event::InitApply(_)) => None,
+                    Ok(_) => Some(()),
                     Err(error) => {
                         let message = format!("watch of {} failed, retrying", K::plural(&()));
                         tell(&throttle, &message, &error);
@@ -75,9 +86,4 @@ where
             }
         })
         .boxed()
-}
-
-/// There may be many definitions of others.
-fn is_ours(name: &str) -> bool {
-    name == CONFIGURATIONS || name == WEBHOOK_AUTHORITY || name.ends_with(GROUP) || name.ends_with(CATALOG_GROUP)
 }

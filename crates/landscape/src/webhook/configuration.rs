@@ -5,8 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::catalog::GROUP as CATALOG_GROUP;
-use allotment_api::names::{BUILT_IN_GROUPS, GROUP, PROVIDER_USER_PREFIX};
+use allotment_api::names::GROUP;
 use allotment_api::reasons::EventReason;
 use allotment_controllers::frame::{Kept, Seams, Whole, warn_of};
 use k8s_openapi::ByteString;
@@ -22,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tracing::warn;
 
+use crate::areas::Area;
 use crate::error::{LandscapeError, call_failed};
 
 /// URL path of the mutating webhook.
@@ -31,8 +31,6 @@ pub const VALIDATE_PATH: &str = "/validate";
 
 /// Annotation with the identity of the leader that last wrote a configuration.
 const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
-const CATALOG_RESOURCES: [&str; 6] =
-    ["cloudprofiles", "cloudprofiles/*", "privatecloudprofiles", "privatecloudprofiles/*", "shoots", "shoots/*"];
 /// Name of both configurations.
 pub(crate) const NAME: &str = "allotment";
 const CLIENT_CONFIG: &str = "clientConfig";
@@ -106,7 +104,7 @@ pub(crate) struct Configurations<'a> {
     pub(crate) user: &'a str,
     /// The PEM bundle of CAs that may sign the webhook certificates.
     pub(crate) bundle: &'a str,
-    pub(crate) without_catalog: bool,
+    pub(crate) areas: &'a [Area],
     /// Whether the landscape was installed before, in which case a missing configuration was deleted.
     pub(crate) is_initialized: bool,
 }
@@ -114,8 +112,9 @@ pub(crate) struct Configurations<'a> {
 impl Configurations<'_> {
     /// Creates or repairs both configurations. Emits a warning event if admission may have been bypassed.
     pub(crate) async fn apply(&self) -> Result<(), LandscapeError> {
-        self.ensure(&self.mutating()).await?;
-        self.ensure(&self.validating()).await
+        let rules: Vec<_> = self.areas.iter().flat_map(Area::webhook_rules).collect();
+        self.ensure(&self.mutating(rules.clone())).await?;
+        self.ensure(&self.validating(rules)).await
     }
 
     async fn ensure<K>(&self, desired: &K) -> Result<(), LandscapeError>
@@ -145,15 +144,12 @@ impl Configurations<'_> {
         emitted.map_err(|error| call_failed(format!("emit an event for {plural} {NAME}"), error))
     }
 
-    fn mutating(&self) -> MutatingWebhookConfiguration {
-        // The platform's own writes have nothing to be refused for at this stage; who asked for access is
-        // stamped whoever writes.
-        let stamped = "request.resource.resource == 'accessrequests' && !has(request.subResource)";
+    fn mutating(&self, rules: Vec<RuleWithOperations>) -> MutatingWebhookConfiguration {
         let webhook = MutatingWebhook {
             name: format!("mutate.{GROUP}"),
             client_config: self.address.client_config(MUTATE_PATH, self.bundle),
-            rules: Some(self.rules()),
-            match_conditions: Some(vec![self.unless_platform(stamped)]),
+            rules: Some(rules),
+            match_conditions: Some(vec![self.unless_platform(&mutated_platform_writes(self.areas))]),
             failure_policy: Some("Fail".to_owned()),
             match_policy: Some("Equivalent".to_owned()),
             namespace_selector: Some(LabelSelector::default()),
@@ -166,11 +162,11 @@ impl Configurations<'_> {
         MutatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(vec![webhook]) }
     }
 
-    fn validating(&self) -> ValidatingWebhookConfiguration {
+    fn validating(&self, rules: Vec<RuleWithOperations>) -> ValidatingWebhookConfiguration {
         let webhook = ValidatingWebhook {
             name: format!("validate.{GROUP}"),
             client_config: self.address.client_config(VALIDATE_PATH, self.bundle),
-            rules: Some(self.rules()),
+            rules: Some(rules),
             match_conditions: Some(vec![self.unless_platform("!has(request.subResource)")]),
             failure_policy: Some("Fail".to_owned()),
             match_policy: Some("Equivalent".to_owned()),
@@ -180,28 +176,9 @@ impl Configurations<'_> {
             timeout_seconds: Some(TIMEOUT_SECS),
             admission_review_versions: vec!["v1".to_owned()],
         };
-        // A provider of another process may bring definitions, of its own group only, and may not write what names Secrets.
-        let by_provider = MatchCondition {
-            name: format!("by-provider.{GROUP}"),
-            expression: format!("request.userInfo.username.startsWith('{PROVIDER_USER_PREFIX}')"),
-        };
-        let providers = ValidatingWebhook {
-            name: format!("providers.{GROUP}"),
-            rules: Some(vec![
-                write_rule(&["apiextensions.k8s.io"], &["customresourcedefinitions"]),
-                write_rule(&["*"], &["providerconfigs"]),
-            ]),
-            match_conditions: Some(vec![by_provider]),
-            ..webhook.clone()
-        };
-        ValidatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(vec![webhook, providers]) }
-    }
-
-    /// Every write of our kinds: any version, subresources too. Our own group has no others; the catalog's may.
-    fn rules(&self) -> Vec<RuleWithOperations> {
-        let groups: Vec<&str> = std::iter::once(GROUP).chain(BUILT_IN_GROUPS).collect();
-        let catalog = (!self.without_catalog).then(|| write_rule(&[CATALOG_GROUP], &CATALOG_RESOURCES));
-        std::iter::once(write_rule(&groups, &["*/*"])).chain(catalog).collect()
+        let mut webhooks = vec![webhook.clone()];
+        webhooks.extend(self.areas.iter().flat_map(|area| (area.extra_webhooks)(&webhook)));
+        ValidatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(webhooks) }
     }
 
     fn metadata(&self) -> ObjectMeta {
@@ -219,6 +196,14 @@ impl Configurations<'_> {
             expression: format!("request.userInfo.username != {user} || ({else_if})"),
         }
     }
+}
+
+/// Returns a CEL expression that matches the platform's own writes that need mutation.
+fn mutated_platform_writes(areas: &[Area]) -> String {
+    let resources = areas.iter().flat_map(|area| area.mutates_platform_writes);
+    let terms =
+        resources.map(|resource| format!("request.resource.resource == '{resource}' && !has(request.subResource)"));
+    terms.reduce(|left, right| format!("{left} || {right}")).unwrap_or_else(|| "false".to_owned())
 }
 
 /// Returns whether writes could have bypassed admission under the previous webhooks. Ignores the harmless changes of
@@ -268,31 +253,16 @@ fn ca_certificates(config: &Value) -> Option<BTreeSet<String>> {
     )
 }
 
-/// Returns a rule that matches every write of these resources, in any version.
-fn write_rule(groups: &[&str], resources: &[&str]) -> RuleWithOperations {
-    let all = |items: &[&str]| Some(items.iter().map(|item| (*item).to_owned()).collect());
-    RuleWithOperations {
-        api_groups: all(groups),
-        api_versions: all(&["*"]),
-        operations: all(&["CREATE", "UPDATE", "DELETE"]),
-        resources: all(resources),
-        scope: Some("*".to_owned()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::areas::{catalog, requests, write_rule};
 
     #[test]
-    fn all_of_the_catalogs_kinds_are_asked_about_and_no_others() {
-        let mut plurals: Vec<String> = Vec::new();
-        for crd in allotment_api::catalog_crds() {
-            let plural = crd.spec.names.plural;
-            plurals.extend([plural.clone(), format!("{plural}/*")]);
-        }
-        plurals.sort();
-        assert_eq!(plurals, CATALOG_RESOURCES);
+    fn mutates_only_the_platform_writes_that_areas_list() {
+        let expected = "request.resource.resource == 'accessrequests' && !has(request.subResource)";
+        assert_eq!(mutated_platform_writes(&[requests::AREA, catalog::AREA]), expected);
+        assert_eq!(mutated_platform_writes(&[catalog::AREA]), "false");
     }
 
     #[test]

@@ -183,6 +183,7 @@ fn operation(name: &str, path: &str, value: Option<&Value>) -> Value {
 mod tests {
     use super::*;
     use crate::admission::Context;
+    use crate::areas;
     use allotment_machinery::json;
     use allotment_machinery::seams::Clock;
     use jiff::Timestamp;
@@ -200,7 +201,7 @@ mod tests {
 
     fn webhook() -> Webhook {
         let context = Arc::new(Context::new(PLATFORM, Arc::new(FixedClock)));
-        Webhook::new(crate::admission::chain(&context, false))
+        Webhook::new(areas::admission_chain(areas::ALL, &context))
     }
 
     async fn send(stage: Stage, request: Value) -> Value {

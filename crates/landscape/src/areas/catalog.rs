@@ -1,0 +1,65 @@
+//! The catalog area: CloudProfiles, PrivateCloudProfiles and Shoots. It shares its API group with Gardener.
+
+use allotment_api::catalog::{GROUP, SPECIAL_FIELDS_ROLE};
+use allotment_core::catalog::Verb;
+
+use super::rbac::{bind_to_authenticated, cluster_role};
+use super::{Area, Ownership, Roles};
+use crate::admission::catalog::CatalogAdmission;
+use crate::error::LandscapeError;
+
+/// Read access to private profiles and Shoots, aggregated to `view`.
+const VIEW: &str = "allotment:catalog-view";
+/// Write access to private profiles and Shoots, aggregated to `edit` and `admin`.
+const EDIT: &str = "allotment:catalog-edit";
+/// Read access to CloudProfiles, for all authenticated users.
+const PROFILES: &str = "allotment:cloudprofiles-view";
+
+pub(crate) const AREA: Area = Area {
+    is_enabled: |settings| !settings.without_catalog,
+    crds: allotment_api::catalog_crds,
+    ownership: Ownership::Resources,
+    conflict_error: |found| LandscapeError::ForeignCatalog { found },
+    namespaces: &[],
+    roles,
+    defaults: None,
+    permissions: &[(GROUP, "*"), ("authorization.k8s.io", "subjectaccessreviews")],
+    admission: |context| Box::new(CatalogAdmission::new(context)),
+    mutates_platform_writes: &[],
+    extra_webhooks: |_| Vec::new(),
+};
+
+fn roles() -> Roles {
+    let namespaced = ["privatecloudprofiles", "shoots"];
+    let read = ["get", "list", "watch"];
+    let write = ["create", "delete", "deletecollection", "patch", "update"];
+    let custom = [Verb::Kubernetes, Verb::MachineImages].map(Verb::as_str);
+    Roles {
+        cluster_roles: vec![
+            cluster_role(VIEW, Some("view"), GROUP, &namespaced, &read),
+            cluster_role(EDIT, Some("edit"), GROUP, &namespaced, &write),
+            cluster_role(PROFILES, None, GROUP, &["cloudprofiles"], &read),
+            cluster_role(SPECIAL_FIELDS_ROLE, None, GROUP, &["privatecloudprofiles"], &custom),
+        ],
+        bindings: vec![bind_to_authenticated(PROFILES)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::areas::write_rule;
+
+    #[test]
+    fn webhook_rules_match_only_catalog_resources() {
+        let resources = [
+            "cloudprofiles",
+            "cloudprofiles/*",
+            "privatecloudprofiles",
+            "privatecloudprofiles/*",
+            "shoots",
+            "shoots/*",
+        ];
+        assert_eq!(AREA.webhook_rules(), [write_rule(&[GROUP], &resources)]);
+    }
+}

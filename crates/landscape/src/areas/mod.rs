@@ -1,0 +1,32 @@
+//! The platform's feature areas. Each is described once, for both run modes.
+//!
+//! Installation, admission, webhook rules and startup checks all derive from the enabled areas. See
+//! docs/dev/adding-a-kind.md.
+
+pub(crate) mod catalog;
+mod descriptor;
+mod rbac;
+pub(crate) mod requests;
+
+use std::sync::Arc;
+
+use allotment_controllers::Settings;
+
+use crate::admission::{Chain, Context};
+pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
+
+/// All areas, in the order in which their admission plugins run.
+pub(crate) const ALL: &[Area] = &[requests::AREA, catalog::AREA];
+
+/// The marker of the requests area's default objects. Every installed landscape has it.
+pub(crate) const INITIALIZED_MARKER: &str = "landscape-made";
+
+/// Returns the areas that `settings` enable.
+pub(crate) fn enabled(settings: &Settings) -> Vec<Area> {
+    ALL.iter().copied().filter(|area| (area.is_enabled)(settings)).collect()
+}
+
+/// Builds the admission chain of `areas`.
+pub(crate) fn admission_chain(areas: &[Area], context: &Arc<Context>) -> Chain {
+    Chain::new(areas.iter().map(|area| (area.admission)(context.clone())).collect())
+}

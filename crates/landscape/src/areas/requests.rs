@@ -1,0 +1,84 @@
+//! The requests area: ClusterRequests, AccessRequests, Clusters, Purposes and providers.
+
+use allotment_api::names::{CLUSTERS_NAMESPACE, GROUP, PROVIDER_USER_PREFIX};
+use allotment_api::requests::{ClusterProvider, ProviderConfig, Purpose};
+use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
+
+use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
+use crate::admission::requests::RequestsAdmission;
+use crate::error::LandscapeError;
+
+const PROVIDER: &str = include_str!("../../../../examples/provider.yaml");
+const PURPOSES: &str = include_str!("../../../../examples/purposes.yaml");
+
+pub(crate) const AREA: Area = Area {
+    is_enabled: |_| true,
+    crds: allotment_api::request_crds,
+    ownership: Ownership::Groups,
+    conflict_error: |found| LandscapeError::Foreign { found },
+    namespaces: &[CLUSTERS_NAMESPACE],
+    roles: Roles::default,
+    defaults: Some(Defaults { marker: INITIALIZED_MARKER, objects: default_objects }),
+    permissions: &[(GROUP, "*")],
+    admission: |context| Box::new(RequestsAdmission::new(context)),
+    // Every AccessRequest needs `spec.requestedBy`, including those that the platform creates.
+    mutates_platform_writes: &["accessrequests"],
+    extra_webhooks: provider_webhooks,
+};
+
+/// Returns the `local` provider and the default Purposes.
+fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
+    let mut objects = Manifest::parse::<ClusterProvider>(PROVIDER, "ClusterProvider")?;
+    objects.extend(Manifest::parse::<ProviderConfig>(PROVIDER, "ProviderConfig")?);
+    objects.extend(Manifest::parse::<Purpose>(PURPOSES, "Purpose")?);
+    Ok(objects)
+}
+
+/// Returns the webhook that restricts external providers' writes to CRDs and ProviderConfigs.
+fn provider_webhooks(template: &ValidatingWebhook) -> Vec<ValidatingWebhook> {
+    let by_provider = MatchCondition {
+        name: format!("by-provider.{GROUP}"),
+        expression: format!("request.userInfo.username.startsWith('{PROVIDER_USER_PREFIX}')"),
+    };
+    let providers = ValidatingWebhook {
+        name: format!("providers.{GROUP}"),
+        rules: Some(vec![
+            write_rule(&["apiextensions.k8s.io"], &["customresourcedefinitions"]),
+            write_rule(&["*"], &["providerconfigs"]),
+        ]),
+        match_conditions: Some(vec![by_provider]),
+        ..template.clone()
+    };
+    vec![providers]
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::ResourceExt;
+
+    use super::*;
+
+    #[test]
+    fn default_objects_decode() {
+        let objects = default_objects().unwrap();
+        let names = |kind: &str| -> Vec<String> {
+            objects
+                .iter()
+                .filter(|manifest| manifest.resource.kind == kind)
+                .map(|manifest| manifest.object.name_any())
+                .collect()
+        };
+        assert_eq!(names("ClusterProvider"), ["local"]);
+        assert_eq!(names("ProviderConfig"), ["local"]);
+        assert_eq!(names("Purpose"), ["platform", "onboarding", "workload", "mcp"]);
+        let workload = objects.iter().find(|manifest| manifest.object.name_any() == "workload").unwrap();
+        assert_eq!(workload.object.data["spec"]["permissionCeiling"].as_array().map(Vec::len), Some(2));
+    }
+
+    /// An upgrade would report any change of these rules as tampering.
+    #[test]
+    fn webhook_rules_match_whole_groups() {
+        let groups: Vec<&str> = std::iter::once(GROUP).chain(allotment_api::names::BUILT_IN_GROUPS).collect();
+        assert_eq!(AREA.webhook_rules(), [write_rule(&groups, &["*/*"])]);
+    }
+}
