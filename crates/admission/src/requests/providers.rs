@@ -19,8 +19,8 @@ const PROVIDER_STATUS: [&str; 1] = ["profiles"];
 
 /// Returns whether admission restricts a provider's writes to this resource, even outside the platform's groups.
 pub fn is_provider_restricted(group: &str, resource: &str) -> bool {
-    let definition = group == provider_crds::GROUP && resource == provider_crds::RESOURCE;
-    definition || (resource == provider_crds::CONFIG_RESOURCE && group.ends_with(names::SUBGROUP))
+    let is_crd = group == provider_crds::GROUP && resource == provider_crds::RESOURCE;
+    is_crd || (resource == provider_crds::CONFIG_RESOURCE && group.ends_with(names::SUBGROUP))
 }
 
 /// Decides a write by an external provider. Returns `None` for kinds where the rules for ordinary users apply.
