@@ -17,7 +17,7 @@ const PROFILES: &str = "allotment:cloudprofiles-view";
 
 pub(crate) const AREA: Area = Area {
     is_enabled: |settings| !settings.without_catalog,
-    crds: allotment_api::catalog_crds,
+    crds: allotment_api::catalog::crds,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::ForeignCatalog { found },
     namespaces: &[],

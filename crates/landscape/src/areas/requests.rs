@@ -13,7 +13,7 @@ const PURPOSES: &str = include_str!("../../../../examples/purposes.yaml");
 
 pub(crate) const AREA: Area = Area {
     is_enabled: |_| true,
-    crds: allotment_api::request_crds,
+    crds: allotment_api::requests::crds,
     ownership: Ownership::Groups,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[CLUSTERS_NAMESPACE],
