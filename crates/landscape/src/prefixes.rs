@@ -91,8 +91,9 @@ impl InProcessAdmission for PrefixPolicy {
                 write.refusal(&prefix).map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
             }
             NamesAllowed::Prefix { prefix, request } => {
+                // The ValidatingAdmissionPolicy on other target clusters uses the same wording.
                 let message = format!(
-                    "this cluster is shared: names of cluster-scoped objects must begin with \"{prefix}\", the \
+                    "this cluster is shared: names of objects outside namespaces have to begin with \"{prefix}\", the \
                      prefix of ClusterRequest {request}"
                 );
                 Err(ApiError::forbidden(about, &message))
