@@ -6,11 +6,11 @@ mod e2e;
 mod edges;
 mod generate;
 mod golden;
-mod house;
 mod live;
 mod openapi;
 mod run;
 mod server;
+mod tidy;
 mod verify;
 
 use anyhow::Result;
@@ -101,6 +101,6 @@ fn main() -> Result<()> {
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),
-        Task::House => house::check(),
+        Task::House => tidy::check(),
     }
 }

@@ -3,12 +3,12 @@
 use anyhow::Result;
 
 use crate::run::{cargo, run, step};
-use crate::{assets, clients, e2e, edges, generate, golden, house, live, openapi};
+use crate::{assets, clients, e2e, edges, generate, golden, live, openapi, tidy};
 
 /// What needs nothing but Rust.
 pub(crate) fn quick() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
-    step("house rules", house::check)?;
+    step("house rules", tidy::check)?;
     step("edges", edges::check)?;
     step("lints", || {
         run(cargo().args(["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]))

@@ -7,18 +7,21 @@
 //! form of `tests/golden`.
 
 pub mod campaign;
-mod chance;
 pub mod client;
 pub mod compare;
-mod deliberate;
+pub mod embedded;
 pub mod generate;
 pub mod issuer;
+mod known_differences;
 pub mod kubernetes;
-pub mod ours;
 pub mod ports;
 mod process;
+mod rng;
 pub mod run;
 pub mod scenario;
 pub mod sequence;
 pub mod shrink;
 pub mod target;
+
+#[doc(hidden)]
+pub use embedded as ours;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use allotment_testkit::campaign::{Finding, Plan, Report};
 use allotment_testkit::compare::Rules;
+use allotment_testkit::embedded::Ours;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
-use allotment_testkit::ours::Ours;
 use allotment_testkit::{campaign, generate, scenario};
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};

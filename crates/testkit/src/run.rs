@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::client::{Call, Client, Reply, Watch};
 use crate::compare::{Difference, Pairs, Rules, compare_events, compare_replies};
-use crate::deliberate;
+use crate::known_differences;
 use crate::sequence::{Sequence, Step, StepKind, Variables, substitute};
 
 /// Where definitions are: one costs kube-apiserver more memory than all else of a sequence.
@@ -128,7 +128,7 @@ impl Bench {
                 }
             };
             if !differences.is_empty() {
-                let written = differences.iter().all(|difference| difference.path != deliberate::VERSION);
+                let written = differences.iter().all(|difference| difference.path != known_differences::VERSION);
                 match parted(step, left.reply(), right.reply(), differences) {
                     // Both have done it or both have not, so what follows can be compared.
                     Outcome::Deliberate(why) if written && class(left.reply()) == class(right.reply()) => {
@@ -206,7 +206,7 @@ fn until_differences(status: u16, theirs: &Reply, ours: &Reply) -> Vec<Differenc
 }
 
 fn parted(step: &Step, theirs: &Reply, ours: &Reply, differences: Vec<Difference>) -> Outcome {
-    if let Some(why) = deliberate::reason(step, theirs, ours, &differences) {
+    if let Some(why) = known_differences::reason(step, theirs, ours, &differences) {
         return Outcome::Deliberate(why);
     }
     let watch = if step.kind == StepKind::Watch { "WATCH" } else { step.method.as_str() };

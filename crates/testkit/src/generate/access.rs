@@ -8,7 +8,7 @@ use allotment_machinery::json::{Map, Value};
 
 use super::Maker;
 use super::kinds::{merge, some};
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::sequence::{Body, Step, StepKind};
 
 const AUTHORIZATION: &str = "/apis/authorization.k8s.io/v1";

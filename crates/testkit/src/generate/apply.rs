@@ -6,8 +6,8 @@
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use super::{Maker, applied};
-use crate::chance::Chance;
+use super::{Maker, apply_objects};
+use crate::rng::Chance;
 use crate::sequence::{Body, Step, StepKind};
 
 /// Who writes.
@@ -35,7 +35,7 @@ const THING: Target = Target {
     kind: "Thing",
     collection: "/apis/owned.live.example.com/v1/namespaces/${ns}/things",
     custom: true,
-    members: applied::thing,
+    members: apply_objects::thing,
 };
 
 const OTHER: Target = Target {
@@ -50,56 +50,56 @@ const BUILTIN: &[Target] = &[
         kind: "ConfigMap",
         collection: "/api/v1/namespaces/${ns}/configmaps",
         custom: false,
-        members: applied::config_map,
+        members: apply_objects::config_map,
     },
     Target {
         api_version: "v1",
         kind: "Secret",
         collection: "/api/v1/namespaces/${ns}/secrets",
         custom: false,
-        members: applied::secret,
+        members: apply_objects::secret,
     },
     Target {
         api_version: "v1",
         kind: "ServiceAccount",
         collection: "/api/v1/namespaces/${ns}/serviceaccounts",
         custom: false,
-        members: applied::service_account,
+        members: apply_objects::service_account,
     },
     Target {
         api_version: "rbac.authorization.k8s.io/v1",
         kind: "Role",
         collection: "/apis/rbac.authorization.k8s.io/v1/namespaces/${ns}/roles",
         custom: false,
-        members: applied::role,
+        members: apply_objects::role,
     },
     Target {
         api_version: "coordination.k8s.io/v1",
         kind: "Lease",
         collection: "/apis/coordination.k8s.io/v1/namespaces/${ns}/leases",
         custom: false,
-        members: applied::lease,
+        members: apply_objects::lease,
     },
     Target {
         api_version: "v1",
         kind: "Service",
         collection: "/api/v1/namespaces/${ns}/services",
         custom: false,
-        members: applied::service,
+        members: apply_objects::service,
     },
     Target {
         api_version: "apps/v1",
         kind: "Deployment",
         collection: "/apis/apps/v1/namespaces/${ns}/deployments",
         custom: false,
-        members: applied::deployment,
+        members: apply_objects::deployment,
     },
     Target {
         api_version: "apps/v1",
         kind: "Deployment",
         collection: "/apis/apps/v1/namespaces/${ns}/deployments",
         custom: false,
-        members: applied::deployment,
+        members: apply_objects::deployment,
     },
 ];
 
@@ -121,7 +121,7 @@ impl Maker {
     /// The kind, unless an earlier sequence has made it.
     fn define_owned(&mut self) {
         let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions".to_owned();
-        let body = Body::Json(applied::definition());
+        let body = Body::Json(apply_objects::definition());
         // Made at the first try, there at the second.
         let kind = StepKind::Until(409);
         self.push(Step { method: "POST".to_owned(), path, body, kind, ..Step::default() });
@@ -313,10 +313,10 @@ fn spoil(chance: &mut Chance, object: &mut Value) {
 fn metadata_members(chance: &mut Chance) -> Map {
     let mut members = Map::new();
     if chance.strikes(20) {
-        members.insert("labels", applied::some(chance, &["l", "m"], &[json!("1"), json!("2")]));
+        members.insert("labels", apply_objects::some(chance, &["l", "m"], &[json!("1"), json!("2")]));
     }
     if chance.strikes(10) {
-        members.insert("annotations", applied::some(chance, &["e.com/a", "b"], &[json!("1"), json!("")]));
+        members.insert("annotations", apply_objects::some(chance, &["e.com/a", "b"], &[json!("1"), json!("")]));
     }
     if chance.strikes(10) {
         let lists = [json!(["e.com/a"]), json!(["e.com/b", "e.com/a"]), json!([])];

@@ -6,7 +6,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
 use super::{networks, storage, workloads};
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 /// A kind that both servers serve.
 #[derive(Clone, Debug)]

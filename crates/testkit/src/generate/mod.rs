@@ -5,9 +5,10 @@
 //! collected some time later, names whose order their random end decides.
 
 mod access;
-mod applied;
 mod apply;
-mod definition;
+mod apply_objects;
+mod crds;
+mod flows;
 mod impersonation;
 mod kinds;
 mod networks;
@@ -16,10 +17,9 @@ mod owners;
 mod pods;
 mod requests;
 mod storage;
-mod stories;
 mod workloads;
 
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::sequence::{Sequence, Step};
 
 use kinds::Kind;

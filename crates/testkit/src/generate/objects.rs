@@ -5,7 +5,7 @@ use allotment_machinery::json::{Map, Value};
 
 use super::kinds::{Kind, merge};
 use super::{Maker, NAMES, networks};
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 /// How many of 100 bodies have something wrong put in at random.
 const DAMAGED: usize = 8;

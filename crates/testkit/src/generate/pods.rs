@@ -5,7 +5,7 @@ use allotment_machinery::json::Value;
 
 use super::Maker;
 use super::kinds::{merge, some};
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::sequence::{Body, Step};
 
 impl Maker {

@@ -361,7 +361,7 @@ impl Maker {
 
     fn delete_collection(&mut self, kind: &Kind) {
         // Of the whole cluster's objects others' would be deleted too.
-        if !kind.namespaced && kind.group != super::definition::GROUP {
+        if !kind.namespaced && kind.group != super::crds::GROUP {
             return;
         }
         let mut query = self.selectors(kind);

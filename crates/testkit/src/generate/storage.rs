@@ -6,7 +6,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
 use super::kinds::{Kind, PLAIN, merge, mostly, some};
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 const STATUS: Cow<'static, [&'static str]> = Cow::Borrowed(&["status"]);
 const STORAGE: Kind = Kind { area: "storage", ..PLAIN };

@@ -7,7 +7,7 @@ use allotment_machinery::json::Value;
 
 use super::kinds::{Kind, PLAIN, merge, some};
 use super::pods::{pod_spec, selector, template};
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 const STATUS: Cow<'static, [&'static str]> = Cow::Borrowed(&["status"]);
 const SCALED: Cow<'static, [&'static str]> = Cow::Borrowed(&["status", "scale", "scale"]);

@@ -45,7 +45,7 @@ pub(crate) fn check() -> Result<()> {
 
 fn check_file(file: &str, wrong: &mut Vec<String>) -> Result<()> {
     let path = root().join(file);
-    if !path.is_file() || file == "xtask/src/house.rs" {
+    if !path.is_file() || file == "xtask/src/tidy.rs" {
         return Ok(());
     }
     let bytes = std::fs::read(&path).with_context(|| format!("cannot read {file}"))?;

@@ -5,7 +5,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
 use super::Maker;
-use super::definition::GROUP;
+use super::crds::GROUP;
 use super::kinds::{Kind, merge};
 use super::objects::labels;
 use super::requests::{PARTIAL_LIST, TABLE};

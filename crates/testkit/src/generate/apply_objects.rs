@@ -4,7 +4,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Number, Value};
 
 use super::apply::GROUP;
-use crate::chance::Chance;
+use crate::rng::Chance;
 
 /// An object with some of these members.
 pub(super) fn some(chance: &mut Chance, names: &[&str], values: &[Value]) -> Value {

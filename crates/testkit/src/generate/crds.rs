@@ -8,7 +8,7 @@ use allotment_machinery::json::{Map, Number, Value};
 use super::Maker;
 use super::kinds::{Kind, merge};
 use super::objects::damage;
-use crate::chance::Chance;
+use crate::rng::Chance;
 use crate::sequence::{Body, Step, StepKind};
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
