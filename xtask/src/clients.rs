@@ -1,5 +1,4 @@
-//! Scripts of real clients against `allot up`: kubectl and helm of several versions, the Python clients, an
-//! operator on kopf. A matrix: a script more is a row more.
+//! Tests `allot up` with real clients: several versions of kubectl and helm, the Python clients and a kopf operator.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,71 +6,69 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::assets::{self, Assets};
-use crate::run::{root, run, say};
+use crate::run::{info, root, run};
 use crate::server::{Server, build};
 
-/// Which clients a script runs with.
-enum With {
-    /// kubectl of every version.
+/// The clients that a script runs with.
+enum ClientSet {
     EveryKubectl,
-    /// kubectl of the oldest and the newest version.
-    OutermostKubectls,
-    /// The newest kubectl.
+    OldestAndNewestKubectl,
     NewestKubectl,
-    /// helm of every version, with the newest kubectl beside it.
+    /// Every helm version, with the newest kubectl.
     EveryHelm,
 }
 
-/// Scripts in `tests/clients`, those in Python by their ending.
-const SCRIPTS: &[(&str, With)] = &[
-    ("kubectl.sh", With::EveryKubectl),
-    ("tour.sh", With::OutermostKubectls),
-    ("day.sh", With::NewestKubectl),
-    ("prefixes.sh", With::OutermostKubectls),
-    ("documents.py", With::NewestKubectl),
-    ("helm.sh", With::EveryHelm),
-    ("python_client.py", With::NewestKubectl),
-    ("python_dynamic.py", With::NewestKubectl),
-    ("kopf_operator.py", With::NewestKubectl),
+/// Scripts in `tests/clients`. The file extension selects Python or bash.
+const SCRIPTS: &[(&str, ClientSet)] = &[
+    ("kubectl.sh", ClientSet::EveryKubectl),
+    ("tour.sh", ClientSet::OldestAndNewestKubectl),
+    ("day.sh", ClientSet::NewestKubectl),
+    ("prefixes.sh", ClientSet::OldestAndNewestKubectl),
+    ("documents.py", ClientSet::NewestKubectl),
+    ("helm.sh", ClientSet::EveryHelm),
+    ("python_client.py", ClientSet::NewestKubectl),
+    ("python_dynamic.py", ClientSet::NewestKubectl),
+    ("kopf_operator.py", ClientSet::NewestKubectl),
 ];
 
-/// What a run's client is called, and the variables by which the script finds it.
+/// A client's display name, and the environment variables that point to its binaries.
 type Client = (String, Vec<(&'static str, PathBuf)>);
 
-/// Runs every script with every client meant for it, each on a server of its own. `only` names scripts.
+/// Runs each script with each of its clients, on a fresh server every time. A non-empty `only` selects scripts.
 pub(crate) fn check(only: &[String]) -> Result<()> {
     for name in only {
         ensure!(SCRIPTS.iter().any(|(script, _)| script == name), "--only {name}: no such script in tests/clients");
     }
     let assets = assets::install()?;
     let binary = build()?;
-    for (script, with) in SCRIPTS.iter().filter(|(script, _)| only.is_empty() || only.iter().any(|name| name == script))
+    for (script, client_set) in
+        SCRIPTS.iter().filter(|(script, _)| only.is_empty() || only.iter().any(|name| name == script))
     {
-        for (client, variables) in with.clients(&assets)? {
-            say(&format!("{script} with {client}"));
+        for (client, variables) in client_set.clients(&assets)? {
+            info(&format!("{script} with {client}"));
             let server = Server::start(&binary, "clients")?;
             let program = if script.ends_with(".py") { assets.python.clone() } else { PathBuf::from("bash") };
             let mut command = Command::new(program);
             command.arg(root().join("tests/clients").join(script)).arg(root());
             command.envs(variables).env("ALLOT", &binary);
             command.current_dir(&server.dir).env("KUBECONFIG", &server.kubeconfig).env("HOME", &server.dir);
-            run(&mut command).with_context(|| format!("with {client}; the server said:\n{}", server.log()))?;
+            run(&mut command).with_context(|| format!("failed with {client}; server log:\n{}", server.log()))?;
         }
     }
     Ok(())
 }
 
-impl With {
+impl ClientSet {
     fn clients(&self, assets: &Assets) -> Result<Vec<Client>> {
         let kubectl =
             |(version, path): &(&str, PathBuf)| (format!("kubectl {version}"), vec![("KUBECTL", path.clone())]);
         let oldest = assets.kubectl.first().context("no kubectl is installed")?;
         let newest = assets.kubectl.last().context("no kubectl is installed")?;
         Ok(match self {
-            With::EveryKubectl => assets.kubectl.iter().map(kubectl).collect(),
-            With::OutermostKubectls => vec![kubectl(oldest), kubectl(newest)],
-            With::NewestKubectl => vec![kubectl(newest)],
-            With::EveryHelm => {
+            ClientSet::EveryKubectl => assets.kubectl.iter().map(kubectl).collect(),
+            ClientSet::OldestAndNewestKubectl => vec![kubectl(oldest), kubectl(newest)],
+            ClientSet::NewestKubectl => vec![kubectl(newest)],
+            ClientSet::EveryHelm => {
                 let helm = |(version, path): &(&str, PathBuf)| {
                     (format!("helm {version}"), vec![("HELM", path.clone()), ("KUBECTL", newest.1.clone())])
                 };

@@ -1,4 +1,4 @@
-//! Which crate may use which. Checked package by package: a build of the whole workspace unifies
+//! Checks the dependency rules between crates. Each package is checked separately, because a workspace build unifies
 //! features and hides edges.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,69 +7,69 @@ use anyhow::{Result, bail};
 
 use crate::run::{cargo, output};
 
-/// What a crate may use of the workspace, and which packages of others must not be anywhere below it.
+/// A crate's allowed workspace dependencies and forbidden external ones. Both include transitive dependencies.
 struct Rule {
     name: &'static str,
-    may_use: &'static [&'static str],
-    never: &'static [&'static str],
+    allowed: &'static [&'static str],
+    forbidden: &'static [&'static str],
 }
 
 const NO_IO: &[&str] = &["tokio", "kube-client", "hyper"];
 
 const RULES: &[Rule] = &[
-    Rule { name: "allotment-machinery", may_use: &[], never: &["tokio", "kube-core", "k8s-openapi", "hyper"] },
-    Rule { name: "allotment-pki", may_use: &[], never: &["tokio", "kube-core", "k8s-openapi"] },
-    Rule { name: "allotment-api", may_use: &["machinery"], never: NO_IO },
-    Rule { name: "allotment-core", may_use: &["api", "machinery"], never: NO_IO },
-    Rule { name: "allotment-admission", may_use: &["core", "api", "machinery"], never: NO_IO },
-    Rule { name: "allotment-store", may_use: &["machinery"], never: &["kube-core", "k8s-openapi", "hyper"] },
+    Rule { name: "allotment-machinery", allowed: &[], forbidden: &["tokio", "kube-core", "k8s-openapi", "hyper"] },
+    Rule { name: "allotment-pki", allowed: &[], forbidden: &["tokio", "kube-core", "k8s-openapi"] },
+    Rule { name: "allotment-api", allowed: &["machinery"], forbidden: NO_IO },
+    Rule { name: "allotment-core", allowed: &["api", "machinery"], forbidden: NO_IO },
+    Rule { name: "allotment-admission", allowed: &["core", "api", "machinery"], forbidden: NO_IO },
+    Rule { name: "allotment-store", allowed: &["machinery"], forbidden: &["kube-core", "k8s-openapi", "hyper"] },
     Rule {
         name: "allotment-apiserver",
-        may_use: &["store", "machinery", "pki"],
-        never: &["kube-core", "kube-client", "k8s-openapi"],
+        allowed: &["store", "machinery", "pki"],
+        forbidden: &["kube-core", "kube-client", "k8s-openapi"],
     },
-    Rule { name: "allotment-controllers", may_use: &["core", "api", "machinery", "pki"], never: &[] },
+    Rule { name: "allotment-controllers", allowed: &["core", "api", "machinery", "pki"], forbidden: &[] },
     Rule {
         name: "allotment-landscape",
-        may_use: &["admission", "apiserver", "controllers", "core", "api", "machinery", "pki", "store"],
-        never: &[],
+        allowed: &["admission", "apiserver", "controllers", "core", "api", "machinery", "pki", "store"],
+        forbidden: &[],
     },
 ];
 
-/// Of everything that is linked, never these: one crypto provider, no second TLS stack.
-const NEVER_ANYWHERE: &[&str] = &["ring", "openssl", "openssl-sys", "native-tls"];
+/// Packages that would add a second crypto provider or TLS stack.
+const ALWAYS_FORBIDDEN: &[&str] = &["ring", "openssl", "openssl-sys", "native-tls"];
 
-/// Crates that only tests and tasks use: nobody depends on them.
+/// Crates that must not be a normal dependency of any other crate.
 const LEAVES: &[&str] = &["allot", "allotment-sim", "allotment-testkit", "xtask"];
 
-/// Fails with a line for each edge that is not allowed.
+/// Fails with one line per forbidden dependency.
 pub(crate) fn check() -> Result<()> {
     let members = members()?;
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for member in &members {
-        let below = tree(member)?;
-        for name in NEVER_ANYWHERE.iter().filter(|name| below.contains(**name)) {
-            wrong.push(format!("{member} links {name}: one crypto provider for all (aws-lc-rs)"));
+        let dependencies = tree(member)?;
+        for name in ALWAYS_FORBIDDEN.iter().filter(|name| dependencies.contains(**name)) {
+            violations.push(format!("{member} links {name}, but aws-lc-rs must be the only crypto provider"));
         }
-        for leaf in LEAVES.iter().filter(|leaf| below.contains(**leaf)) {
-            wrong.push(format!("{member} uses {leaf}, which nobody may use"));
+        for leaf in LEAVES.iter().filter(|leaf| dependencies.contains(**leaf)) {
+            violations.push(format!("{member} depends on {leaf}, which is allowed only as a dev-dependency"));
         }
         let Some(rule) = RULES.iter().find(|rule| rule.name == member) else {
             if !LEAVES.contains(&member.as_str()) {
-                wrong.push(format!("{member} has no rule: add one here and to ARCHITECTURE.md"));
+                violations.push(format!("{member} has no rule: add one to xtask/src/edges.rs and ARCHITECTURE.md"));
             }
             continue;
         };
-        let allowed: BTreeSet<String> = rule.may_use.iter().map(|name| format!("allotment-{name}")).collect();
-        for used in below.iter().filter(|name| members.contains(*name) && !allowed.contains(*name)) {
-            wrong.push(format!("{member} uses {used}, which its rule does not allow"));
+        let allowed: BTreeSet<String> = rule.allowed.iter().map(|name| format!("allotment-{name}")).collect();
+        for used in dependencies.iter().filter(|name| members.contains(*name) && !allowed.contains(*name)) {
+            violations.push(format!("{member} uses {used}, which its rule does not allow"));
         }
-        for name in rule.never.iter().filter(|name| below.contains(**name)) {
-            wrong.push(format!("{member} links {name}, which its rule forbids"));
+        for name in rule.forbidden.iter().filter(|name| dependencies.contains(**name)) {
+            violations.push(format!("{member} links {name}, which its rule forbids"));
         }
     }
-    if !wrong.is_empty() {
-        bail!("edges that are not allowed:\n  {}", wrong.join("\n  "));
+    if !violations.is_empty() {
+        bail!("forbidden dependencies:\n  {}", violations.join("\n  "));
     }
     Ok(())
 }
@@ -81,7 +81,7 @@ fn members() -> Result<BTreeSet<String>> {
     Ok(packages.filter_map(|package| package["name"].as_str().map(str::to_owned)).collect())
 }
 
-/// The names of all packages linked into `member`, itself left out.
+/// Returns the names of all other packages linked into `member`.
 fn tree(member: &str) -> Result<BTreeSet<String>> {
     let lines = output(cargo().args([
         "tree",

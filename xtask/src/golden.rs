@@ -1,9 +1,8 @@
-//! The recorded replies of kube-apiserver, replayed against `allot up`: against the platform, and a part of them
-//! against a logical cluster below `/clusters/<id>`, which has to answer alike.
+//! Replays recorded kube-apiserver responses against `allot up`. A subset also runs against a logical cluster under
+//! `/clusters/<id>`.
 //!
-//! `tests/golden/pending.txt` lists, by name, the scenarios of the areas built that do not pass yet. A
-//! scenario that fails without standing there fails the check, and so does one that stands there and
-//! passes: the list only shrinks. Behind each name stands why it is there.
+//! `tests/golden/pending.txt` lists the expected failures with their reasons. The check fails if an unlisted scenario
+//! fails or a listed one passes, so the list can only shrink.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,11 +11,11 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
-use crate::run::{root, run, say};
+use crate::run::{info, root, run};
 use crate::server::{Server, Tenant, build};
 use crate::{assets, assets::Assets};
 
-/// The areas that are built. The others wait for parts that are not there yet.
+/// The implemented areas. Other recorded areas need features that the server lacks.
 const AREAS: &[&str] = &[
     "apply",
     "config",
@@ -43,8 +42,7 @@ const AREAS: &[&str] = &[
     "workloads",
 ];
 
-/// The areas that are replayed below `/clusters/<id>` too: those whose replies depend on whose key space, access
-/// rules, definitions and keys are looked at.
+/// Areas that also run against a logical cluster, because they depend on its own storage, RBAC, CRDs or keys.
 const TENANT_AREAS: &[&str] = &[
     "crd",
     "delete",
@@ -58,8 +56,8 @@ const TENANT_AREAS: &[&str] = &[
     "serviceaccounts",
 ];
 
-/// What a replay is put to.
-enum Subject<'a> {
+/// The API that a replay runs against.
+enum Target<'a> {
     Platform,
     Tenant(&'a Tenant),
 }
@@ -80,7 +78,7 @@ fn pending_file() -> PathBuf {
     root().join("tests/golden/pending.txt")
 }
 
-/// The pending scenarios by name, with the reason of each: `area/scenario # reason`.
+/// Returns the reason for each pending scenario, by `area/scenario`.
 fn pending() -> Result<BTreeMap<String, String>> {
     let text = std::fs::read_to_string(pending_file()).context("cannot read tests/golden/pending.txt")?;
     parse_pending(&text)
@@ -92,20 +90,20 @@ fn parse_pending(text: &str) -> Result<BTreeMap<String, String>> {
         let (name, reason) = line.split_once('#').unwrap_or((line, ""));
         let (name, reason) = (name.trim(), reason.trim());
         if reason.is_empty() {
-            bail!("tests/golden/pending.txt does not say why {name} is pending: write `{name} # reason`");
+            bail!("tests/golden/pending.txt has no reason for {name}: write `{name} # reason`");
         }
         pending.insert(name.to_owned(), reason.to_owned());
     }
     Ok(pending)
 }
 
-/// Replays some scenarios and shows what differs.
-pub(crate) fn show(only: &[String], below_tenant: bool) -> Result<()> {
+/// Replays the selected scenarios and prints the differences.
+pub(crate) fn show(only: &[String], in_tenant: bool) -> Result<()> {
     let assets = assets::install()?;
     let server = Server::start(&build()?, "golden")?;
-    let tenant = if below_tenant { Some(server.tenant(kubectl(&assets)?)?) } else { None };
-    let subject = tenant.as_ref().map_or(Subject::Platform, Subject::Tenant);
-    run(&mut replay(&assets, &server, &subject, only)?)
+    let tenant = if in_tenant { Some(server.tenant(kubectl(&assets)?)?) } else { None };
+    let target = tenant.as_ref().map_or(Target::Platform, Target::Tenant);
+    run(&mut replay(&assets, &server, &target, only)?)
 }
 
 fn kubectl(assets: &Assets) -> Result<&Path> {
@@ -113,22 +111,22 @@ fn kubectl(assets: &Assets) -> Result<&Path> {
     Ok(kubectl)
 }
 
-/// What passed and what did not, by name.
+/// Names of the scenarios that passed and failed.
 struct Outcome {
     passed: BTreeSet<String>,
     failed: BTreeSet<String>,
-    /// What the replay printed.
+    /// Output of the replay script.
     log: String,
 }
 
-fn outcome(assets: &Assets, server: &Server, subject: &Subject<'_>, areas: &[&str]) -> Result<Outcome> {
+fn outcome(assets: &Assets, server: &Server, target: &Target<'_>, areas: &[&str]) -> Result<Outcome> {
     let report = server.dir.join("report.json");
     let areas: Vec<String> = areas.iter().map(|area| (*area).to_owned()).collect();
     let log = std::fs::File::create(server.dir.join("replay.log"))?;
-    let mut command = replay(assets, server, subject, &areas)?;
+    let mut command = replay(assets, server, target, &areas)?;
     let status = command.arg("--json").arg(&report).stdout(log).status()?;
     let text = std::fs::read_to_string(&report).with_context(|| {
-        format!("the replay ended with {status} and wrote no report; the server said:\n{}", server.log())
+        format!("the replay exited with {status} and wrote no report; server log:\n{}", server.log())
     })?;
     std::fs::remove_file(&report)?;
     let report: Report = serde_json::from_str(&text)?;
@@ -144,66 +142,67 @@ fn outcome(assets: &Assets, server: &Server, subject: &Subject<'_>, areas: &[&st
     Ok(outcome)
 }
 
-/// Replays the areas built and compares the outcome with the list of pending scenarios.
+/// Replays the implemented areas and compares the failures with the pending list.
 pub(crate) fn check(update: bool) -> Result<()> {
     let reasons = pending()?;
     let assets = assets::install()?;
     let server = Server::start(&build()?, "golden")?;
     check_tenant(&assets, &server, &reasons)?;
-    let Outcome { passed, failed, log } = outcome(&assets, &server, &Subject::Platform, AREAS)?;
-    say(&format!("recorded replies: {} scenarios pass, {} are pending", passed.len(), failed.len()));
+    let Outcome { passed, failed, log } = outcome(&assets, &server, &Target::Platform, AREAS)?;
+    info(&format!("platform: {} scenarios pass, {} are pending", passed.len(), failed.len()));
     let known: BTreeSet<String> = reasons.keys().cloned().collect();
     if update {
-        let grown: Vec<&String> = failed.difference(&known).collect();
-        if !grown.is_empty() {
-            bail!("the list only shrinks; these would be new: {grown:?}");
+        let added: Vec<&String> = failed.difference(&known).collect();
+        if !added.is_empty() {
+            bail!("--update cannot add pending scenarios; fix these failures: {added:?}");
         }
         return rewrite(&reasons, &failed);
     }
-    let surprises: Vec<&String> = failed.difference(&known).collect();
-    if !surprises.is_empty() {
-        bail!("recorded replies that no longer pass: {surprises:?}\n{}", excerpt(&log, &surprises));
+    let unexpected: Vec<&String> = failed.difference(&known).collect();
+    if !unexpected.is_empty() {
+        bail!("golden scenarios failed: {unexpected:?}\n{}", excerpt(&log, &unexpected));
     }
-    let done: Vec<&String> = known.difference(&failed).collect();
-    if !done.is_empty() {
-        bail!("these pass now, take them out of tests/golden/pending.txt (cargo xtask golden --update): {done:?}");
+    let fixed: Vec<&String> = known.difference(&failed).collect();
+    if !fixed.is_empty() {
+        bail!("pending scenarios now pass; run `cargo xtask golden --update`: {fixed:?}");
     }
     Ok(())
 }
 
-/// A logical cluster answers as the platform does: what passes there passes here.
+/// Checks that the scenarios in [`TENANT_AREAS`] also pass on a logical cluster.
 fn check_tenant(assets: &Assets, server: &Server, pending: &BTreeMap<String, String>) -> Result<()> {
     let tenant = server.tenant(kubectl(assets)?)?;
-    let outcome = outcome(assets, server, &Subject::Tenant(&tenant), TENANT_AREAS)?;
-    say(&format!("below {}: {} pass, {} are pending", tenant.prefix, outcome.passed.len(), outcome.failed.len()));
-    let surprises: Vec<&String> = outcome.failed.iter().filter(|name| !pending.contains_key(*name)).collect();
-    if !surprises.is_empty() {
-        let shown = excerpt(&outcome.log, &surprises);
-        bail!("recorded replies that a logical cluster does not give: {surprises:?}\n{shown}");
+    let outcome = outcome(assets, server, &Target::Tenant(&tenant), TENANT_AREAS)?;
+    info(&format!("{}: {} scenarios pass, {} are pending", tenant.prefix, outcome.passed.len(), outcome.failed.len()));
+    let unexpected: Vec<&String> = outcome.failed.iter().filter(|name| !pending.contains_key(*name)).collect();
+    if !unexpected.is_empty() {
+        let details = excerpt(&outcome.log, &unexpected);
+        bail!("golden scenarios failed on a logical cluster: {unexpected:?}\n{details}");
     }
     Ok(())
 }
 
-/// The part of the replay's output that is about `names`.
+/// Extracts the output of the named scenarios.
 fn excerpt(replay: &str, names: &[&String]) -> String {
-    let mut shown = String::new();
-    let mut wanted = false;
+    let mut details = String::new();
+    let mut selected = false;
     for line in replay.lines() {
         if let Some(rest) = line.strip_prefix("FAIL ") {
-            wanted = rest.split_whitespace().next().is_some_and(|name| names.iter().any(|wanted| *wanted == name));
+            selected =
+                rest.split_whitespace().next().is_some_and(|name| names.iter().any(|candidate| *candidate == name));
         }
-        if wanted {
-            shown.extend([line, "\n"]);
+        if selected {
+            details.extend([line, "\n"]);
         }
     }
-    shown
+    details
 }
 
 fn rewrite(reasons: &BTreeMap<String, String>, failed: &BTreeSet<String>) -> Result<()> {
     let mut text = String::from(
-        "# Recorded scenarios of the areas built that do not pass yet. This list only shrinks:\n\
-         # cargo xtask golden --update takes out what passes. Behind each name stands what it waits for, or the\n\
-         # decision of docs/adr/0007-differences-from-kube-apiserver.md that it differs by.\n",
+        "# Expected failures in the implemented areas, as `area/scenario # reason`. This list only shrinks:\n\
+         # `cargo xtask golden --update` removes scenarios that pass. The reason is a missing feature or a\n\
+         # decision in docs/adr/0007-differences-from-kube-apiserver.md.\n",
     );
     for (name, reason) in reasons.iter().filter(|(name, _)| failed.contains(*name)) {
         text.extend([name, " # ", reason, "\n"]);
@@ -211,7 +210,7 @@ fn rewrite(reasons: &BTreeMap<String, String>, failed: &BTreeSet<String>) -> Res
     Ok(std::fs::write(pending_file(), text)?)
 }
 
-fn replay(assets: &Assets, server: &Server, subject: &Subject<'_>, only: &[String]) -> Result<Command> {
+fn replay(assets: &Assets, server: &Server, target: &Target<'_>, only: &[String]) -> Result<Command> {
     let mut access = server.access(kubectl(assets)?)?;
     let mut command = Command::new(&assets.python);
     command
@@ -221,7 +220,7 @@ fn replay(assets: &Assets, server: &Server, subject: &Subject<'_>, only: &[Strin
         .arg(&access.server)
         .arg("--ca")
         .arg(&access.ca);
-    if let Subject::Tenant(tenant) = subject {
+    if let Target::Tenant(tenant) = target {
         command.arg("--prefix").arg(&tenant.prefix);
         access.client = Some(tenant.client.clone());
     }
@@ -243,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pending_scenario_needs_a_reason() {
+    fn pending_scenario_requires_reason() {
         let pending = parse_pending("# about the list\n\na/b # needs kind c\n").expect("every line has a reason");
         assert_eq!(pending, BTreeMap::from([("a/b".to_owned(), "needs kind c".to_owned())]));
         for text in ["a/b\n", "a/b #\n", "a/b # \n"] {

@@ -1,5 +1,4 @@
-//! Kubernetes' own API server, alone or compared with ours: the program `live` of `crates/testkit`, with
-//! the programs that it starts.
+//! Runs the `live` binary from `crates/testkit`, which starts kube-apiserver or compares Allotment with it.
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader};
@@ -12,47 +11,47 @@ use crate::assets;
 use crate::run::{cargo, root, run, target_dir};
 use crate::server::build;
 
-/// How many sequences a soak compares, and the seed that decides them.
+/// Seed and number of sequences for the soak test.
 const SOAK: [&str; 4] = ["--seed", "2", "--count", "10000"];
 
-/// Runs the commands of the documents about `allot controllers` and the catalog.
-pub(crate) fn document() -> Result<()> {
+/// Runs the commands in the external mode and catalog guides against kube-apiserver.
+pub(crate) fn check_guides() -> Result<()> {
     let (assets, binary) = (assets::install()?, build()?);
     let kubectl = &assets.kubectl.last().context("no kubectl is installed")?.1;
     let (mut live, dir) = live("document")?;
-    let serving = live.arg("serve").current_dir(root()).stderr(Stdio::piped()).spawn().context("cannot start live")?;
-    let mut serving = Serving { serving, dir };
-    // Its first line says that it is ready; the pipe stays open for what may come.
-    let mut said = BufReader::new(serving.serving.stderr.take().context("live says nothing")?);
+    let child = live.arg("serve").current_dir(root()).stderr(Stdio::piped()).spawn().context("cannot start live")?;
+    let mut server = LiveServer { child, dir };
+    // The first line signals readiness. Keep the pipe open, so that later writes succeed.
+    let mut stderr = BufReader::new(server.child.stderr.take().context("cannot read the stderr of live")?);
     let mut ready = String::new();
-    said.read_line(&mut ready)?;
+    stderr.read_line(&mut ready)?;
     if !ready.starts_with("serving") {
-        bail!("kube-apiserver does not start: {ready}");
+        bail!("kube-apiserver failed to start: {ready}");
     }
-    let here = serving.dir.join("document");
-    std::fs::create_dir_all(&here)?;
+    let work_dir = server.dir.join("document");
+    std::fs::create_dir_all(&work_dir)?;
     let mut command = Command::new(&assets.python);
-    command.arg(root().join("tests/clients/documents.py")).arg(root()).arg("beside").current_dir(&here);
-    command.env("ALLOT", binary).env("KUBECTL", kubectl).env("HOME", &here);
-    run(command.env("KUBECONFIG", serving.dir.join("kubeconfig")))
+    command.arg(root().join("tests/clients/documents.py")).arg(root()).arg("beside").current_dir(&work_dir);
+    command.env("ALLOT", binary).env("KUBECTL", kubectl).env("HOME", &work_dir);
+    run(command.env("KUBECONFIG", server.dir.join("kubeconfig")))
 }
 
-/// A running `live serve`; ended, with all that it started, when dropped.
-struct Serving {
-    serving: Child,
+/// A running `live serve`. Dropping it stops the process and its children.
+struct LiveServer {
+    child: Child,
     dir: PathBuf,
 }
 
-impl Drop for Serving {
+impl Drop for LiveServer {
     fn drop(&mut self) {
-        // Asked, not killed, so that it ends what it started.
-        let _ = Command::new("kill").arg(self.serving.id().to_string()).status();
-        let _ = self.serving.wait();
+        // Send SIGTERM, so that the process can stop its children.
+        let _ = Command::new("kill").arg(self.child.id().to_string()).status();
+        let _ = self.child.wait();
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-/// Compares answers to many random sequences of requests.
+/// Compares responses for many random request sequences.
 pub(crate) fn soak() -> Result<()> {
     run_live(["compare", "--managed-fields", "--pending", "tests/live/pending.txt"].into_iter().chain(SOAK))
 }
@@ -60,12 +59,12 @@ pub(crate) fn soak() -> Result<()> {
 /// Runs `live` with these arguments.
 pub(crate) fn run_live<A: Into<OsString>>(arguments: impl IntoIterator<Item = A>) -> Result<()> {
     let (mut command, dir) = live("live")?;
-    let done = run(command.args(arguments.into_iter().map(Into::into)).current_dir(root()));
+    let result = run(command.args(arguments.into_iter().map(Into::into)).current_dir(root()));
     let _ = std::fs::remove_dir_all(&dir);
-    done
+    result
 }
 
-/// The program `live`, built, with a folder of its own.
+/// Builds `live` and returns its command and temporary directory.
 fn live(name: &str) -> Result<(Command, PathBuf)> {
     let programs = assets::kubernetes()?;
     run(cargo().args(["build", "--quiet", "--locked", "-p", "allotment-testkit"]))?;

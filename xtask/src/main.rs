@@ -1,4 +1,4 @@
-//! Build and check tasks of the project: `cargo xtask verify` is what CI and the README call.
+//! Build and check tasks. CI runs `cargo xtask verify`.
 
 mod assets;
 mod clients;
@@ -17,7 +17,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
-#[command(name = "cargo xtask", about = "Build and check tasks of the project")]
+#[command(name = "cargo xtask", about = "Build and check Allotment")]
 struct Cli {
     #[command(subcommand)]
     task: Task,
@@ -25,63 +25,64 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check everything that CI checks; changes nothing in the work tree
+    /// Run all CI checks without changing the working tree
     Verify {
-        /// Only what needs nothing but Rust: format, lints, edges, docs, unit and in-process tests
+        /// Run only the checks that need just Rust: format, tidy, edges, lints, unit and in-process tests
         #[arg(long, conflicts_with = "soak")]
         quick: bool,
-        /// Everything, and the long loops: more seeds, more crashes, more random cases
+        /// Also run the soak tests, with more seeds, crashes and random cases
         #[arg(long)]
         soak: bool,
     },
-    /// Format, and write generated files anew
+    /// Format the code and update generated files
     Fix,
-    /// Install what tests need beyond Rust (kubectl, helm, Python packages, kube-apiserver and etcd) under target/assets
+    /// Install test tools (kubectl, helm, Python packages, kube-apiserver and etcd) under target/assets
     Assets,
-    /// Replay the recorded replies of kube-apiserver against `allot up`
+    /// Replay recorded kube-apiserver responses against `allot up`
     Golden {
-        /// Only this area, or area/scenario; may be repeated. Differences are printed, the list of pending ones is not consulted
+        /// Replay only this area or area/scenario and print the differences, ignoring the pending list; repeatable
         #[arg(long)]
         only: Vec<String>,
-        /// With --only: replay them below `/clusters/<id>` of a logical cluster
+        /// Replay the scenarios from --only against a logical cluster
         #[arg(long, requires = "only")]
         tenant: bool,
-        /// Write the list of pending scenarios anew; refused where it would grow
+        /// Remove passing scenarios from the pending list; fails if there are new failures
         #[arg(long)]
         update: bool,
     },
-    /// Run the scripts of real clients (kubectl and helm of several versions, Python, kopf) against `allot up`
+    /// Test `allot up` with real clients (kubectl, helm, Python and kopf)
     Clients {
-        /// Only this script of tests/clients; may be repeated
+        /// Run only this script from tests/clients; repeatable
         #[arg(long)]
         only: Vec<String>,
     },
-    /// Run Kubernetes' own API server (`live serve`), or compare ours with it (`live compare --count 1000`)
+    /// Run kube-apiserver (`live serve`), or compare Allotment with it (`live compare --count 1000`)
     #[command(disable_help_flag = true)]
     Live {
-        /// Arguments of the program `live`
+        /// Arguments for `live`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
     },
-    /// Run the cases of requests and access, and a document's commands, with `allot controllers` beside
-    /// Kubernetes' own API server
-    Beside,
-    /// Make committed files anew from published sources
+    /// Run the end-to-end tests and guides in external mode, with `allot controllers` and kube-apiserver
+    #[command(alias = "beside")]
+    External,
+    /// Regenerate committed files from the Kubernetes sources
     #[command(subcommand)]
     Generate(Generate),
     /// Compare the OpenAPI documents of `allot up` with those that Kubernetes publishes
     Openapi,
-    /// Check which crate uses which
+    /// Check the dependency rules between crates
     Edges,
-    /// Check the house rules that no lint knows
-    House,
+    /// Check module comments, file lengths, forbidden strings and documentation links
+    #[command(alias = "house")]
+    Tidy,
 }
 
 #[derive(Subcommand)]
 enum Generate {
-    /// The table of the built-in types, from the Kubernetes Go modules
+    /// Generate the built-in type table from the Kubernetes Go modules
     Types {
-        /// Only say whether the committed table is what the sources give
+        /// Only check that the committed table is up to date
         #[arg(long)]
         check: bool,
     },
@@ -97,10 +98,10 @@ fn main() -> Result<()> {
         Task::Golden { update, .. } => golden::check(update),
         Task::Clients { only } => clients::check(&only),
         Task::Live { arguments } => live::run_live(arguments),
-        Task::Beside => e2e::run_suite(e2e::Mode::External).and_then(|()| live::document()),
+        Task::External => e2e::run_suite(e2e::Mode::External).and_then(|()| live::check_guides()),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),
-        Task::House => tidy::check(),
+        Task::Tidy => tidy::check(),
     }
 }

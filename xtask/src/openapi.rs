@@ -1,7 +1,7 @@
-//! Our OpenAPI documents beside those that Kubernetes publishes with its sources: whatever kinds are
-//! served, their schemas and operations have to be the same.
+//! Checks that our OpenAPI schemas and operations match the published Kubernetes documents for every kind that both
+//! serve.
 //!
-//! What may differ is listed in [`same_text`] and below; everything else is a difference that fails.
+//! [`normalize`] and [`compare`] remove the allowed differences. Any other difference fails the check.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,25 +11,23 @@ use serde_json::{Map, Value};
 
 use crate::assets;
 use crate::generate;
-use crate::run::{output, say};
+use crate::run::{info, output};
 use crate::server::{Server, build};
 
-/// Media types that we do not speak.
-const FOREIGN_MEDIA: &[&str] = &[
+const UNSUPPORTED_MEDIA_TYPES: &[&str] = &[
     "application/apply-patch+cbor",
     "application/cbor",
     "application/cbor-seq",
     "application/vnd.kubernetes.protobuf",
     "application/vnd.kubernetes.protobuf;stream=watch",
 ];
-/// Parameters of what we do not have: lists by shard, deletion of what cannot be read.
-const FOREIGN_PARAMETERS: &[&str] = &["ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"];
-/// Schemas that name every group of the server.
-const OF_EVERY_GROUP: &[&str] = &["DeleteOptions", "WatchEvent"];
-/// The most differences that are shown.
-const SHOWN: usize = 40;
+/// Parameters for unsafe deletion and sharded lists.
+const UNSUPPORTED_PARAMETERS: &[&str] = &["ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"];
+/// Schemas that list every API group on the server.
+const SHARED_SCHEMAS: &[&str] = &["DeleteOptions", "WatchEvent"];
+const MAX_PRINTED_DIFFERENCES: usize = 40;
 
-/// Compares every document of the groups that Kubernetes has too.
+/// Compares the documents of all groups that Kubernetes also has.
 pub(crate) fn check() -> Result<()> {
     let assets = assets::install()?;
     let (_, kubectl) = assets.kubectl.last().context("no kubectl is installed")?;
@@ -38,7 +36,7 @@ pub(crate) fn check() -> Result<()> {
     let get = |path: &str| -> Result<Value> {
         let mut command = Command::new(kubectl);
         command.arg("--kubeconfig").arg(&server.kubeconfig).args(["get", "--raw", path]);
-        serde_json::from_str(&output(&mut command)?).with_context(|| format!("{path} is no JSON"))
+        serde_json::from_str(&output(&mut command)?).with_context(|| format!("{path} is not valid JSON"))
     };
     let mut differences = Vec::new();
     let index = get("/openapi/v3")?;
@@ -49,32 +47,32 @@ pub(crate) fn check() -> Result<()> {
         compare(path, ours, read(&file)?, &mut differences);
         compared += 1;
     }
-    compare("v2", get("/openapi/v2")?, inlined(read(&published.join("swagger.json"))?), &mut differences);
+    compare("v2", get("/openapi/v2")?, inline_parameters(read(&published.join("swagger.json"))?), &mut differences);
     if compared == 0 {
-        bail!("no document of the index is published by Kubernetes: {index}");
+        bail!("no document in the index has a Kubernetes counterpart: {index}");
     }
-    say(&format!("{} documents compared with Kubernetes' own", compared + 1));
+    info(&format!("compared {} documents with Kubernetes", compared + 1));
     if differences.is_empty() {
         return Ok(());
     }
-    differences.iter().take(SHOWN).for_each(|difference| say(difference));
+    differences.iter().take(MAX_PRINTED_DIFFERENCES).for_each(|difference| info(difference));
     bail!("{} differences from Kubernetes' documents", differences.len())
 }
 
 fn read(path: &Path) -> Result<Value> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    serde_json::from_str(&text).with_context(|| format!("{} is no JSON", path.display()))
+    serde_json::from_str(&text).with_context(|| format!("{} is not valid JSON", path.display()))
 }
 
-/// The file of the document at `path`; none where Kubernetes has no such group.
-fn published_file(folder: &Path, path: &str) -> Option<PathBuf> {
+/// Returns the published file for `path`, or `None` if Kubernetes has no such group.
+fn published_file(dir: &Path, path: &str) -> Option<PathBuf> {
     let names = [path.replace('/', "__"), path.replacen('/', "__", 1), path.replace('/', "_")];
-    let files = names.iter().map(|name| folder.join(format!("{name}_openapi.json")));
+    let files = names.iter().map(|name| dir.join(format!("{name}_openapi.json")));
     files.into_iter().find(|file| file.is_file())
 }
 
-/// The old form with its shared parameters where they are referred to.
-fn inlined(mut document: Value) -> Value {
+/// Inlines the shared parameters of an OpenAPI v2 document.
+fn inline_parameters(mut document: Value) -> Value {
     let shared = document.as_object_mut().and_then(|map| map.remove("parameters")).unwrap_or_default();
     fn walk(value: Value, shared: &Value) -> Value {
         match value {
@@ -92,40 +90,40 @@ fn inlined(mut document: Value) -> Value {
     walk(document, &shared)
 }
 
-/// Texts and names in which the documents may differ.
-fn same_text(name: &str) -> bool {
-    // Descriptions are our own; the published documents are made without lists of values.
+/// Returns true for keywords that may differ.
+fn is_ignored(name: &str) -> bool {
+    // We write our own descriptions, and the published documents omit enums.
     matches!(name, "description" | "enum")
 }
 
-/// A document without what may differ.
-fn plain(name: &str, value: Value) -> Value {
+/// Removes the parts of a document that may differ.
+fn normalize(name: &str, value: Value) -> Value {
     match value {
         Value::Object(map) => {
             let is_properties = name == "properties";
             let map: Map<String, Value> = map
                 .into_iter()
-                .filter(|(name, value)| is_properties && value.is_object() || !same_text(name))
-                .filter(|(name, _)| !FOREIGN_MEDIA.contains(&name.as_str()))
+                .filter(|(name, value)| is_properties && value.is_object() || !is_ignored(name))
+                .filter(|(name, _)| !UNSUPPORTED_MEDIA_TYPES.contains(&name.as_str()))
                 .map(|(name, value)| {
-                    let value = plain(&name, value);
+                    let value = normalize(&name, value);
                     (name, value)
                 })
                 .collect();
-            // A reference stands within `allOf` only where something stands beside it.
+            // A `$ref` is wrapped in `allOf` only if it has sibling keywords.
             match map.get("allOf").and_then(Value::as_array).map(Vec::as_slice) {
                 Some([only]) if map.len() == 1 => only.clone(),
                 _ => Value::Object(map),
             }
         }
         Value::Array(items) => {
-            let foreign = |item: &Value| {
-                item.as_str().is_some_and(|media| FOREIGN_MEDIA.contains(&media))
+            let unsupported = |item: &Value| {
+                item.as_str().is_some_and(|media| UNSUPPORTED_MEDIA_TYPES.contains(&media))
                     || name == "parameters"
-                        && item["name"].as_str().is_some_and(|name| FOREIGN_PARAMETERS.contains(&name))
+                        && item["name"].as_str().is_some_and(|name| UNSUPPORTED_PARAMETERS.contains(&name))
             };
             let mut items: Vec<Value> =
-                items.into_iter().filter(|item| !foreign(item)).map(|item| plain("", item)).collect();
+                items.into_iter().filter(|item| !unsupported(item)).map(|item| normalize("", item)).collect();
             if matches!(name, "parameters" | "consumes" | "produces") {
                 items.sort_by_key(Value::to_string);
             }
@@ -135,14 +133,14 @@ fn plain(name: &str, value: Value) -> Value {
     }
 }
 
-fn compare(path: &str, ours: Value, theirs: Value, differences: &mut Vec<String>) {
-    let (mut ours, mut theirs) = (plain("", ours), plain("", theirs));
-    for document in [&mut ours, &mut theirs] {
+fn compare(path: &str, ours: Value, upstream: Value, differences: &mut Vec<String>) {
+    let (mut ours, mut upstream) = (normalize("", ours), normalize("", upstream));
+    for document in [&mut ours, &mut upstream] {
         if let Some(map) = document.as_object_mut() {
             map.remove("info");
         }
         for schemas in ["/components/schemas", "/definitions"] {
-            for name in OF_EVERY_GROUP {
+            for name in SHARED_SCHEMAS {
                 let name = format!("{schemas}/io.k8s.apimachinery.pkg.apis.meta.v1.{name}");
                 if let Some(schema) = document.pointer_mut(&name).and_then(Value::as_object_mut) {
                     schema.remove("x-kubernetes-group-version-kind");
@@ -150,45 +148,44 @@ fn compare(path: &str, ours: Value, theirs: Value, differences: &mut Vec<String>
             }
         }
     }
-    // Kinds that one side does not have.
-    for members in ["/paths", "/components/schemas", "/definitions"] {
-        keep_common(members, &mut ours, &mut theirs);
+    for pointer in ["/paths", "/components/schemas", "/definitions"] {
+        keep_common(pointer, &mut ours, &mut upstream);
     }
-    differ(path, &ours, &theirs, differences);
+    diff(path, &ours, &upstream, differences);
 }
 
-/// Takes out of both what the other does not have: kinds not served here, and kinds of ours.
-fn keep_common(members: &str, ours: &mut Value, theirs: &mut Value) {
+/// Removes the entries under `pointer` that only one document has.
+fn keep_common(pointer: &str, ours: &mut Value, upstream: &mut Value) {
     let names = |document: &Value| -> Vec<String> {
-        document.pointer(members).and_then(Value::as_object).into_iter().flat_map(Map::keys).cloned().collect()
+        document.pointer(pointer).and_then(Value::as_object).into_iter().flat_map(Map::keys).cloned().collect()
     };
-    let (left, right) = (names(ours), names(theirs));
-    for (document, other) in [(ours, right), (theirs, left)] {
-        if let Some(map) = document.pointer_mut(members).and_then(Value::as_object_mut) {
+    let (left, right) = (names(ours), names(upstream));
+    for (document, other) in [(ours, right), (upstream, left)] {
+        if let Some(map) = document.pointer_mut(pointer).and_then(Value::as_object_mut) {
             map.retain(|name, _| other.contains(name));
         }
     }
 }
 
-fn differ(path: &str, ours: &Value, theirs: &Value, differences: &mut Vec<String>) {
-    match (ours, theirs) {
+fn diff(path: &str, ours: &Value, upstream: &Value, differences: &mut Vec<String>) {
+    match (ours, upstream) {
         (Value::Object(left), Value::Object(right)) => {
             for (name, value) in left {
                 match right.get(name) {
-                    Some(other) => differ(&format!("{path} {name}"), value, other, differences),
-                    None => differences.push(format!("{path} {name}: only here: {value}")),
+                    Some(other) => diff(&format!("{path} {name}"), value, other, differences),
+                    None => differences.push(format!("{path} {name}: only in Allotment: {value}")),
                 }
             }
             for (name, value) in right.iter().filter(|(name, _)| !left.contains_key(*name)) {
-                differences.push(format!("{path} {name}: not here: {value}"));
+                differences.push(format!("{path} {name}: only in Kubernetes: {value}"));
             }
         }
-        _ if ours == theirs || is_namespace_deletion(path) => {}
-        _ => differences.push(format!("{path}: {ours} here, {theirs} in Kubernetes")),
+        _ if ours == upstream || is_namespace_deletion(path) => {}
+        _ => differences.push(format!("{path}: {ours} in Allotment, {upstream} in Kubernetes")),
     }
 }
 
-/// Kubernetes says that the deletion of a namespace answers a Status; it answers the namespace, as here.
+/// Matches the response to a namespace deletion. Kubernetes documents a Status, but both servers return the Namespace.
 fn is_namespace_deletion(path: &str) -> bool {
     path.contains(" /api/v1/namespaces/{name} delete responses ")
 }
@@ -199,20 +196,20 @@ mod tests {
 
     use super::*;
 
-    fn found(ours: Value, theirs: Value) -> Vec<String> {
+    fn diff_schemas(ours: Value, upstream: Value) -> Vec<String> {
         let mut differences = Vec::new();
         let schema = |schema: Value| json!({"components": {"schemas": {"A": schema}}});
-        compare("d", schema(ours), schema(theirs), &mut differences);
+        compare("d", schema(ours), schema(upstream), &mut differences);
         differences
     }
 
     #[test]
-    fn descriptions_and_how_references_are_wrapped_may_differ_and_nothing_else() {
+    fn ignores_only_descriptions_and_ref_wrapping() {
         let wrapped = json!({"properties": {"a": {"allOf": [{"$ref": "#/b"}], "description": "Theirs."}}});
-        assert_eq!(found(json!({"properties": {"a": {"$ref": "#/b"}}}), wrapped), Vec::<String>::new());
+        assert_eq!(diff_schemas(json!({"properties": {"a": {"$ref": "#/b"}}}), wrapped), Vec::<String>::new());
         let described = json!({"properties": {"description": {"type": "string"}}});
-        assert_eq!(found(json!({"properties": {}}), described).len(), 1, "a property may have that name");
-        assert_eq!(found(json!({"type": "object"}), json!({"type": "string"})).len(), 1);
-        assert_eq!(found(json!({"required": ["a"]}), json!({})).len(), 1);
+        assert_eq!(diff_schemas(json!({"properties": {}}), described).len(), 1, "a property can be named description");
+        assert_eq!(diff_schemas(json!({"type": "object"}), json!({"type": "string"})).len(), 1);
+        assert_eq!(diff_schemas(json!({"required": ["a"]}), json!({})).len(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! Running programs, and telling what is run.
+//! Helpers for running commands and reporting progress.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,49 +6,49 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
-/// The root of the checkout.
+/// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_owned()
+    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest_dir.parent().unwrap_or(manifest_dir).to_owned()
 }
 
-/// Where builds go, assets beside them.
+/// Returns Cargo's target directory.
 pub(crate) fn target_dir() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// The cargo that runs this.
+/// Returns a command that runs the current `cargo` in the workspace root.
 pub(crate) fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     command
 }
 
-/// Runs to the end with output passed through; an error names the command.
+/// Runs a command with inherited output and fails if it exits unsuccessfully.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
-    let status = command.status().with_context(|| format!("cannot run {}", shown(command)))?;
+    let status = command.status().with_context(|| format!("cannot run {}", command_line(command)))?;
     if !status.success() {
-        bail!("{} ended with {status}", shown(command));
+        bail!("{} exited with {status}", command_line(command));
     }
     Ok(())
 }
 
-/// Runs to the end and gives what it printed; an error names the command and shows its complaints.
+/// Runs a command and returns its stdout. On failure, the error includes its stderr.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("cannot run {}", shown(command)))?;
+    let output = command.output().with_context(|| format!("cannot run {}", command_line(command)))?;
     if !output.status.success() {
-        bail!("{} ended with {}:\n{}", shown(command), output.status, String::from_utf8_lossy(&output.stderr));
+        bail!("{} exited with {}:\n{}", command_line(command), output.status, String::from_utf8_lossy(&output.stderr));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn shown(command: &Command) -> String {
+fn command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
 }
 
-/// Does one step of a task: says what it is, and how long it took.
-#[expect(clippy::print_stderr, reason = "a task talks to whoever started it")]
+/// Runs one step of a task and prints its name and duration.
+#[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
 pub(crate) fn step(name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
     eprintln!("==> {name}");
     let started = Instant::now();
@@ -57,8 +57,8 @@ pub(crate) fn step(name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> 
     Ok(())
 }
 
-/// Says one line to whoever started the task.
-#[expect(clippy::print_stderr, reason = "a task talks to whoever started it")]
-pub(crate) fn say(text: &str) {
+/// Prints a progress message.
+#[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
+pub(crate) fn info(text: &str) {
     eprintln!("    {text}");
 }

@@ -1,4 +1,4 @@
-//! `allot up` as a child, for tests by real clients.
+//! Runs `allot up` as a child process for tests with real clients.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -9,19 +9,19 @@ use base64::Engine as _;
 
 use crate::run::{cargo, output, root, run, target_dir};
 
-/// How long a server may take to write its kubeconfig; far beyond what it takes, for slow machines.
-const START_LIMIT: Duration = Duration::from_secs(60);
+/// Time allowed for the server to write its kubeconfig, generous enough for slow machines.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A running server on a free loopback port with a data folder of its own. Ended when dropped.
+/// A server on a free loopback port. Dropping it stops the server and removes its data.
 pub(crate) struct Server {
     child: Child,
-    /// The folder with all that belongs to it.
+    /// Directory for the server's data, log and credentials.
     pub(crate) dir: PathBuf,
     /// The administrator's kubeconfig.
     pub(crate) kubeconfig: PathBuf,
 }
 
-/// What the kubeconfig says.
+/// Connection details from the kubeconfig.
 pub(crate) struct Access {
     /// URL.
     pub(crate) server: String,
@@ -35,20 +35,20 @@ pub(crate) struct Access {
 
 /// A logical cluster of a running server.
 pub(crate) struct Tenant {
-    /// What goes before its paths.
+    /// The URL path prefix, `/clusters/<id>`.
     pub(crate) prefix: String,
-    /// Files with certificate and key of its administrator.
+    /// Paths of the admin certificate and key.
     pub(crate) client: (PathBuf, PathBuf),
 }
 
-/// Builds the binary and gives its path.
+/// Builds `allot` and returns its path.
 pub(crate) fn build() -> Result<PathBuf> {
     run(cargo().args(["build", "--quiet", "--locked", "-p", "allot"]))?;
     Ok(target_dir().join("debug/allot"))
 }
 
 impl Server {
-    /// Starts `allot up` in a new folder below the build folder.
+    /// Starts `allot up` in a temporary directory.
     pub(crate) fn start(binary: &Path, name: &str) -> Result<Server> {
         let dir = target_dir().join("test-servers").join(format!("{name}-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&dir);
@@ -74,23 +74,23 @@ impl Server {
         let started = Instant::now();
         while !self.kubeconfig.is_file() {
             if let Some(status) = self.child.try_wait()? {
-                bail!("the server ended with {status}:\n{}", self.log());
+                bail!("the server exited with {status}:\n{}", self.log());
             }
-            if started.elapsed() > START_LIMIT {
-                bail!("the server wrote no kubeconfig within {START_LIMIT:?}:\n{}", self.log());
+            if started.elapsed() > START_TIMEOUT {
+                bail!("the server wrote no kubeconfig within {START_TIMEOUT:?}:\n{}", self.log());
             }
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(())
     }
 
-    /// What it printed so far.
+    /// Returns the server's output so far.
     pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
 
-    /// Asks for a logical cluster, and makes itself its administrator: a member of `system:masters` by certificate,
-    /// as the platform's own is.
+    /// Requests a logical cluster and issues a `system:masters` client certificate for it, matching the platform's
+    /// admin.
     pub(crate) fn tenant(&self, kubectl: &Path) -> Result<Tenant> {
         let kubectl = |arguments: &[&str]| {
             let mut command = Command::new(kubectl);
@@ -98,11 +98,11 @@ impl Server {
         };
         kubectl(&["apply", "-f", "examples/request.yaml"])?;
         kubectl(&["wait", "--for=condition=Ready", "--timeout=60s", "clusterrequest/build", "-n", "team-a"])?;
-        let records = kubectl(&["get", "secrets", "-n", "allot-planes", "-o", "json"])?;
-        let records: serde_json::Value = serde_json::from_str(&records)?;
-        let data = &records["items"][0]["data"];
+        let secrets = kubectl(&["get", "secrets", "-n", "allot-planes", "-o", "json"])?;
+        let secrets: serde_json::Value = serde_json::from_str(&secrets)?;
+        let data = &secrets["items"][0]["data"];
         let entry = |name: &str| -> Result<Vec<u8>> {
-            let text = data[name].as_str().with_context(|| format!("the record of a control plane has no {name}"))?;
+            let text = data[name].as_str().with_context(|| format!("the control plane's Secret has no key {name}"))?;
             Ok(base64::engine::general_purpose::STANDARD.decode(text)?)
         };
         let dir = self.dir.join("tenant");
@@ -117,7 +117,7 @@ impl Server {
         Ok(Tenant { prefix: format!("/clusters/{id}"), client: (dir.join("client.crt"), dir.join("client.key")) })
     }
 
-    /// Takes the kubeconfig apart, with kubectl's own reader.
+    /// Extracts the connection details from the kubeconfig with kubectl.
     pub(crate) fn access(&self, kubectl: &Path) -> Result<Access> {
         let field = |path: &str| {
             let template = format!("jsonpath={{{path}}}");

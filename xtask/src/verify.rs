@@ -1,14 +1,14 @@
-//! What is checked, in which order: cheap and telling things first.
+//! The steps of `cargo xtask verify`, cheapest first.
 
 use anyhow::Result;
 
 use crate::run::{cargo, run, step};
 use crate::{assets, clients, e2e, edges, generate, golden, live, openapi, tidy};
 
-/// What needs nothing but Rust.
+/// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
-    step("house rules", tidy::check)?;
+    step("tidy", tidy::check)?;
     step("edges", edges::check)?;
     step("lints", || {
         run(cargo().args(["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]))
@@ -16,7 +16,7 @@ pub(crate) fn quick() -> Result<()> {
     step("tests", || run(cargo().args(["test", "--locked", "--workspace", "--no-fail-fast"])))
 }
 
-/// Everything; `soak` runs the long loops too.
+/// Runs all checks, including the long-running ones if `soak` is set.
 pub(crate) fn full(soak: bool) -> Result<()> {
     quick()?;
     step("docs", || {
@@ -25,15 +25,15 @@ pub(crate) fn full(soak: bool) -> Result<()> {
             .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
     })?;
     step("generated files", || generate::types(true))?;
-    step("recorded replies", || golden::check(false))?;
+    step("golden scenarios", || golden::check(false))?;
     step("OpenAPI", openapi::check)?;
     step("clients", || clients::check(&[]))?;
     step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded))?;
     step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External))?;
-    step("document beside kube-apiserver", live::document)?;
+    step("guides, external", live::check_guides)?;
     if soak {
         step("small stacks", || {
-            // Only optimised builds keep to it: see the tests' own constants.
+            // Only optimized builds fit the stack sizes that these tests set.
             let test = |package: &str, target: &str| {
                 run(cargo().args(["test", "--release", "--locked", "-p", package, "--test", target]))
             };
@@ -45,12 +45,12 @@ pub(crate) fn full(soak: bool) -> Result<()> {
             let programs = assets::kubernetes()?;
             run(cargo().args(tests).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
         })?;
-        step("beside kube-apiserver", live::soak)?;
+        step("comparison with kube-apiserver", live::soak)?;
     }
     Ok(())
 }
 
-/// Formats, and writes generated files anew.
+/// Formats the code and updates generated files.
 pub(crate) fn fix() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all"])))?;
     step("CRDs and API references", || run(cargo().args(["run", "-p", "allotment-api", "--example", "generate"])))?;

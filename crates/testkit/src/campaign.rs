@@ -1,4 +1,4 @@
-//! Many sequences, several at a time: those that part are made small, one of each kind.
+//! Runs many sequences concurrently and shrinks one example of each kind of difference.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,75 +10,75 @@ use tokio::task::JoinSet;
 use crate::client::Client;
 use crate::compare::Rules;
 use crate::generate;
-use crate::run::{Bench, Outcome, Parting};
+use crate::run::{Divergence, Outcome, Runner};
 use crate::sequence::Sequence;
 use crate::shrink::shrink;
 use crate::target::Target;
 
-/// What is run.
+/// Configuration of a campaign.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Decides the sequences.
+    /// Seed for generating sequences.
     pub seed: u64,
-    /// The number of the first.
+    /// Number of the first sequence.
     pub first: u64,
-    /// How many.
+    /// Number of sequences to run.
     pub count: u64,
-    /// How many at a time.
+    /// Number of concurrent workers.
     pub jobs: usize,
-    /// Of what.
+    /// API areas to cover, from [`generate::AREAS`].
     pub areas: Vec<&'static str>,
-    /// What is compared.
+    /// Comparison options.
     pub rules: Rules,
-    /// Whether what parts is made small.
+    /// Whether to shrink sequences that diverge.
     pub shrink: bool,
 }
 
-/// One kind of difference that was found.
+/// A group of divergences with the same signature.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// The first sequence in which it was.
+    /// Number of the first sequence that diverged this way.
     pub number: u64,
-    /// In how many it was.
+    /// Number of sequences that diverged this way.
     pub times: u64,
-    /// The smallest sequence that shows it.
+    /// The smallest known reproducer.
     pub sequence: Sequence,
-    /// How that parts.
-    pub parting: Parting,
+    /// The reproducer's divergence.
+    pub parting: Divergence,
 }
 
-/// How it came out.
+/// Results of a campaign.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// How many sequences were the same.
+    /// Number of sequences whose responses all matched.
     pub same: u64,
-    /// How many parted on purpose, by reason.
+    /// Number of sequences with an intentional difference, by reason.
     pub deliberate: BTreeMap<&'static str, u64>,
-    /// How many parted once and not again: one of the servers answers by chance.
+    /// Number of divergences that a second run did not reproduce.
     pub unsteady: u64,
-    /// What was found, by what it has in common.
+    /// Reproducible divergences, by signature.
     pub findings: BTreeMap<String, Finding>,
 }
 
-/// What the workers share.
+/// State shared by the workers.
 struct Shared {
     plan: Plan,
     next: AtomicU64,
-    words: AtomicU64,
+    runs: AtomicU64,
     report: Mutex<Report>,
-    tell: Box<dyn Fn(&str) + Send + Sync>,
+    log: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Shared {
-    /// A word that no other run on these servers has.
-    fn word(&self) -> String {
-        let mut number = self.words.fetch_add(1, Ordering::Relaxed);
-        let mut word = vec![b'q'; 7];
-        for letter in word.iter_mut().rev() {
+    /// Returns a run ID that is unique within the campaign.
+    fn next_run_id(&self) -> String {
+        let mut number = self.runs.fetch_add(1, Ordering::Relaxed);
+        let mut run_id = vec![b'q'; 7];
+        for letter in run_id.iter_mut().rev() {
             *letter = b'b' + u8::try_from(number % 24).unwrap_or_default();
             number /= 24;
         }
-        format!("q{}", String::from_utf8_lossy(&word))
+        format!("q{}", String::from_utf8_lossy(&run_id))
     }
 
     fn report(&self) -> std::sync::MutexGuard<'_, Report> {
@@ -86,35 +86,35 @@ impl Shared {
     }
 }
 
-/// Puts all sequences of a plan to both servers. `tell` is told of what is found on the way.
+/// Runs the plan against both servers and reports progress to `log`.
 ///
 /// # Errors
-/// A server does not answer.
+/// Fails if a server does not respond.
 pub async fn run(
     plan: Plan,
-    theirs: &Target,
+    upstream: &Target,
     ours: &Target,
-    tell: impl Fn(&str) + Send + Sync + 'static,
+    log: impl Fn(&str) + Send + Sync + 'static,
 ) -> Result<Report> {
     let shared = Arc::new(Shared {
         next: AtomicU64::new(plan.first),
-        words: AtomicU64::new(0),
+        runs: AtomicU64::new(0),
         report: Mutex::default(),
-        tell: Box::new(tell),
+        log: Box::new(log),
         plan,
     });
     let mut workers = JoinSet::new();
     for _ in 0..shared.plan.jobs {
-        let bench = Bench::new(Client::new(theirs.clone()), Client::new(ours.clone()), shared.plan.rules);
-        workers.spawn(work(Arc::clone(&shared), bench));
+        let runner = Runner::new(Client::new(upstream.clone()), Client::new(ours.clone()), shared.plan.rules);
+        workers.spawn(work(Arc::clone(&shared), runner));
     }
-    while let Some(done) = workers.join_next().await {
-        done.context("a worker broke")??;
+    while let Some(result) = workers.join_next().await {
+        result.context("a worker panicked")??;
     }
     Ok(std::mem::take(&mut *shared.report()))
 }
 
-async fn work(shared: Arc<Shared>, mut bench: Bench) -> Result<()> {
+async fn work(shared: Arc<Shared>, mut runner: Runner) -> Result<()> {
     let end = shared.plan.first + shared.plan.count;
     loop {
         let number = shared.next.fetch_add(1, Ordering::Relaxed);
@@ -123,53 +123,49 @@ async fn work(shared: Arc<Shared>, mut bench: Bench) -> Result<()> {
         }
         if number.is_multiple_of(500) && number > shared.plan.first {
             let report = shared.report().clone();
-            (shared.tell)(&format!(
-                "{number}: {} the same, {} kinds of difference",
-                report.same,
-                report.findings.len()
-            ));
+            (shared.log)(&format!("{number}: {} matched, {} distinct differences", report.same, report.findings.len()));
         }
-        one(&shared, &mut bench, number).await.with_context(|| format!("sequence {number}"))?;
+        run_sequence(&shared, &mut runner, number).await.with_context(|| format!("sequence {number}"))?;
     }
 }
 
-async fn one(shared: &Shared, bench: &mut Bench, number: u64) -> Result<()> {
+async fn run_sequence(shared: &Shared, runner: &mut Runner, number: u64) -> Result<()> {
     let sequence = generate::sequence(shared.plan.seed, number, &shared.plan.areas);
-    let parting = match bench.run(&sequence, &shared.word()).await? {
+    let divergence = match runner.run(&sequence, &shared.next_run_id()).await? {
         Outcome::Same => {
             shared.report().same += 1;
             return Ok(());
         }
-        Outcome::Deliberate(why) => {
-            *shared.report().deliberate.entry(why).or_default() += 1;
+        Outcome::Deliberate(reason) => {
+            *shared.report().deliberate.entry(reason).or_default() += 1;
             return Ok(());
         }
-        Outcome::Parted(parting) => parting,
+        Outcome::Parted(divergence) => divergence,
     };
-    let again = bench.run(&sequence, &shared.word()).await?;
-    let steady = matches!(&again, Outcome::Parted(again) if again.signature() == parting.signature());
-    if !steady {
+    let rerun = runner.run(&sequence, &shared.next_run_id()).await?;
+    let reproduced = matches!(&rerun, Outcome::Parted(rerun) if rerun.signature() == divergence.signature());
+    if !reproduced {
         shared.report().unsteady += 1;
-        (shared.tell)(&format!("sequence {number} parted once, not again: {}", crate::scenario::describe(&parting)));
+        (shared.log)(&format!("sequence {number} diverged only once: {}", crate::scenario::describe(&divergence)));
         return Ok(());
     }
-    let signature = parting.signature();
+    let signature = divergence.signature();
     {
         let mut report = shared.report();
         if let Some(finding) = report.findings.get_mut(&signature) {
             finding.times += 1;
             return Ok(());
         }
-        let finding = Finding { number, times: 1, sequence: sequence.clone(), parting: parting.clone() };
+        let finding = Finding { number, times: 1, sequence: sequence.clone(), parting: divergence.clone() };
         report.findings.insert(signature.clone(), finding);
     }
-    // A run that is broken off has said what it found.
-    (shared.tell)(&format!("sequence {number} parts: {signature}"));
+    // Log now, so that an interrupted campaign still reports its findings.
+    (shared.log)(&format!("sequence {number} diverged: {signature}"));
     if shared.plan.shrink {
-        let (small, parting) = shrink(bench, &mut || shared.word(), sequence, parting).await?;
+        let (shrunk, divergence) = shrink(runner, &mut || shared.next_run_id(), sequence, divergence).await?;
         let mut report = shared.report();
         if let Some(finding) = report.findings.get_mut(&signature) {
-            (finding.sequence, finding.parting) = (small, parting);
+            (finding.sequence, finding.parting) = (shrunk, divergence);
         }
     }
     Ok(())

@@ -1,5 +1,4 @@
-//! A client that shows all of an answer: HTTP/1.1 over a connection that is kept, watches over
-//! connections of their own.
+//! A raw HTTP/1.1 client. Requests reuse one connection, and each watch opens its own.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -8,7 +7,7 @@ use allotment_machinery::json::{self, Value};
 use allotment_machinery::yaml;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
@@ -20,29 +19,32 @@ use tokio::task::JoinSet;
 
 use crate::target::Target;
 
-/// How long an answer may take. Longer than any request of the sequences waits on purpose.
-const ANSWER_LIMIT: Duration = Duration::from_secs(60);
-/// What the requests call their sender; field managers are named after it.
-const USER_AGENT: &str = "live/1.0";
-/// How often a request that is told to come back does.
-const MOST_TRIES: usize = 20;
+#[expect(deprecated, reason = "keeps the former names available")]
+pub use crate::deprecated::{Call, Reply};
 
-/// One request, ready to be sent.
+/// Must exceed the longest intentional wait of any generated request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The servers derive the default field manager from this.
+const USER_AGENT: &str = "live/1.0";
+/// Maximum attempts for a throttled request.
+const MAX_ATTEMPTS: usize = 20;
+
+/// An HTTP request.
 #[derive(Clone, Debug, Default)]
-pub struct Call {
-    /// `GET`, …
+pub struct Request {
+    /// HTTP method.
     pub method: String,
     /// Path with query.
     pub path: String,
-    /// Headers beside the usual ones.
+    /// Headers that extend or override the defaults.
     pub headers: Vec<(String, String)>,
     /// Body, as sent.
     pub body: Option<Vec<u8>>,
 }
 
-/// One answer.
+/// An HTTP response with its complete body.
 #[derive(Clone, Debug)]
-pub struct Reply {
+pub struct Response {
     /// HTTP status.
     pub status: u16,
     /// Headers.
@@ -51,13 +53,13 @@ pub struct Reply {
     pub body: Bytes,
 }
 
-impl Reply {
-    /// The body as JSON, if it is JSON.
+impl Response {
+    /// Parses the body as JSON.
     pub fn json(&self) -> Option<Value> {
         json::parse(&self.body).ok()
     }
 
-    /// The body as a value, if it is JSON or YAML.
+    /// Parses the body as JSON or YAML, according to its content type.
     pub fn value(&self) -> Option<Value> {
         if self.header("content-type").iter().any(|kind| kind.contains("yaml")) {
             let text = std::str::from_utf8(&self.body).ok()?;
@@ -66,111 +68,111 @@ impl Reply {
         self.json()
     }
 
-    /// All values of a header.
+    /// Returns all values of a header.
     pub fn header(&self, name: &str) -> Vec<String> {
         self.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect()
     }
 }
 
-/// A client of one server. One request at a time.
+/// A client that sends one request at a time to one server.
 #[derive(Debug)]
 pub struct Client {
     target: Target,
     connection: Option<SendRequest<Full<Bytes>>>,
-    /// What moves bytes on the connections; ends with the client.
+    /// Connection drivers, aborted when the client is dropped.
     tasks: JoinSet<()>,
 }
 
 impl Client {
-    /// A client that connects when it is first used.
+    /// Creates a client that connects on first use.
     pub fn new(target: Target) -> Client {
         Client { target, connection: None, tasks: JoinSet::new() }
     }
 
-    /// The server.
+    /// Returns the server's connection details.
     pub fn target(&self) -> &Target {
         &self.target
     }
 
-    /// Asks for `path`.
+    /// Sends a GET request for `path`.
     ///
     /// # Errors
-    /// There is no answer.
-    pub async fn get(&mut self, path: &str) -> Result<Reply> {
-        self.send(&Call { method: "GET".to_owned(), path: path.to_owned(), ..Call::default() }).await
+    /// Fails if the server does not respond.
+    pub async fn get(&mut self, path: &str) -> Result<Response> {
+        self.send(&Request { method: "GET".to_owned(), path: path.to_owned(), ..Request::default() }).await
     }
 
-    /// Sends a request and gives the answer, whatever it is. Comes back where it is told to (429 with
-    /// `Retry-After`).
+    /// Sends a request and returns the response, whatever its status. Retries a 429 that has `Retry-After`.
     ///
     /// # Errors
-    /// There is no answer.
-    pub async fn send(&mut self, call: &Call) -> Result<Reply> {
-        for _ in 0..MOST_TRIES {
-            let reply = match self.attempt(call).await {
-                Ok(reply) => reply,
-                // A kept connection may have been closed while it was idle.
-                Err(_) if self.connection.take().is_some() => self.attempt(call).await?,
+    /// Fails if the server does not respond or keeps throttling the request.
+    pub async fn send(&mut self, request: &Request) -> Result<Response> {
+        for _ in 0..MAX_ATTEMPTS {
+            let response = match self.attempt(request).await {
+                Ok(response) => response,
+                // The server may have closed an idle connection.
+                Err(_) if self.connection.take().is_some() => self.attempt(request).await?,
                 Err(error) => return Err(error),
             };
-            if reply.status != 429 || reply.header("retry-after").is_empty() {
-                return Ok(reply);
+            if response.status != 429 || response.header("retry-after").is_empty() {
+                return Ok(response);
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        bail!("{} {}: still told to come back after {MOST_TRIES} tries", call.method, call.path)
+        bail!("{} {}: still throttled after {MAX_ATTEMPTS} attempts", request.method, request.path)
     }
 
-    async fn attempt(&mut self, call: &Call) -> Result<Reply> {
-        let answer = async {
-            let response = self.begin(call).await?;
+    async fn attempt(&mut self, request: &Request) -> Result<Response> {
+        let exchange = async {
+            let response = self.start_request(request).await?;
             let (parts, body) = response.into_parts();
-            let body = body.collect().await.context("the answer broke off")?.to_bytes();
-            Ok(Reply { status: parts.status.as_u16(), headers: parts.headers, body })
+            let body = body.collect().await.context("failed to read the response body")?.to_bytes();
+            Ok(Response { status: parts.status.as_u16(), headers: parts.headers, body })
         };
-        tokio::time::timeout(ANSWER_LIMIT, answer)
+        tokio::time::timeout(RESPONSE_TIMEOUT, exchange)
             .await
-            .with_context(|| format!("{} {}: no answer within {ANSWER_LIMIT:?}", call.method, call.path))?
+            .with_context(|| format!("{} {}: timed out after {RESPONSE_TIMEOUT:?}", request.method, request.path))?
     }
 
-    /// Opens a watch on a connection of its own.
+    /// Opens a watch on a new connection.
     ///
     /// # Errors
-    /// There is no answer. A refusal is an answer.
-    pub async fn watch(&mut self, call: &Call) -> Result<Watch> {
+    /// Fails if the server does not respond. An error status is returned in [`Watch::reply`].
+    pub async fn watch(&mut self, request: &Request) -> Result<Watch> {
         let mut sender = self.connect().await?;
-        let response = tokio::time::timeout(ANSWER_LIMIT, sender.send_request(self.request(call)?)).await??;
+        let response =
+            tokio::time::timeout(RESPONSE_TIMEOUT, sender.send_request(self.build_request(request)?)).await??;
         let (parts, body) = response.into_parts();
-        let mut reply = Reply { status: parts.status.as_u16(), headers: parts.headers, body: Bytes::new() };
-        let seen = Arc::new(Mutex::new(Seen::default()));
-        if reply.status == 200 {
-            let writes = Arc::clone(&seen);
+        let mut response = Response { status: parts.status.as_u16(), headers: parts.headers, body: Bytes::new() };
+        let state = Arc::new(Mutex::new(WatchState::default()));
+        if response.status == 200 {
+            let shared = Arc::clone(&state);
             self.tasks.spawn(async move {
-                read_events(body, &writes).await;
+                read_events(body, &shared).await;
                 drop(sender);
             });
         } else {
-            reply.body = body.collect().await?.to_bytes();
+            response.body = body.collect().await?.to_bytes();
         }
-        Ok(Watch { reply, seen })
+        Ok(Watch { reply: response, state })
     }
 
-    async fn begin(&mut self, call: &Call) -> Result<Response<Incoming>> {
-        let request = self.request(call)?;
+    async fn start_request(&mut self, request: &Request) -> Result<http::Response<Incoming>> {
+        let http_request = self.build_request(request)?;
         let mut sender = match self.connection.take() {
             Some(sender) if !sender.is_closed() => sender,
             _ => self.connect().await?,
         };
         sender.ready().await?;
-        let response = sender.send_request(request).await?;
+        let response = sender.send_request(http_request).await?;
         self.connection = Some(sender);
         Ok(response)
     }
 
-    fn request(&self, call: &Call) -> Result<Request<Full<Bytes>>> {
-        let body = call.body.clone().map(Bytes::from);
-        let mut request = Request::builder().method(call.method.as_str()).uri(call.path.as_str());
-        let headers = request.headers_mut().context("the request's path cannot be sent")?;
+    fn build_request(&self, request: &Request) -> Result<http::Request<Full<Bytes>>> {
+        let body = request.body.clone().map(Bytes::from);
+        let mut builder = http::Request::builder().method(request.method.as_str()).uri(request.path.as_str());
+        let headers = builder.headers_mut().context("invalid request method or path")?;
         headers.insert("host", HeaderValue::from_str(&self.target.address.to_string())?);
         headers.insert("user-agent", HeaderValue::from_static(USER_AGENT));
         headers.insert("accept", HeaderValue::from_static("application/json"));
@@ -178,13 +180,13 @@ impl Client {
         if body.is_some() {
             headers.insert("content-type", HeaderValue::from_static("application/json"));
         }
-        for (name, _) in &call.headers {
+        for (name, _) in &request.headers {
             headers.remove(name.as_str());
         }
-        for (name, value) in &call.headers {
+        for (name, value) in &request.headers {
             headers.append(HeaderName::from_bytes(name.as_bytes())?, HeaderValue::from_str(value)?);
         }
-        Ok(request.body(Full::new(body.unwrap_or_default()))?)
+        Ok(builder.body(Full::new(body.unwrap_or_default()))?)
     }
 
     async fn connect(&mut self) -> Result<SendRequest<Full<Bytes>>> {
@@ -209,41 +211,41 @@ impl Client {
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         while self.tasks.try_join_next().is_some() {}
         self.tasks.spawn(async move {
-            // Whoever sends learns of a broken connection by the answer that does not come.
+            // A connection error also fails the request, which reports it.
             let _ = connection.await;
         });
         Ok(sender)
     }
 }
 
-/// A watch: its first answer, and the events that came so far.
+/// A watch's initial response and the events received so far.
 #[derive(Clone, Debug)]
 pub struct Watch {
-    /// Status and headers; the body too, if it was refused.
-    pub reply: Reply,
-    seen: Arc<Mutex<Seen>>,
+    /// Status and headers. Includes the body if the watch was rejected.
+    pub reply: Response,
+    state: Arc<Mutex<WatchState>>,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct WatchState {
     events: Vec<Value>,
     ended: bool,
 }
 
 impl Watch {
-    /// How many events came, and whether no more will.
+    /// Returns the number of events received and whether the watch has ended.
     pub fn count(&self) -> (usize, bool) {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        (seen.events.len(), seen.ended || self.reply.status != 200)
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        (state.events.len(), state.ended || self.reply.status != 200)
     }
 
-    /// The events that came so far. Bookmarks that may come at any time are left out.
+    /// Returns the events received so far, without periodic bookmarks.
     pub fn events(&self) -> Vec<Value> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).events.clone()
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).events.clone()
     }
 }
 
-async fn read_events(mut body: Incoming, seen: &Mutex<Seen>) {
+async fn read_events(mut body: Incoming, state: &Mutex<WatchState>) {
     let mut pending = Vec::new();
     while let Some(Ok(frame)) = body.frame().await {
         let Ok(data) = frame.into_data() else { continue };
@@ -251,16 +253,16 @@ async fn read_events(mut body: Incoming, seen: &Mutex<Seen>) {
         while let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = pending.drain(..=end).collect();
             let event = json::parse(&line).unwrap_or_else(|_| String::from_utf8_lossy(&line).into_owned().into());
-            if !is_plain_bookmark(&event) {
-                seen.lock().unwrap_or_else(PoisonError::into_inner).events.push(event);
+            if !is_periodic_bookmark(&event) {
+                state.lock().unwrap_or_else(PoisonError::into_inner).events.push(event);
             }
         }
     }
-    seen.lock().unwrap_or_else(PoisonError::into_inner).ended = true;
+    state.lock().unwrap_or_else(PoisonError::into_inner).ended = true;
 }
 
-/// A bookmark that comes by the clock, not the one that ends a list within a watch.
-fn is_plain_bookmark(event: &Value) -> bool {
+/// Returns true for any bookmark except the one that ends the initial events.
+fn is_periodic_bookmark(event: &Value) -> bool {
     let ends_list = event.at(&["object", "metadata", "annotations", "k8s.io/initial-events-end"]).is_some();
     event.get("type").and_then(Value::as_str) == Some("BOOKMARK") && !ends_list
 }

@@ -1,5 +1,7 @@
-//! Whether two answers say the same: two servers give the same thing other UIDs, versions, times and
-//! generated names, so these are paired as they are first seen and have to stay paired.
+//! Compares responses from kube-apiserver (upstream) and Allotment.
+//!
+//! Each server assigns its own UIDs, resource versions, IP addresses and generated names. These values are paired when
+//! first seen, and later responses must use the same pairs.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -7,37 +9,37 @@ use std::sync::LazyLock;
 use allotment_machinery::json::{Map, Value};
 use regex::Regex;
 
-use crate::client::Reply;
+use crate::client::Response;
 
 /// Headers that clients read.
 const HEADERS: &[&str] = &["content-type", "warning", "allow", "cache-control", "location"];
-/// Headers of which only matters whether they are there.
+/// Headers that are compared only for presence.
 const HEADERS_PRESENT: &[&str] = &["etag", "audit-id", "retry-after"];
 
-/// One place in which two answers differ.
+/// A difference between two responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// Where: `status`, `header warning`, `$.metadata.name`.
+    /// Location, such as `status`, `header warning` or `$.metadata.name`.
     pub path: String,
-    /// What kube-apiserver says; empty where it says nothing.
+    /// The value from kube-apiserver.
     pub theirs: String,
-    /// What we say.
+    /// The value from Allotment.
     pub ours: String,
 }
 
 impl Difference {
-    /// The place without the positions in lists and the names of a run: what groups differences.
-    pub fn place(&self) -> String {
+    /// Returns the path without list indexes, for grouping differences.
+    pub fn generic_path(&self) -> String {
         static INDEX: LazyLock<Regex> = LazyLock::new(|| regex(r"\[\d+\]"));
         INDEX.replace_all(&self.path, "[]").into_owned()
     }
 }
 
 fn regex(pattern: &str) -> Regex {
-    Regex::new(pattern).expect("a constant pattern")
+    Regex::new(pattern).expect("the pattern is valid")
 }
 
-/// What is one thing under two names.
+/// A type of server-assigned value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     Uid,
@@ -46,99 +48,105 @@ enum Class {
     Address,
 }
 
-/// What was paired so far in one run of a sequence.
+/// A one-to-one mapping between the values that the two servers assigned during one run.
 #[derive(Debug, Default)]
 pub(crate) struct Pairs {
     ours: BTreeMap<(Class, String), String>,
-    theirs: BTreeMap<(Class, String), String>,
+    upstream: BTreeMap<(Class, String), String>,
 }
 
 impl Pairs {
-    /// Pairs two names of a thing; false if one of them is paired otherwise.
-    fn pair(&mut self, class: Class, theirs: &str, ours: &str) -> bool {
-        let there = self.ours.entry((class, theirs.to_owned())).or_insert_with(|| ours.to_owned()).clone();
-        let back = self.theirs.entry((class, ours.to_owned())).or_insert_with(|| theirs.to_owned()).clone();
-        there == ours && back == theirs
+    /// Pairs two values. Returns false if either is already paired with a different value.
+    fn pair(&mut self, class: Class, upstream: &str, ours: &str) -> bool {
+        let forward = self.ours.entry((class, upstream.to_owned())).or_insert_with(|| ours.to_owned()).clone();
+        let back = self.upstream.entry((class, ours.to_owned())).or_insert_with(|| upstream.to_owned()).clone();
+        forward == ours && back == upstream
     }
 
-    fn paired(&self, class: Class, theirs: &str, ours: &str) -> bool {
-        self.ours.get(&(class, theirs.to_owned())).is_some_and(|known| known == ours)
+    fn paired(&self, class: Class, upstream: &str, ours: &str) -> bool {
+        self.ours.get(&(class, upstream.to_owned())).is_some_and(|known| known == ours)
     }
 
-    /// Our text with generated names as theirs are.
-    fn with_their_names(&self, ours: &str) -> String {
+    /// Replaces our generated names with their upstream counterparts.
+    fn with_upstream_names(&self, ours: &str) -> String {
         let mut text = ours.to_owned();
-        for ((class, ours), theirs) in &self.theirs {
-            if *class == Class::Name && ours != theirs {
-                text = text.replace(ours, theirs);
+        for ((class, ours), upstream) in &self.upstream {
+            if *class == Class::Name && ours != upstream {
+                text = text.replace(ours, upstream);
             }
         }
         text
     }
 
-    /// Learns generated names from a pair of objects.
-    fn learn_names(&mut self, theirs: &Value, ours: &Value) {
+    /// Pairs the generated names of two objects.
+    fn learn_names(&mut self, upstream: &Value, ours: &Value) {
         let name = |value: &Value| {
             let meta = value.get("metadata")?;
             let prefix = meta.get("generateName")?.as_str()?.to_owned();
             let name = meta.get("name")?.as_str()?.to_owned();
             name.starts_with(&prefix).then_some(name)
         };
-        if let (Some(theirs), Some(ours)) = (name(theirs), name(ours)) {
-            self.pair(Class::Name, &theirs, &ours);
+        if let (Some(upstream), Some(ours)) = (name(upstream), name(ours)) {
+            self.pair(Class::Name, &upstream, &ours);
         }
     }
 }
 
-/// What is compared of an answer.
+/// Comparison options.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// Whether managedFields are.
+    /// Whether to compare `managedFields`.
     pub managed_fields: bool,
 }
 
-/// All differences of two answers.
-pub(crate) fn compare_replies(pairs: &mut Pairs, rules: Rules, theirs: &Reply, ours: &Reply) -> Vec<Difference> {
+/// Returns all differences between two responses.
+pub(crate) fn compare_responses(
+    pairs: &mut Pairs,
+    rules: Rules,
+    upstream: &Response,
+    ours: &Response,
+) -> Vec<Difference> {
     let mut comparison = Comparison { pairs, differences: Vec::new() };
-    if theirs.status != ours.status {
-        comparison.add("status", theirs.status.to_string(), ours.status.to_string());
+    if upstream.status != ours.status {
+        comparison.add("status", upstream.status.to_string(), ours.status.to_string());
     }
     for name in HEADERS {
-        comparison.headers(name, theirs, ours);
+        comparison.headers(name, upstream, ours);
     }
     for name in HEADERS_PRESENT {
-        let there = |reply: &Reply| if reply.header(name).is_empty() { "absent" } else { "present" };
-        if there(theirs) != there(ours) {
-            comparison.add(&format!("header {name}"), there(theirs).to_owned(), there(ours).to_owned());
+        let presence = |response: &Response| if response.header(name).is_empty() { "absent" } else { "present" };
+        if presence(upstream) != presence(ours) {
+            comparison.add(&format!("header {name}"), presence(upstream).to_owned(), presence(ours).to_owned());
         }
     }
-    match (theirs.value(), ours.value()) {
+    match (upstream.value(), ours.value()) {
         (Some(left), Some(right)) => {
             comparison.pairs.learn_names(&left, &right);
-            let soft = is_decoder_text(&left);
-            let (left, right) = (tidy(left, rules, soft), tidy(right, rules, soft));
+            let ignore_messages = is_decoder_error(&left);
+            let (left, right) = (normalize(left, rules, ignore_messages), normalize(right, rules, ignore_messages));
             comparison.values("$", "", &left, &right);
         }
         (None, None) => {
-            let text = |reply: &Reply| String::from_utf8_lossy(&reply.body).into_owned();
-            comparison.texts("body", &text(theirs), &text(ours));
+            let text = |response: &Response| String::from_utf8_lossy(&response.body).into_owned();
+            comparison.compare_tokens("body", &text(upstream), &text(ours));
         }
         (left, right) => {
-            let kind = |value: Option<Value>, reply: &Reply| match value {
+            let kind = |value: Option<Value>, response: &Response| match value {
                 Some(_) => "JSON".to_owned(),
-                None => clip(&String::from_utf8_lossy(&reply.body)),
+                None => truncate(&String::from_utf8_lossy(&response.body)),
             };
-            comparison.add("body", kind(left, theirs), kind(right, ours));
+            comparison.add("body", kind(left, upstream), kind(right, ours));
         }
     }
     comparison.differences
 }
 
-/// All differences of two lists of events.
-pub(crate) fn compare_events(pairs: &mut Pairs, rules: Rules, theirs: &[Value], ours: &[Value]) -> Vec<Difference> {
+/// Returns all differences between two lists of watch events.
+pub(crate) fn compare_events(pairs: &mut Pairs, rules: Rules, upstream: &[Value], ours: &[Value]) -> Vec<Difference> {
     let mut comparison = Comparison { pairs, differences: Vec::new() };
-    let tidied = |events: &[Value]| Value::Array(events.iter().map(|e| tidy(e.clone(), rules, false)).collect());
-    comparison.values("events", "", &tidied(theirs), &tidied(ours));
+    let normalized =
+        |events: &[Value]| Value::Array(events.iter().map(|e| normalize(e.clone(), rules, false)).collect());
+    comparison.values("events", "", &normalized(upstream), &normalized(ours));
     comparison.differences
 }
 
@@ -148,116 +156,120 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn add(&mut self, path: &str, theirs: String, ours: String) {
-        self.differences.push(Difference { path: path.to_owned(), theirs, ours });
+    fn add(&mut self, path: &str, upstream: String, ours: String) {
+        self.differences.push(Difference { path: path.to_owned(), theirs: upstream, ours });
     }
 
-    fn headers(&mut self, name: &str, theirs: &Reply, ours: &Reply) {
-        let values = |reply: &Reply| {
-            let mut values = reply.header(name);
+    fn headers(&mut self, name: &str, upstream: &Response, ours: &Response) {
+        let values = |response: &Response| {
+            let mut values = response.header(name);
             values.iter_mut().for_each(|value| *value = value.replace("; ", ";"));
             values.sort();
             values.join(" | ")
         };
-        self.texts(&format!("header {name}"), &values(theirs), &values(ours));
+        self.compare_tokens(&format!("header {name}"), &values(upstream), &values(ours));
     }
 
-    fn values(&mut self, path: &str, key: &str, theirs: &Value, ours: &Value) {
-        match (theirs, ours) {
+    fn values(&mut self, path: &str, key: &str, upstream: &Value, ours: &Value) {
+        match (upstream, ours) {
             (Value::Object(left), Value::Object(right)) => self.objects(path, left, right),
             (Value::Array(left), Value::Array(right)) => {
                 for index in 0..left.len().max(right.len()) {
                     let path = format!("{path}[{index}]");
                     match (left.get(index), right.get(index)) {
                         (Some(left), Some(right)) => self.values(&path, key, left, right),
-                        (left, right) => self.add(&path, shown(left), shown(right)),
+                        (left, right) => self.add(&path, display(left), display(right)),
                     }
                 }
             }
             (Value::String(left), Value::String(right)) => self.strings(path, key, left, right),
             (Value::Number(left), Value::Number(right)) if is_node_port(key, left.as_i64(), right.as_i64()) => {}
-            _ if theirs == ours => {}
-            _ => self.add(path, shown(Some(theirs)), shown(Some(ours))),
+            _ if upstream == ours => {}
+            _ => self.add(path, display(Some(upstream)), display(Some(ours))),
         }
     }
 
-    /// The key of ours that is one of theirs but for a UID that was paired.
-    fn own_key(&self, key: &str, ours: &Map) -> Option<String> {
+    /// Translates an upstream key that contains a paired UID to our key.
+    fn translate_key(&self, key: &str, ours: &Map) -> Option<String> {
         if !key.contains("\"uid\":") || ours.contains_key(key) {
             return None;
         }
-        let uids = self.pairs.ours.iter().filter(|((class, theirs), _)| *class == Class::Uid && key.contains(theirs));
-        uids.map(|((_, theirs), own)| key.replace(theirs.as_str(), own)).find(|own| ours.contains_key(own))
+        let uids =
+            self.pairs.ours.iter().filter(|((class, upstream), _)| *class == Class::Uid && key.contains(upstream));
+        uids.map(|((_, upstream), translated)| key.replace(upstream.as_str(), translated))
+            .find(|translated| ours.contains_key(translated))
     }
 
-    fn objects(&mut self, path: &str, theirs: &Map, ours: &Map) {
-        for (key, left) in theirs.iter() {
-            let own = self.own_key(key, ours);
+    fn objects(&mut self, path: &str, upstream: &Map, ours: &Map) {
+        for (key, left) in upstream.iter() {
+            let translated = self.translate_key(key, ours);
             let path = format!("{path}.{key}");
-            match ours.get(own.as_deref().unwrap_or(key)) {
+            match ours.get(translated.as_deref().unwrap_or(key)) {
                 Some(right) => self.values(&path, key, left, right),
-                None => self.add(&path, shown(Some(left)), "absent".to_owned()),
+                None => self.add(&path, display(Some(left)), "absent".to_owned()),
             }
         }
         for (key, right) in ours.iter() {
-            if theirs.contains_key(key) || theirs.keys().any(|their| self.own_key(their, ours).as_deref() == Some(key))
+            if upstream.contains_key(key)
+                || upstream.keys().any(|other| self.translate_key(other, ours).as_deref() == Some(key))
             {
                 continue;
             }
-            self.add(&format!("{path}.{key}"), "absent".to_owned(), shown(Some(right)));
+            self.add(&format!("{path}.{key}"), "absent".to_owned(), display(Some(right)));
         }
     }
 
-    fn strings(&mut self, path: &str, key: &str, theirs: &str, ours: &str) {
+    fn strings(&mut self, path: &str, key: &str, upstream: &str, ours: &str) {
         let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let class = match key {
-            "resourceVersion" if digits(theirs) && digits(ours) && theirs != "0" => Class::Version,
-            // Ages and ports of nodes, in tables.
-            "cells" if is_age(theirs) && is_age(ours) => return,
-            "cells" if without_node_ports(theirs) == without_node_ports(ours) => return,
-            // Each server hashes what it likes.
-            "storageVersionHash" if !theirs.is_empty() && !ours.is_empty() => return,
-            "uid" if is_uuid(theirs) && is_uuid(ours) => Class::Uid,
-            "clusterIP" | "clusterIPs" | "cells" if is_address(theirs) && is_address(ours) => Class::Address,
-            _ => return self.texts(path, theirs, ours),
+            "resourceVersion" if digits(upstream) && digits(ours) && upstream != "0" => Class::Version,
+            // Table cells contain ages and node ports.
+            "cells" if is_age(upstream) && is_age(ours) => return,
+            "cells" if without_node_ports(upstream) == without_node_ports(ours) => return,
+            // The hash is implementation-specific.
+            "storageVersionHash" if !upstream.is_empty() && !ours.is_empty() => return,
+            "uid" if is_uuid(upstream) && is_uuid(ours) => Class::Uid,
+            "clusterIP" | "clusterIPs" | "cells" if is_address(upstream) && is_address(ours) => Class::Address,
+            _ => return self.compare_tokens(path, upstream, ours),
         };
-        if !self.pairs.pair(class, theirs, ours) {
+        if !self.pairs.pair(class, upstream, ours) {
             let known = |known: Option<&String>| known.map_or("nothing".to_owned(), Clone::clone);
-            let left = known(self.pairs.ours.get(&(class, theirs.to_owned())));
-            let right = known(self.pairs.theirs.get(&(class, ours.to_owned())));
-            self.add(path, format!("{theirs} (seen with {left})"), format!("{ours} (seen with {right})"));
+            let left = known(self.pairs.ours.get(&(class, upstream.to_owned())));
+            let right = known(self.pairs.upstream.get(&(class, ours.to_owned())));
+            self.add(path, format!("{upstream} (seen with {left})"), format!("{ours} (seen with {right})"));
         }
     }
 
-    /// Texts are the same if they are once UIDs, versions, names and times in them are taken for paired.
-    fn texts(&mut self, path: &str, theirs: &str, ours: &str) {
-        if theirs == ours {
+    /// Compares strings, allowing for paired UIDs, versions and names, and for recent timestamps.
+    fn compare_tokens(&mut self, path: &str, upstream: &str, ours: &str) {
+        if upstream == ours {
             return;
         }
-        let renamed = self.pairs.with_their_names(ours);
-        if theirs == renamed {
+        let renamed = self.pairs.with_upstream_names(ours);
+        if upstream == renamed {
             return;
         }
-        let (left, right) = (tokens(theirs), tokens(&renamed));
+        let (left, right) = (tokens(upstream), tokens(&renamed));
         let mut same = left.len() == right.len();
         let mut before = "";
         for (left, right) in left.iter().zip(&right) {
-            // The newest version of a server is nobody else's.
-            let current =
-                ["current: ", "the ResourceVersion in the precondition ("].iter().any(|of| before.ends_with(of))
-                    || theirs.starts_with("too old resource version: ");
+            // Messages may quote a server's latest resource version, which has no counterpart.
+            let current = ["current: ", "the ResourceVersion in the precondition ("]
+                .iter()
+                .any(|marker| before.ends_with(marker))
+                || upstream.starts_with("too old resource version: ");
             same &= current && matches!((left, right), (Token::Digits(_), Token::Digits(_))) || self.same(left, right);
             if let Token::Text(text) = left {
                 before = text;
             }
         }
         if !same {
-            self.add(path, clip(theirs), clip(ours));
+            self.add(path, truncate(upstream), truncate(ours));
         }
     }
 
-    fn same(&mut self, theirs: &Token<'_>, ours: &Token<'_>) -> bool {
-        match (theirs, ours) {
+    fn same(&mut self, upstream: &Token<'_>, ours: &Token<'_>) -> bool {
+        match (upstream, ours) {
             (Token::Text(left), Token::Text(right)) => left == right,
             (Token::Uid(left), Token::Uid(right)) => self.pairs.pair(Class::Uid, left, right),
             (Token::Time(left), Token::Time(right)) => left == right || (is_recent(left) && is_recent(right)),
@@ -277,14 +289,14 @@ enum Token<'a> {
     Text(&'a str),
     Uid(&'a str),
     Time(&'a str),
-    /// What each server has its own of: a token, a certificate.
+    /// A token or certificate, whose content is not compared.
     Opaque,
     Digits(&'a str),
-    /// A generated name, as sequences ask for them.
+    /// A name that the server derived from `generateName`.
     Generated(&'a str),
 }
 
-/// A generated name without its random end.
+/// Strips the random suffix from a generated name.
 fn prefix(name: &str) -> &str {
     name.rsplit_once('-').map_or(name, |(prefix, _)| prefix)
 }
@@ -326,7 +338,7 @@ fn is_uuid(text: &str) -> bool {
     matches!(tokens(text).as_slice(), [Token::Text(""), Token::Uid(_), Token::Text("")])
 }
 
-/// A short span of time, as tables show it.
+/// Returns true for an age in seconds, as printed in tables.
 fn is_age(text: &str) -> bool {
     text.strip_suffix('s').is_some_and(|seconds| !seconds.is_empty() && seconds.bytes().all(|c| c.is_ascii_digit()))
 }
@@ -335,26 +347,26 @@ fn is_address(text: &str) -> bool {
     text.parse::<std::net::IpAddr>().is_ok()
 }
 
-/// The ports of a Service as a table shows them, without those of nodes that the server chose.
+/// Masks the node ports in a Service's table cell.
 fn without_node_ports(text: &str) -> std::borrow::Cow<'_, str> {
     static PORTS: LazyLock<Regex> = LazyLock::new(|| regex(r":(?:3[01]\d{3}|32[0-6]\d{2}|327[0-5]\d|3276[0-7])/"));
     PORTS.replace_all(text, ":<port>/")
 }
 
-fn is_node_port(key: &str, theirs: Option<i64>, ours: Option<i64>) -> bool {
+fn is_node_port(key: &str, upstream: Option<i64>, ours: Option<i64>) -> bool {
     let in_range = |port: Option<i64>| port.is_some_and(|port| (30000..=32767).contains(&port));
-    (key == "nodePort" || key == "healthCheckNodePort") && in_range(theirs) && in_range(ours)
+    (key == "nodePort" || key == "healthCheckNodePort") && in_range(upstream) && in_range(ours)
 }
 
-/// Whether a time is of about now, which the server put in.
+/// Returns true if the timestamp is recent enough to have been set by the server.
 fn is_recent(text: &str) -> bool {
     const DAYS: i64 = 2;
     let now = jiff::Timestamp::now().as_second();
     text.parse::<jiff::Timestamp>().is_ok_and(|time| (time.as_second() - now).abs() < DAYS * 24 * 60 * 60)
 }
 
-/// Texts that come from the decoder of kube-apiserver's language, not from the API.
-fn is_decoder_text(body: &Value) -> bool {
+/// Returns true for a Status whose message comes from a Go decoder and is not part of the API.
+fn is_decoder_error(body: &Value) -> bool {
     static TEXTS: LazyLock<Regex> = LazyLock::new(|| {
         regex(concat!(
             r#"cannot unmarshal|unknown conversion|no kind "|no kind is registered for the type"#,
@@ -368,56 +380,56 @@ fn is_decoder_text(body: &Value) -> bool {
     text("kind") == Some("Status") && text("message").is_some_and(|message| TEXTS.is_match(message))
 }
 
-/// An answer without what servers do not keep stable.
-fn tidy(value: Value, rules: Rules, soft: bool) -> Value {
+/// Sorts or removes the unstable parts of a response.
+fn normalize(value: Value, rules: Rules, ignore_messages: bool) -> Value {
     let mut value = sort_causes(value);
     sort_rules(&mut value);
-    if soft {
-        soften(&mut value);
+    if ignore_messages {
+        remove_messages(&mut value);
     }
-    tidy_within(&mut value, rules, false);
+    normalize_nested(&mut value, rules, false);
     value
 }
 
-fn tidy_within(value: &mut Value, rules: Rules, bookmark: bool) {
+fn normalize_nested(value: &mut Value, rules: Rules, bookmark: bool) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| tidy_within(item, rules, bookmark)),
+        Value::Array(items) => items.iter_mut().for_each(|item| normalize_nested(item, rules, bookmark)),
         Value::Object(map) => {
             let kind = map.get("kind").and_then(Value::as_str).unwrap_or_default();
             let is_list = bookmark || kind.ends_with("List") || kind == "Table" || map.contains_key("items");
             let event_is_bookmark = map.get("type").and_then(Value::as_str) == Some("BOOKMARK");
             if let Some(meta) = map.get_mut("metadata").and_then(Value::as_object_mut) {
-                tidy_metadata(meta, rules, is_list);
+                normalize_metadata(meta, rules, is_list);
             }
-            for (_, member) in map.iter_mut() {
-                tidy_within(member, rules, event_is_bookmark);
+            for (_, field) in map.iter_mut() {
+                normalize_nested(field, rules, event_is_bookmark);
             }
         }
         _ => {}
     }
 }
 
-fn tidy_metadata(meta: &mut Map, rules: Rules, is_list: bool) {
-    // The version of a list is that of the whole store, which others write to as well.
+fn normalize_metadata(meta: &mut Map, rules: Rules, is_list: bool) {
+    // A list has the resource version of the whole store, which concurrent runs also change.
     if is_list && meta.get("resourceVersion").and_then(Value::as_str).is_some_and(|version| !version.is_empty()) {
         meta.insert("resourceVersion", "<version>");
     }
     if meta.get("continue").and_then(Value::as_str).is_some_and(|token| !token.is_empty()) {
         meta.insert("continue", "<continue>");
     }
-    // Each server has a part of its own that writes this one.
-    let own = meta.get("name").and_then(Value::as_str) == Some("kube-root-ca.crt");
-    if !rules.managed_fields || own {
+    // The servers publish this ConfigMap under different field managers.
+    let is_root_ca = meta.get("name").and_then(Value::as_str) == Some("kube-root-ca.crt");
+    if !rules.managed_fields || is_root_ca {
         meta.remove("managedFields");
     } else if let Some(entries) = meta.get_mut("managedFields").and_then(Value::as_array_mut) {
-        // Their order depends on seconds of the clock.
+        // The server orders entries by timestamp, with one-second resolution.
         entries.sort_by_cached_key(|entry| {
-            ["manager", "operation", "subresource", "apiVersion", "fieldsV1"].map(|key| shown(entry.get(key)))
+            ["manager", "operation", "subresource", "apiVersion", "fieldsV1"].map(|key| display(entry.get(key)))
         });
     }
 }
 
-/// The rules of a review come in the order in which bindings are found.
+/// Sorts the rules of a SelfSubjectRulesReview, whose order is unspecified.
 fn sort_rules(body: &mut Value) {
     if body.get("kind").and_then(Value::as_str) != Some("SelfSubjectRulesReview") {
         return;
@@ -429,7 +441,7 @@ fn sort_rules(body: &mut Value) {
     }
 }
 
-/// Several complaints have no promised order: sorted in the causes and in the message.
+/// Sorts the validation errors in a Status's causes and message, because their order is unspecified.
 fn sort_causes(mut body: Value) -> Value {
     let text = |cause: &Value, key: &str| cause.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
     if body.get("kind").and_then(Value::as_str) != Some("Status") {
@@ -456,7 +468,7 @@ fn sort_causes(mut body: Value) -> Value {
     body
 }
 
-/// Takes a list of complaints apart into those known; `None` if it has others.
+/// Splits a comma-separated list into the given `parts`. Returns `None` if it contains anything else.
 fn split_parts<'a>(mut list: &'a str, parts: &[String]) -> Option<Vec<&'a str>> {
     let mut found = Vec::new();
     while !list.is_empty() {
@@ -468,7 +480,7 @@ fn split_parts<'a>(mut list: &'a str, parts: &[String]) -> Option<Vec<&'a str>> 
     Some(found)
 }
 
-fn soften(body: &mut Value) {
+fn remove_messages(body: &mut Value) {
     if let Some(map) = body.as_object_mut() {
         map.remove("message");
         if let Some(causes) = map.get_mut("details").and_then(|d| d.get_mut("causes")).and_then(Value::as_array_mut) {
@@ -479,14 +491,14 @@ fn soften(body: &mut Value) {
     }
 }
 
-fn shown(value: Option<&Value>) -> String {
-    value.map_or_else(|| "absent".to_owned(), |value| clip(&value.to_string()))
+fn display(value: Option<&Value>) -> String {
+    value.map_or_else(|| "absent".to_owned(), |value| truncate(&value.to_string()))
 }
 
-/// A text of a length to be read.
-fn clip(text: &str) -> String {
-    const LONGEST: usize = 600;
-    match text.char_indices().nth(LONGEST) {
+/// Truncates a string for display.
+fn truncate(text: &str) -> String {
+    const MAX_CHARS: usize = 600;
+    match text.char_indices().nth(MAX_CHARS) {
         Some((at, _)) => format!("{}… ({} bytes)", &text[..at], text.len()),
         None => text.to_owned(),
     }
@@ -497,9 +509,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_of_nodes_in_tables_are_each_servers_own_and_others_are_not() {
-        let check = |theirs: &str, ours: &str, same: bool| {
-            assert_eq!(without_node_ports(theirs) == without_node_ports(ours), same, "{theirs} {ours}");
+    fn masks_only_node_ports() {
+        let check = |upstream: &str, ours: &str, same: bool| {
+            assert_eq!(without_node_ports(upstream) == without_node_ports(ours), same, "{upstream} {ours}");
         };
         check("80:30741/TCP,80:30741/UDP", "80:31694/TCP,80:31694/UDP", true);
         check("80:30741/TCP", "81:31694/TCP", false);

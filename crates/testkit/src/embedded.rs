@@ -1,5 +1,4 @@
-//! Our API server in this process, behind its own listener: the store on disk, no kind of ours, no
-//! controllers but the server's own.
+//! Runs Allotment's API server in process, with an on-disk store and only the built-in kinds and controllers.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -20,14 +19,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::target::{ADMIN, Target};
 
-/// The token of the administrator; the server listens on loopback for as long as a test runs.
+#[expect(deprecated, reason = "keeps the former names available")]
+pub use crate::deprecated::Ours;
+
+/// A fixed admin token. The server listens only on loopback and only during a test.
 const TOKEN: &str = "administrator";
-/// How long its authority holds, in seconds: longer than any run.
+/// CA lifetime in seconds; longer than any test run.
 const LIFETIME: i64 = 7 * 24 * 60 * 60;
 
-/// A running server of ours. Ends when dropped.
+/// A running Allotment API server. It stops when dropped.
 #[derive(Debug)]
-pub struct Ours {
+pub struct EmbeddedServer {
     target: Target,
     stop: CancellationToken,
     server: ApiServer,
@@ -49,21 +51,21 @@ struct Random;
 
 impl Entropy for Random {
     fn fill(&self, out: &mut [u8]) {
-        aws_lc_rs::rand::fill(out).expect("the system gives randomness");
+        aws_lc_rs::rand::fill(out).expect("the system random source is available");
     }
 }
 
-impl Ours {
-    /// Starts it over a store in `dir`, which is made anew and removed at the end.
+impl EmbeddedServer {
+    /// Starts the server with a store in `dir`, which is emptied first and removed on drop.
     ///
     /// # Errors
-    /// The folder cannot be used, or the server does not start.
-    pub async fn start(dir: &Path) -> Result<Ours> {
+    /// Fails if the store cannot be opened or the server cannot start.
+    pub async fn start(dir: &Path) -> Result<EmbeddedServer> {
         let _ = std::fs::remove_dir_all(dir);
         let store = Embedded::open(dir, Options::default()).await.context("cannot open a store")?;
         let keys = RandomKeys;
         let now = WallClock.now();
-        let authority = CertificateAuthority::new("testkit", keys.generate()?, now.as_second(), LIFETIME)?;
+        let ca = CertificateAuthority::new("testkit", keys.generate()?, now.as_second(), LIFETIME)?;
         let socket = tokio::net::TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
         let address = socket.local_addr()?;
         let server = ApiServer::start(ServerConfig {
@@ -81,7 +83,7 @@ impl Ours {
         };
         let access = AccessConfig {
             static_tokens: vec![(TOKEN.to_owned(), admin)],
-            client_authorities: authority.bundle(),
+            client_authorities: ca.bundle(),
             service_accounts: Some(ServiceAccountIssuer {
                 issuer: "https://kubernetes.default.svc".to_owned(),
                 keys: ServiceAccountKeys::new(keys.generate()?, &[])?,
@@ -94,30 +96,30 @@ impl Ours {
                 tenant: Tenant::platform(),
                 version: "1.36.3".to_owned(),
                 server_url: format!("http://{address}"),
-                root_ca_pem: Arc::from(authority.certificate().to_pem()),
+                root_ca_pem: Arc::from(ca.certificate().to_pem()),
                 access,
                 template: Arc::new(bootstrap_template(now)),
             })
             .await
-            .map_err(|error| anyhow::anyhow!("cannot serve: {error:?}"))?;
+            .map_err(|error| anyhow::anyhow!("cannot create the platform tenant: {error:?}"))?;
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
         let serving =
             listener::serve(socket, None, ApiService::new(server.clone()), listener::Limits::default(), stop.clone());
         tasks.spawn(async move {
-            // It ends with its owner; a listener that fails shows as requests without answers.
+            // A listener error shows up as failed requests.
             let _ = serving.await;
         });
         let target = Target { name: "ours", address, tls: None, token: TOKEN.into() };
-        Ok(Ours { target, stop, server, tasks, dir: dir.to_owned() })
+        Ok(EmbeddedServer { target, stop, server, tasks, dir: dir.to_owned() })
     }
 
-    /// Where it is, and who asks.
+    /// Returns the address and admin credentials.
     pub fn target(&self) -> &Target {
         &self.target
     }
 
-    /// Ends it and waits until it has.
+    /// Stops the server and waits for its tasks.
     pub async fn stop(mut self) {
         self.stop.cancel();
         self.server.stop().await;
@@ -125,7 +127,7 @@ impl Ours {
     }
 }
 
-impl Drop for Ours {
+impl Drop for EmbeddedServer {
     fn drop(&mut self) {
         self.stop.cancel();
         let _ = std::fs::remove_dir_all(&self.dir);

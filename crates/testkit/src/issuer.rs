@@ -1,5 +1,5 @@
-//! An issuer of identities (OpenID Connect Discovery 1.0) on loopback, for API servers that trust one: its metadata and its
-//! keys over TLS, and tokens for whoever is named.
+//! An OpenID Connect issuer for tests. It serves discovery metadata and keys over TLS on loopback, and signs tokens for
+//! any user.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -18,59 +18,58 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-/// How long certificate and tokens hold, in seconds: longer than any run.
+/// Lifetime of certificates and tokens in seconds; longer than any test run.
 const LIFETIME: i64 = 24 * 60 * 60;
-/// The longest request that is read, in bytes.
-const MOST_REQUEST: usize = 16 << 10;
+const MAX_REQUEST_BYTES: usize = 16 << 10;
 
-/// A running issuer. It ends when this is dropped.
+/// A running issuer. It stops when dropped.
 #[derive(Debug)]
 pub struct Issuer {
     address: SocketAddr,
     keys: ServiceAccountKeys,
-    authority: String,
-    /// The client id that its tokens are for.
+    ca_pem: String,
+    /// The audience of the issued tokens.
     pub client_id: &'static str,
     _serving: JoinSet<()>,
 }
 
 impl Issuer {
-    /// Serves metadata and keys.
+    /// Starts serving metadata and keys.
     ///
     /// # Errors
-    /// No address is free, or no key can be made.
+    /// Fails if binding a port or generating a key fails.
     pub async fn start(client_id: &'static str) -> Result<Issuer> {
         let keys = ServiceAccountKeys::new(RandomKeys.generate()?, &[])?;
-        let (tls, authority) = certificates()?;
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("no address is free")?;
+        let (tls, ca_pem) = certificates()?;
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("cannot bind a loopback port")?;
         let address = listener.local_addr()?;
         let url = url(address);
         let metadata = issuer_metadata(&url, &format!("{url}{JWKS_PATH}"), keys.verifying());
         let documents = Arc::new([(ISSUER_DISCOVERY_PATH, metadata), (JWKS_PATH, jwks(keys.verifying()))]);
         let mut serving = JoinSet::new();
         serving.spawn(async move {
-            let mut visits = JoinSet::new();
+            let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let (tls, documents) = (tls.clone(), documents.clone());
-                // Who hangs up is no failure of ours.
-                visits.spawn(async move { answer(&tls, stream, &*documents).await.ok() });
-                while visits.try_join_next().is_some() {}
+                // Ignore client disconnects.
+                connections.spawn(async move { serve_request(&tls, stream, &*documents).await.ok() });
+                while connections.try_join_next().is_some() {}
             }
         });
-        Ok(Issuer { address, keys, authority, client_id, _serving: serving })
+        Ok(Issuer { address, keys, ca_pem, client_id, _serving: serving })
     }
 
-    /// What tokens name as their issuer.
+    /// Returns the issuer URL.
     pub fn url(&self) -> String {
         url(self.address)
     }
 
-    /// Flags of a kube-apiserver that trusts it, with that before the names of its users. Its authority is written to `file`.
+    /// Writes the CA certificate to `file` and returns the flags that make kube-apiserver trust this issuer.
     ///
     /// # Errors
-    /// The file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn apiserver_flags(&self, file: &Path, username_prefix: &str) -> Result<Vec<String>> {
-        std::fs::write(file, &self.authority).with_context(|| format!("cannot write {}", file.display()))?;
+        std::fs::write(file, &self.ca_pem).with_context(|| format!("cannot write {}", file.display()))?;
         Ok(vec![
             format!("--oidc-issuer-url={}", self.url()),
             format!("--oidc-client-id={}", self.client_id),
@@ -82,18 +81,18 @@ impl Issuer {
         ])
     }
 
-    /// A token of that user, who is in the one group that all its users are in.
+    /// Returns a token for `user`. All users belong to one group.
     ///
     /// # Errors
-    /// It cannot be signed.
+    /// Fails if signing fails.
     pub fn token(&self, user: &str) -> Result<String> {
         self.signed_by(&self.keys, user)
     }
 
-    /// What [`Issuer::token`] would be, but signed with keys that this issuer does not have.
+    /// Returns a token like [`Issuer::token`], but signed with an unknown key.
     ///
     /// # Errors
-    /// It cannot be signed.
+    /// Fails if signing fails.
     pub fn forged(&self, user: &str) -> Result<String> {
         self.signed_by(&ServiceAccountKeys::new(RandomKeys.generate()?, &[])?, user)
     }
@@ -110,10 +109,10 @@ fn url(address: SocketAddr) -> String {
     format!("https://{address}")
 }
 
-/// What it serves by, and the authority to check that by, as PEM.
+/// Returns a TLS acceptor and its CA certificate as PEM.
 fn certificates() -> Result<(TlsAcceptor, String)> {
     let (now, keys) = (jiff::Timestamp::now().as_second(), RandomKeys);
-    let authority = CertificateAuthority::new("issuer", keys.generate()?, now, LIFETIME)?;
+    let ca = CertificateAuthority::new("issuer", keys.generate()?, now, LIFETIME)?;
     let leaf = Leaf {
         common_name: "issuer".to_owned(),
         organization: None,
@@ -121,21 +120,21 @@ fn certificates() -> Result<(TlsAcceptor, String)> {
         names: vec![SubjectName::from("127.0.0.1")],
         lifetime_secs: LIFETIME,
     };
-    let pair = authority.issue(&leaf, keys.generate()?, now)?;
+    let pair = ca.issue(&leaf, keys.generate()?, now)?;
     let chain = pair.chain().iter().map(|certificate| CertificateDer::from(certificate.der().to_vec())).collect();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pair.key().pkcs8().to_vec()));
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, key)?;
-    Ok((TlsAcceptor::from(Arc::new(config)), authority.certificate().to_pem()))
+    Ok((TlsAcceptor::from(Arc::new(config)), ca.certificate().to_pem()))
 }
 
-/// Answers one request, and hangs up.
-async fn answer(tls: &TlsAcceptor, stream: TcpStream, documents: &[(&str, String)]) -> std::io::Result<()> {
+/// Serves one request and closes the connection.
+async fn serve_request(tls: &TlsAcceptor, stream: TcpStream, documents: &[(&str, String)]) -> std::io::Result<()> {
     let mut stream = tls.accept(stream).await?;
     let mut request = Vec::new();
-    while !request.ends_with(b"\r\n\r\n") && request.len() < MOST_REQUEST {
+    while !request.ends_with(b"\r\n\r\n") && request.len() < MAX_REQUEST_BYTES {
         if stream.read_buf(&mut request).await? == 0 {
             return Ok(());
         }

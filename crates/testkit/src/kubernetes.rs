@@ -1,9 +1,8 @@
-//! Kubernetes' own API server with etcd beneath and the controllers that a plane without nodes needs, on
-//! loopback, in a folder of its own that goes with it.
+//! Runs a Kubernetes control plane without nodes on loopback.
 //!
-//! # Flow
-//! etcd, then kube-apiserver once etcd answers, then kube-controller-manager once `/readyz` says ok; ready
-//! when the default service account is there. All of them end when the value is dropped.
+//! etcd, kube-apiserver and kube-controller-manager start in that order, each after the previous one is ready. Startup
+//! is complete when the default ServiceAccount exists. Dropping [`Kubernetes`] stops the processes and removes their
+//! data.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -24,15 +23,14 @@ use crate::ports;
 use crate::process::Process;
 use crate::target::{ADMIN, Target};
 
-/// How long one program may take to answer; far beyond what it takes, for slow machines.
-const START_LIMIT: Duration = Duration::from_secs(120);
-/// How often is looked whether it does.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long certificates hold, in seconds: longer than any run.
+/// Per-process startup timeout, generous enough for slow machines.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Certificate lifetime in seconds; longer than any test run.
 const LIFETIME: i64 = 7 * 24 * 60 * 60;
-/// What service-account tokens name as their issuer.
+/// Issuer of service account tokens.
 const ISSUER: &str = "https://kubernetes.default.svc";
-/// The controllers of kube-controller-manager that do something without nodes.
+/// The controllers that are useful without nodes.
 const CONTROLLERS: &str = "namespace-controller,garbage-collector-controller,serviceaccount-controller,\
                            serviceaccount-token-controller,root-ca-certificate-publisher-controller,\
                            clusterrole-aggregation-controller,\
@@ -41,46 +39,46 @@ const CONTROLLERS: &str = "namespace-controller,garbage-collector-controller,ser
 /// A running kube-apiserver.
 #[derive(Debug)]
 pub struct Kubernetes {
-    // In the order in which they end: who asks before who answers.
+    // Fields drop in order, so each client stops before its server.
     controller_manager: Option<Process>,
     apiserver: Option<Process>,
     etcd: Process,
-    /// The program and the flags that it is started with again.
-    again: (PathBuf, Vec<String>),
+    /// The executable and flags for restarting kube-apiserver.
+    apiserver_command: (PathBuf, Vec<String>),
     target: Target,
     dir: PathBuf,
 }
 
-/// Where the programs are and what is started.
+/// Options for [`Kubernetes::start`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The folder with etcd, kube-apiserver and kube-controller-manager.
+    /// Directory that contains etcd, kube-apiserver and kube-controller-manager.
     pub programs: PathBuf,
-    /// A folder for its data, logs and keys; made anew, and removed at the end.
+    /// Directory for data, logs and keys. It is emptied on start and removed on drop.
     pub dir: PathBuf,
-    /// Whether its controllers run too.
+    /// Whether to run kube-controller-manager.
     pub controllers: bool,
-    /// Whether the controller of quotas runs as well, which writes their status when it likes.
+    /// Whether to run the quota controller, which updates ResourceQuota status asynchronously.
     pub quotas: bool,
-    /// Whether etcd waits for the disk. A comparison of answers has no need of it, one of speed has.
+    /// Whether etcd syncs writes to disk. Only benchmarks need this.
     pub durable: bool,
-    /// More flags of the API server.
+    /// Additional kube-apiserver flags.
     pub flags: Vec<String>,
 }
 
 impl Kubernetes {
-    /// Starts all of it and waits until it is ready.
+    /// Starts the control plane and waits until it is ready.
     ///
     /// # Errors
-    /// A program is missing, ends, or does not become ready in time; the end of its log is shown.
+    /// Fails if a program is missing, exits or is not ready in time. The error includes the end of the log.
     pub async fn start(options: &Options) -> Result<Kubernetes> {
         let dir = &options.dir;
         let _ = std::fs::remove_dir_all(dir);
-        std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+        std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let [etcd_port, peer_port, port] = ports::unused()?;
         let etcd = Process::start(&options.programs.join("etcd"), &etcd_flags(options, etcd_port, peer_port), dir)?;
         let mut starting = Starting { etcd, dir: dir.clone() };
-        starting.until_listening(etcd_port).await?;
+        starting.wait_for_port(etcd_port).await?;
 
         let files = Files::write(dir, port)?;
         let mut flags = apiserver_flags(dir, etcd_port, port);
@@ -90,75 +88,76 @@ impl Kubernetes {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let target = Target { name: "kube-apiserver", address, tls: Some(files.tls), token: files.token };
         let Starting { etcd, .. } = starting;
-        let again = (program, flags);
-        let mut kubernetes = Kubernetes { controller_manager: None, apiserver, etcd, again, target, dir: dir.clone() };
-        kubernetes.until_answers("/readyz", 200).await?;
+        let apiserver_command = (program, flags);
+        let mut kubernetes =
+            Kubernetes { controller_manager: None, apiserver, etcd, apiserver_command, target, dir: dir.clone() };
+        kubernetes.wait_for_status("/readyz", 200).await?;
         if options.controllers {
             let program = options.programs.join("kube-controller-manager");
             kubernetes.controller_manager = Some(Process::start(&program, &controller_flags(options.quotas), dir)?);
-            kubernetes.until_answers("/api/v1/namespaces/default/serviceaccounts/default", 200).await?;
+            kubernetes.wait_for_status("/api/v1/namespaces/default/serviceaccounts/default", 200).await?;
         }
         Ok(kubernetes)
     }
 
-    /// Where it is, and who asks.
+    /// Returns the address and admin credentials.
     pub fn target(&self) -> &Target {
         &self.target
     }
 
-    /// An administrator's kubeconfig.
+    /// Returns the path of the admin kubeconfig.
     pub fn kubeconfig(&self) -> PathBuf {
         self.dir.join("kubeconfig")
     }
 
-    /// The number of the API server's process, if it runs: whoever stops it has one that does not answer.
+    /// Returns the PID of kube-apiserver if it is running. Tests suspend the process to simulate a hung server.
     pub fn api_server_id(&self) -> Option<u32> {
         self.apiserver.as_ref().map(Process::id)
     }
 
-    /// Its folder: data, logs, `ca.crt`, `token`.
+    /// Returns the directory with the data, logs, `ca.crt` and `token`.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Fails, with the end of its log, if one of the programs has ended.
+    /// Checks that the processes are still running.
     ///
     /// # Errors
-    /// One has.
+    /// Fails with the end of the log if a process has exited.
     pub fn check(&mut self) -> Result<()> {
         self.etcd.check()?;
         self.apiserver.as_mut().map_or(Ok(()), Process::check)?;
         self.controller_manager.as_mut().map_or(Ok(()), Process::check)
     }
 
-    /// Kills the API server. What it stored stays.
+    /// Kills kube-apiserver and keeps its data.
     pub fn kill_apiserver(&mut self) {
         self.apiserver = None;
     }
 
-    /// Starts the API server again, on the same address, and waits until it is ready.
+    /// Restarts kube-apiserver on the same address and waits until it is ready.
     ///
     /// # Errors
-    /// It does not become ready in time.
+    /// Fails if the server is not ready in time.
     pub async fn restart_apiserver(&mut self) -> Result<()> {
-        let (program, flags) = &self.again;
+        let (program, flags) = &self.apiserver_command;
         self.apiserver = Some(Process::start(program, flags, &self.dir)?);
-        self.until_answers("/readyz", 200).await
+        self.wait_for_status("/readyz", 200).await
     }
 
-    async fn until_answers(&mut self, path: &str, wanted: u16) -> Result<()> {
-        let deadline = tokio::time::Instant::now() + START_LIMIT;
+    async fn wait_for_status(&mut self, path: &str, status: u16) -> Result<()> {
+        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         loop {
             self.check()?;
-            let said = Client::new(self.target.clone()).get(path).await;
-            if said.as_ref().is_ok_and(|reply| reply.status == wanted) {
+            let result = Client::new(self.target.clone()).get(path).await;
+            if result.as_ref().is_ok_and(|response| response.status == status) {
                 return Ok(());
             }
             if tokio::time::Instant::now() > deadline {
                 let log = self.apiserver.as_ref().map(Process::tail).unwrap_or_default();
-                bail!("{path} answered {said:?} after {START_LIMIT:?}:\n{log}");
+                bail!("{path} still returned {result:?} after {START_TIMEOUT:?}:\n{log}");
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -170,27 +169,27 @@ impl Drop for Kubernetes {
     }
 }
 
-/// What runs before there is a server to ask.
+/// The control plane before kube-apiserver has started.
 struct Starting {
     etcd: Process,
     dir: PathBuf,
 }
 
 impl Starting {
-    async fn until_listening(&mut self, port: u16) -> Result<()> {
-        let deadline = tokio::time::Instant::now() + START_LIMIT;
+    async fn wait_for_port(&mut self, port: u16) -> Result<()> {
+        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         while tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_err() {
             self.etcd.check()?;
             if tokio::time::Instant::now() > deadline {
-                bail!("etcd in {} does not listen after {START_LIMIT:?}:\n{}", self.dir.display(), self.etcd.tail());
+                bail!("etcd in {} is not listening after {START_TIMEOUT:?}:\n{}", self.dir.display(), self.etcd.tail());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 }
 
-/// What the programs and their clients read.
+/// Client credentials that match the generated key and token files.
 struct Files {
     tls: TlsConnector,
     token: Arc<str>,
@@ -200,23 +199,23 @@ impl Files {
     fn write(dir: &Path, port: u16) -> Result<Files> {
         let now = jiff::Timestamp::now().as_second();
         let keys = RandomKeys;
-        let authority = CertificateAuthority::new("testkit", keys.generate()?, now, LIFETIME)?;
+        let ca = CertificateAuthority::new("testkit", keys.generate()?, now, LIFETIME)?;
         let issue = |name: &str, group: Option<&str>, usage: LeafUsage| -> Result<CertificatePair> {
             let names = ["localhost", "127.0.0.1", "kubernetes.default.svc"].map(SubjectName::from).to_vec();
             let names = if usage == LeafUsage::Server { names } else { Vec::new() };
             let organization = group.map(str::to_owned);
             let leaf = Leaf { common_name: name.to_owned(), organization, usage, names, lifetime_secs: LIFETIME };
-            Ok(authority.issue(&leaf, keys.generate()?, now)?)
+            Ok(ca.issue(&leaf, keys.generate()?, now)?)
         };
         let write = |name: &str, text: &str| {
             std::fs::write(dir.join(name), text).with_context(|| format!("cannot write {name} in {}", dir.display()))
         };
-        let ca = authority.certificate().to_pem();
+        let ca_pem = ca.certificate().to_pem();
         let server = issue("kube-apiserver", None, LeafUsage::Server)?;
         let admin = issue(ADMIN, Some("system:masters"), LeafUsage::Client)?;
         let controllers = issue("system:kube-controller-manager", Some("system:masters"), LeafUsage::Client)?;
         let token = hex(keys.generate()?.public_key().der());
-        write("ca.crt", &ca)?;
+        write("ca.crt", &ca_pem)?;
         write("server.crt", &server.certificate_pem())?;
         write("server.key", &server.key_pem())?;
         let service_accounts = keys.generate()?;
@@ -228,21 +227,21 @@ impl Files {
             let kubeconfig = Kubeconfig {
                 name: "kubernetes".to_owned(),
                 server: format!("https://127.0.0.1:{port}"),
-                ca_pem: Some(ca.clone()),
+                ca_pem: Some(ca_pem.clone()),
                 tls_server_name: None,
                 namespace: None,
                 user: KubeconfigUser::ClientCertificate(pair),
             };
             write(name, &kubeconfig.to_yaml())?;
         }
-        Ok(Files { tls: connector(authority.certificate().der())?, token: token.into() })
+        Ok(Files { tls: connector(ca.certificate().der())?, token: token.into() })
     }
 }
 
-/// A connector that trusts one authority.
-fn connector(authority: &[u8]) -> Result<TlsConnector> {
+/// Returns a connector that trusts only the given CA.
+fn connector(ca: &[u8]) -> Result<TlsConnector> {
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from(authority.to_vec()))?;
+    roots.add(CertificateDer::from(ca.to_vec()))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
@@ -251,7 +250,7 @@ fn connector(authority: &[u8]) -> Result<TlsConnector> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// The end of a new public key is as random as a token has to be here.
+/// Hex-encodes the last 24 bytes. For a new public key, they are random enough for a test token.
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().rev().take(24).map(|byte| format!("{byte:02x}")).collect()
 }
@@ -287,14 +286,14 @@ fn apiserver_flags(dir: &Path, etcd_port: u16, port: u16) -> Vec<String> {
         format!("--service-account-signing-key-file={}", file("service-accounts.key")),
         format!("--service-account-issuer={ISSUER}"),
         "--authorization-mode=RBAC".to_owned(),
-        // As on every cluster that runs its own parts as pods.
+        // Most clusters set this, because they run system components as Pods.
         "--allow-privileged=true".to_owned(),
         "--service-cluster-ip-range=10.0.0.0/16".to_owned(),
-        // Loopback is no address that endpoints may have.
+        // Endpoints cannot contain a loopback address.
         "--endpoint-reconciler-type=none".to_owned(),
-        // Its finalizers wait for controllers that do not run beside it.
+        // The controllers that remove this plugin's finalizers are not running.
         "--disable-admission-plugins=StorageObjectInUseProtection".to_owned(),
-        // One client asks much more than its share.
+        // Do not throttle the single test client.
         "--enable-priority-and-fairness=false".to_owned(),
         "--max-requests-inflight=0".to_owned(),
         "--max-mutating-requests-inflight=0".to_owned(),

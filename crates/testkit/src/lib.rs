@@ -1,14 +1,15 @@
-//! For tests only: Kubernetes' own API server as a child process, ours in this process, and random
-//! sequences of requests put to both, whose answers are compared.
+//! Test fixtures and differential testing against kube-apiserver.
 //!
-//! The programs are built by `cargo xtask assets`; `cargo xtask live` runs the binary of this crate.
-//! `generate` makes sequences, `run` puts them to both servers, `compare` pairs the answers, `deliberate`
-//! knows the differences that are meant, `shrink` makes the others small, `scenario` writes them down in the
-//! form of `tests/golden`.
+//! [`generate`] produces random request sequences, [`run`] sends them to kube-apiserver and to Allotment, and
+//! [`compare`] compares the responses. If a difference is not intentional, [`shrink`] minimizes the sequence and
+//! [`scenario`] renders it for `tests/golden`.
+//!
+//! `cargo xtask assets` builds the Kubernetes binaries, and `cargo xtask live` runs this crate's binary.
 
 pub mod campaign;
 pub mod client;
 pub mod compare;
+mod deprecated;
 pub mod embedded;
 pub mod generate;
 pub mod issuer;

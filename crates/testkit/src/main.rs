@@ -1,10 +1,10 @@
-//! `live`: Kubernetes' own API server, alone or beside ours.
+//! The `live` command, which runs kube-apiserver or compares Allotment with it.
 
 use std::path::{Path, PathBuf};
 
 use allotment_testkit::campaign::{Finding, Plan, Report};
 use allotment_testkit::compare::Rules;
-use allotment_testkit::embedded::Ours;
+use allotment_testkit::embedded::EmbeddedServer;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
 use allotment_testkit::{campaign, generate, scenario};
 use anyhow::{Context, Result, bail};
@@ -12,12 +12,12 @@ use clap::{Args, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
-#[command(name = "live", about = "Kubernetes' own API server, and ours beside it")]
+#[command(name = "live", about = "Run kube-apiserver, or compare Allotment's API server with it")]
 struct Cli {
-    /// The folder with etcd, kube-apiserver and kube-controller-manager (cargo xtask assets)
+    /// Directory with etcd, kube-apiserver and kube-controller-manager (built by cargo xtask assets)
     #[arg(long, env = "ALLOTMENT_KUBERNETES")]
     programs: PathBuf,
-    /// A folder for data and logs; removed at the end
+    /// Directory for data and logs; removed on exit
     #[arg(long)]
     dir: PathBuf,
     #[command(subcommand)]
@@ -26,43 +26,43 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Serve Kubernetes' own API until interrupted; the folder has kubeconfig, ca.crt and token
+    /// Run kube-apiserver until interrupted; writes kubeconfig, ca.crt and token to --dir
     Serve {
-        /// Wait for the disk, as a comparison of speed has to
+        /// Sync etcd writes to disk, for benchmarks
         #[arg(long)]
         durable: bool,
     },
-    /// Put random sequences of requests to both servers and compare the answers
+    /// Send random request sequences to both servers and compare the responses
     Compare(Compare),
 }
 
 #[derive(Args)]
 struct Compare {
-    /// Decides the sequences
+    /// Seed for generating sequences
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// The number of the first sequence
+    /// Number of the first sequence
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// How many sequences
+    /// Number of sequences to run
     #[arg(long, default_value_t = 200)]
     count: u64,
-    /// How many at a time
+    /// Number of sequences to run concurrently
     #[arg(long, default_value_t = 6)]
     jobs: usize,
-    /// Only these areas
+    /// API areas to test (default: all)
     #[arg(long, value_delimiter = ',')]
     areas: Vec<String>,
     /// Compare managedFields too
     #[arg(long)]
     managed_fields: bool,
-    /// Do not make what is found smaller
+    /// Do not minimize sequences that diverge
     #[arg(long)]
     no_shrink: bool,
-    /// Known differences: `SIGNATURE # reason` a line. Only others fail
+    /// File of differences to tolerate, with one `SIGNATURE # reason` per line
     #[arg(long)]
     pending: Option<PathBuf>,
-    /// Write what is found, as scenarios of tests/golden, to this file
+    /// Write the findings to this file as scenarios for tests/golden
     #[arg(long)]
     out: Option<PathBuf>,
 }
@@ -73,12 +73,12 @@ async fn main() -> Result<()> {
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
     let work = run(cli);
-    // Whatever ends this process, what it started ends with it.
+    // Handle signals, so that destructors run and stop the child processes.
     tokio::select! {
         biased;
         _ = interrupted.recv() => bail!("interrupted"),
         _ = terminated.recv() => bail!("terminated"),
-        done = work => done,
+        result = work => result,
     }
 }
 
@@ -89,19 +89,19 @@ async fn run(cli: Cli) -> Result<()> {
     match task {
         Task::Serve { durable } => serve(options(dir, true, durable)).await,
         Task::Compare(compare) => {
-            let theirs = Kubernetes::start(&options(dir.join("theirs"), false, false)).await?;
-            let ours = Ours::start(&dir.join("ours")).await?;
-            let report = campaign::run(compare.plan()?, theirs.target(), ours.target(), say).await?;
+            let upstream = Kubernetes::start(&options(dir.join("theirs"), false, false)).await?;
+            let ours = EmbeddedServer::start(&dir.join("ours")).await?;
+            let report = campaign::run(compare.plan()?, upstream.target(), ours.target(), log).await?;
             ours.stop().await;
-            drop(theirs);
-            compare.judge(&report)
+            drop(upstream);
+            compare.check_report(&report)
         }
     }
 }
 
 async fn serve(options: Options) -> Result<()> {
     let mut kubernetes = Kubernetes::start(&options).await?;
-    say(&format!("serving https://{}, kubeconfig {}", kubernetes.target().address, kubernetes.kubeconfig().display()));
+    log(&format!("serving https://{}, kubeconfig {}", kubernetes.target().address, kubernetes.kubeconfig().display()));
     loop {
         kubernetes.check()?;
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
@@ -111,9 +111,9 @@ async fn serve(options: Options) -> Result<()> {
 impl Compare {
     fn plan(&self) -> Result<Plan> {
         let mut areas = Vec::new();
-        for wanted in &self.areas {
-            let known = generate::AREAS.iter().find(|area| *area == wanted);
-            areas.push(*known.with_context(|| format!("no area {wanted}; there are {:?}", generate::AREAS))?);
+        for name in &self.areas {
+            let known = generate::AREAS.iter().find(|area| *area == name);
+            areas.push(*known.with_context(|| format!("unknown area {name}; choose from {:?}", generate::AREAS))?);
         }
         if areas.is_empty() {
             areas.extend(generate::AREAS);
@@ -129,65 +129,66 @@ impl Compare {
         })
     }
 
-    /// Says what came out; fails where something differs that is not known.
-    fn judge(&self, report: &Report) -> Result<()> {
+    /// Prints the report and fails if a difference is not in the pending file.
+    fn check_report(&self, report: &Report) -> Result<()> {
         let pending = self.pending.as_deref().map(read_pending).transpose()?.unwrap_or_default();
         let mut unknown = Vec::new();
         let mut scenarios = String::from("scenarios:\n");
         for (signature, finding) in &report.findings {
-            let text = shown(finding);
+            let text = format_finding(finding);
             scenarios.push_str(&scenario::render(
                 &format!("found-{}", finding.number),
                 &finding.sequence,
                 Some(&finding.parting),
             ));
             if let Some(reason) = pending.iter().find(|(known, _)| known == signature).map(|(_, reason)| reason) {
-                say(&format!("known, {} times: {signature} ({reason})", finding.times));
+                log(&format!("known, {} times: {signature} ({reason})", finding.times));
             } else {
-                say(&format!("\n{} times: {signature}\n{text}", finding.times));
+                log(&format!("\n{} times: {signature}\n{text}", finding.times));
                 unknown.push(signature);
             }
         }
         if let Some(path) = &self.out {
             std::fs::write(path, scenarios).with_context(|| format!("cannot write {}", path.display()))?;
         }
-        for (why, times) in &report.deliberate {
-            say(&format!("{times} times on purpose: {why}"));
+        for (reason, times) in &report.deliberate {
+            log(&format!("intentional, {times} times: {reason}"));
         }
         let Report { same, unsteady, findings, .. } = report;
-        say(&format!(
-            "seed {}: {} sequences, {same} the same throughout, {unsteady} unsteady, {} kinds of difference, {} of \
-             them not known",
+        log(&format!(
+            "seed {}: {} sequences, {same} matched, {unsteady} not reproducible, {} distinct differences, {} \
+             unexpected",
             self.seed,
             self.count,
             findings.len(),
             unknown.len()
         ));
         if !unknown.is_empty() {
-            bail!("answers differ from kube-apiserver's: {unknown:#?}");
+            bail!("responses differ from kube-apiserver's: {unknown:#?}");
         }
         Ok(())
     }
 }
 
-fn shown(finding: &Finding) -> String {
+fn format_finding(finding: &Finding) -> String {
     let reproducer = scenario::render(&format!("found-{}", finding.number), &finding.sequence, None);
     format!("{}\n{reproducer}", scenario::describe(&finding.parting))
 }
 
-/// `SIGNATURE # reason` a line.
+/// Reads a file with one `SIGNATURE # reason` per line.
 fn read_pending(path: &Path) -> Result<Vec<(String, String)>> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines
         .map(|line| {
-            let (signature, reason) = line.split_once(" # ").with_context(|| format!("{line}: without a reason"))?;
+            let (signature, reason) =
+                line.split_once(" # ").with_context(|| format!("{line}: missing reason; use `SIGNATURE # reason`"))?;
             Ok((signature.trim().to_owned(), reason.trim().to_owned()))
         })
         .collect()
 }
 
-#[expect(clippy::print_stderr, reason = "a test program tells whoever started it")]
-fn say(text: &str) {
+#[expect(clippy::print_stderr, reason = "this command reports progress on stderr")]
+fn log(text: &str) {
     eprintln!("{text}");
 }

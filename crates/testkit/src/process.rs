@@ -1,12 +1,12 @@
-//! A child process that ends with its owner: killed by its id when dropped, a panic included.
+//! A child process that is killed on drop, including during a panic.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// How much of a log an error repeats, in bytes: the end says why a program ended.
-const TAIL: usize = 4000;
+/// Amount of log output to include in errors.
+const LOG_TAIL_BYTES: usize = 4000;
 
 /// A running program with its output in a file.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl Process {
     pub(crate) fn start(program: &Path, args: &[String], dir: &Path) -> Result<Process> {
         let name = program.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
         let path = dir.join(format!("{name}.log"));
-        let log = std::fs::File::create(&path).with_context(|| format!("cannot make {}", path.display()))?;
+        let log = std::fs::File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
         let child = Command::new(program)
             .args(args)
             .current_dir(dir)
@@ -33,29 +33,28 @@ impl Process {
         Ok(Process { name, child, log: path })
     }
 
-    /// Fails, with the end of its log, if the program has ended.
+    /// Fails with the end of the log if the process has exited.
     pub(crate) fn check(&mut self) -> Result<()> {
         match self.child.try_wait()? {
-            Some(status) => bail!("{} ended with {status}:\n{}", self.name, self.tail()),
+            Some(status) => bail!("{} exited with {status}:\n{}", self.name, self.tail()),
             None => Ok(()),
         }
     }
 
-    /// Its number.
     pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// The end of what it printed.
+    /// Returns the end of the log.
     pub(crate) fn tail(&self) -> String {
         let log = std::fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(&log[log.len().saturating_sub(TAIL)..]).into_owned()
+        String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL_BYTES)..]).into_owned()
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already; there is nobody to tell.
+        // The process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,17 +1,17 @@
-//! Random choices that a seed decides.
+//! Seeded random number generation.
 
 /// A small generator (SplitMix64: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators").
 #[derive(Clone, Debug)]
-pub(crate) struct Chance {
+pub(crate) struct Rng {
     state: u64,
 }
 
-impl Chance {
-    /// A generator for one of the sequences of a seed.
-    pub(crate) fn new(seed: u64, number: u64) -> Chance {
-        let mut chance = Chance { state: seed ^ number.wrapping_mul(0xd605_1f5a_2c3b_9e01) };
-        chance.bits();
-        chance
+impl Rng {
+    /// Creates the generator for sequence `number` of `seed`.
+    pub(crate) fn new(seed: u64, number: u64) -> Rng {
+        let mut rng = Rng { state: seed ^ number.wrapping_mul(0xd605_1f5a_2c3b_9e01) };
+        rng.bits();
+        rng
     }
 
     fn bits(&mut self) -> u64 {
@@ -22,34 +22,34 @@ impl Chance {
         out ^ (out >> 31)
     }
 
-    /// A number below `bound`, which is not 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.bits() % bound as u64).unwrap_or_default()
     }
 
-    /// True in `percent` of 100 cases.
-    pub(crate) fn strikes(&mut self, percent: usize) -> bool {
+    /// Returns true with a probability of `percent` in 100.
+    pub(crate) fn percent(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }
 
-    /// One of `choices`, which are not empty.
+    /// Picks one of `choices`, which must not be empty.
     pub(crate) fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
         &choices[self.below(choices.len())]
     }
 
-    /// One of `choices`, which are not empty, as a text of its own.
-    pub(crate) fn text(&mut self, choices: &[&str]) -> String {
+    /// Picks one of `choices` and returns it as an owned string.
+    pub(crate) fn pick_string(&mut self, choices: &[&str]) -> String {
         (*self.pick(choices)).to_owned()
     }
 
-    /// One of `choices`, each as often as its weight says.
+    /// Picks one of `choices` with a probability proportional to its weight.
     pub(crate) fn weighted<T: Copy>(&mut self, choices: &[(usize, T)]) -> T {
-        let mut left = self.below(choices.iter().map(|(weight, _)| weight).sum());
+        let mut remaining = self.below(choices.iter().map(|(weight, _)| weight).sum());
         for (weight, choice) in choices {
-            if left < *weight {
+            if remaining < *weight {
                 return *choice;
             }
-            left -= weight;
+            remaining -= weight;
         }
         choices[0].1
     }

@@ -1,146 +1,147 @@
-//! A sequence put to two servers at once, and where their answers part.
+//! Runs a sequence against both servers and finds the first step where they diverge.
 
 use std::time::Duration;
 
 use allotment_machinery::json::Value;
 use anyhow::{Context, Result};
 
-use crate::client::{Call, Client, Reply, Watch};
-use crate::compare::{Difference, Pairs, Rules, compare_events, compare_replies};
+use crate::client::{Client, Request, Response, Watch};
+use crate::compare::{Difference, Pairs, Rules, compare_events, compare_responses};
 use crate::known_differences;
 use crate::sequence::{Sequence, Step, StepKind, Variables, substitute};
 
-/// Where definitions are: one costs kube-apiserver more memory than all else of a sequence.
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-/// How long a state that comes by itself is waited for.
-const COMES_WITHIN: Duration = Duration::from_secs(20);
-/// How often is looked.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// How long events may lag behind the other server's.
-const EVENTS_WITHIN: Duration = Duration::from_secs(4);
-/// For how long no event may come until it is believed that none will.
-const EVENTS_QUIET: Duration = Duration::from_millis(60);
+#[expect(deprecated, reason = "keeps the former names available")]
+pub use crate::deprecated::{Bench, Parting};
 
-/// How a sequence came out.
+const CRDS_PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+/// Timeout for polling until a request returns the expected status.
+const POLL_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Maximum time that one watch may lag behind the other.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(4);
+/// A watch counts as idle after this long without an event.
+const QUIET_PERIOD: Duration = Duration::from_millis(60);
+
+/// The result of running a sequence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// All answers say the same.
+    /// All responses match.
     Same,
-    /// They part in a way that is meant. Where only one of them did what was asked, what follows is not
-    /// compared.
+    /// The responses differ intentionally. If only one server performed the request, later steps are skipped.
     Deliberate(&'static str),
-    /// They part.
-    Parted(Parting),
+    /// The responses differ unexpectedly.
+    Parted(Divergence),
 }
 
-/// Where two servers part.
+/// A step for which the servers returned different responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parting {
-    /// The step's number.
+pub struct Divergence {
+    /// The step ID.
     pub step: usize,
     /// Method and path of the request.
     pub request: String,
-    /// All differences of the answers.
+    /// All differences between the responses.
     pub differences: Vec<Difference>,
 }
 
-impl Parting {
-    /// What it has in common with other partings of the same cause: the kind of request, the first place
-    /// that differs, and how.
+impl Divergence {
+    /// Returns a key that groups divergences by cause: the request type and the first difference.
     pub fn signature(&self) -> String {
         let Some(first) = self.differences.first() else { return self.request.clone() };
-        let place = first.place();
-        let how = match place.as_str() {
+        let path = first.generic_path();
+        let detail = match path.as_str() {
             "status" => format!("{} {}", first.theirs, first.ours),
-            "$.message" | "body" | "header warning" => format!("{} | {}", gist(&first.theirs), gist(&first.ours)),
+            "$.message" | "body" | "header warning" => format!("{} | {}", summary(&first.theirs), summary(&first.ours)),
             _ => String::new(),
         };
-        format!("{} {place} {how}", self.request).trim_end().to_owned()
+        format!("{} {path} {detail}", self.request).trim_end().to_owned()
     }
 }
 
-/// The two servers, as one worker asks them.
+/// One worker's clients for the two servers.
 #[derive(Debug)]
-pub struct Bench {
-    theirs: Client,
+pub struct Runner {
+    upstream: Client,
     ours: Client,
     rules: Rules,
 }
 
-/// What one server said to a step.
-enum Answer {
-    Reply(Reply),
+enum StepResult {
+    Response(Response),
     Watch(Watch),
 }
 
-impl Answer {
-    fn reply(&self) -> &Reply {
+impl StepResult {
+    fn response(&self) -> &Response {
         match self {
-            Answer::Reply(reply) => reply,
-            Answer::Watch(watch) => &watch.reply,
+            StepResult::Response(response) => response,
+            StepResult::Watch(watch) => &watch.reply,
         }
     }
 }
 
-impl Bench {
-    /// Asks by these clients.
-    pub fn new(theirs: Client, ours: Client, rules: Rules) -> Bench {
-        Bench { theirs, ours, rules }
+impl Runner {
+    /// Creates a runner from clients for kube-apiserver and Allotment.
+    pub fn new(upstream: Client, ours: Client, rules: Rules) -> Runner {
+        Runner { upstream, ours, rules }
     }
 
-    /// Puts a sequence to both. `word` names what is its own; no other run may have the same.
+    /// Runs a sequence against both servers. `run_id` becomes part of object names and must be unique.
     ///
     /// # Errors
-    /// A server does not answer.
-    pub async fn run(&mut self, sequence: &Sequence, word: &str) -> Result<Outcome> {
-        let mut names = Variables::new();
-        names.insert("r".to_owned(), word.to_owned());
-        names.insert("ns".to_owned(), format!("g-{word}"));
-        names.insert("g".to_owned(), format!("{word}.example.com"));
-        if sequence.wants_namespace() {
-            let (theirs, ours) =
-                tokio::join!(make_namespace(&mut self.theirs, word), make_namespace(&mut self.ours, word));
-            theirs.and(ours)?;
+    /// Fails if a server does not respond.
+    pub async fn run(&mut self, sequence: &Sequence, run_id: &str) -> Result<Outcome> {
+        let mut variables = Variables::new();
+        variables.insert("r".to_owned(), run_id.to_owned());
+        variables.insert("ns".to_owned(), format!("g-{run_id}"));
+        variables.insert("g".to_owned(), format!("{run_id}.example.com"));
+        if sequence.needs_namespace() {
+            let (upstream, ours) =
+                tokio::join!(create_namespace(&mut self.upstream, run_id), create_namespace(&mut self.ours, run_id));
+            upstream.and(ours)?;
         }
-        let (mut their_names, mut our_names) = (names.clone(), names);
-        let outcome = self.steps(sequence, &mut their_names, &mut our_names).await;
-        self.clean(sequence, &their_names).await?;
+        let (mut upstream_variables, mut our_variables) = (variables.clone(), variables);
+        let outcome = self.steps(sequence, &mut upstream_variables, &mut our_variables).await;
+        self.delete_crds(sequence, &upstream_variables).await?;
         outcome
     }
 
-    async fn steps(&mut self, sequence: &Sequence, theirs: &mut Variables, ours: &mut Variables) -> Result<Outcome> {
+    async fn steps(&mut self, sequence: &Sequence, upstream: &mut Variables, ours: &mut Variables) -> Result<Outcome> {
         let mut pairs = Pairs::default();
         let mut watches = Vec::new();
-        let mut meant = None;
-        let mut made = true;
+        let mut known_reason = None;
+        let mut last_succeeded = true;
         for step in &sequence.steps {
-            if matches!(step.kind, StepKind::Until(_)) && !made {
-                // What both refused to make does not come.
+            if matches!(step.kind, StepKind::Until(_)) && !last_succeeded {
+                // Both servers rejected the previous step, so there is nothing to wait for.
                 break;
             }
-            let (left, right) = tokio::join!(ask(&mut self.theirs, step, theirs), ask(&mut self.ours, step, ours));
-            let at = || format!("{} {}", step.method, step.target(theirs));
-            let (left, right) = (left.with_context(at)?, right.with_context(at)?);
+            let (left, right) =
+                tokio::join!(send_step(&mut self.upstream, step, upstream), send_step(&mut self.ours, step, ours));
+            let context = || format!("{} {}", step.method, step.target(upstream));
+            let (left, right) = (left.with_context(context)?, right.with_context(context)?);
             let differences = match step.kind {
-                StepKind::Until(status) => until_differences(status, left.reply(), right.reply()),
+                StepKind::Until(status) => until_differences(status, left.response(), right.response()),
                 StepKind::Request | StepKind::Watch => {
-                    compare_replies(&mut pairs, self.rules, left.reply(), right.reply())
+                    compare_responses(&mut pairs, self.rules, left.response(), right.response())
                 }
             };
             if !differences.is_empty() {
-                let written = differences.iter().all(|difference| difference.path != known_differences::VERSION);
-                match parted(step, left.reply(), right.reply(), differences) {
-                    // Both have done it or both have not, so what follows can be compared.
-                    Outcome::Deliberate(why) if written && class(left.reply()) == class(right.reply()) => {
-                        meant = Some(why);
+                let versions_match = differences.iter().all(|difference| difference.path != known_differences::VERSION);
+                match classify(step, left.response(), right.response(), differences) {
+                    // The servers are still in the same state, so later steps remain comparable.
+                    Outcome::Deliberate(reason)
+                        if versions_match && is_success(left.response()) == is_success(right.response()) =>
+                    {
+                        known_reason = Some(reason);
                     }
                     other => return Ok(other),
                 }
             }
-            made = class(left.reply()) || class(right.reply());
-            learn(step.id, left.reply(), theirs);
-            learn(step.id, right.reply(), ours);
-            if let (Answer::Watch(left), Answer::Watch(right)) = (left, right) {
+            last_succeeded = is_success(left.response()) || is_success(right.response());
+            capture(step.id, left.response(), upstream);
+            capture(step.id, right.response(), ours);
+            if let (StepResult::Watch(left), StepResult::Watch(right)) = (left, right) {
                 watches.push((step, left, right));
             }
         }
@@ -148,73 +149,72 @@ impl Bench {
             settle(&left, &right).await;
             let differences = compare_events(&mut pairs, self.rules, &left.events(), &right.events());
             if !differences.is_empty() {
-                return Ok(parted(step, &left.reply, &right.reply, differences));
+                return Ok(classify(step, &left.reply, &right.reply, differences));
             }
         }
-        Ok(meant.map_or(Outcome::Same, Outcome::Deliberate))
+        Ok(known_reason.map_or(Outcome::Same, Outcome::Deliberate))
     }
 
-    /// Deletes what is of the whole cluster; a namespace's content stays with the servers' folders.
-    async fn clean(&mut self, sequence: &Sequence, names: &Variables) -> Result<()> {
+    /// Deletes the run's CRDs, which dominate kube-apiserver's memory use. Other objects stay until the servers stop.
+    async fn delete_crds(&mut self, sequence: &Sequence, variables: &Variables) -> Result<()> {
         for step in sequence.steps.iter().filter(|step| step.method == "POST") {
-            // What is waited for to be there is meant for all runs.
-            if step.path != DEFINITIONS || step.kind != StepKind::Request {
+            // A CRD that an `Until` step creates is shared by all runs.
+            if step.path != CRDS_PATH || step.kind != StepKind::Request {
                 continue;
             }
             let Some(name) = step.json_name() else { continue };
-            let path = format!("{DEFINITIONS}/{}", substitute(&name, names));
-            let call = Call { method: "DELETE".to_owned(), path, ..Call::default() };
-            let (theirs, ours) = tokio::join!(self.theirs.send(&call), self.ours.send(&call));
-            theirs.and(ours)?;
+            let path = format!("{CRDS_PATH}/{}", substitute(&name, variables));
+            let request = Request { method: "DELETE".to_owned(), path, ..Request::default() };
+            let (upstream, ours) = tokio::join!(self.upstream.send(&request), self.ours.send(&request));
+            upstream.and(ours)?;
         }
         Ok(())
     }
 }
 
-async fn ask(client: &mut Client, step: &Step, names: &Variables) -> Result<Answer> {
-    let call = step.call(names);
+async fn send_step(client: &mut Client, step: &Step, variables: &Variables) -> Result<StepResult> {
+    let request = step.request(variables);
     match step.kind {
-        StepKind::Request => client.send(&call).await.map(Answer::Reply),
-        StepKind::Watch => client.watch(&call).await.map(Answer::Watch),
-        StepKind::Until(status) => until(client, &call, status).await.map(Answer::Reply),
+        StepKind::Request => client.send(&request).await.map(StepResult::Response),
+        StepKind::Watch => client.watch(&request).await.map(StepResult::Watch),
+        StepKind::Until(status) => poll_until(client, &request, status).await.map(StepResult::Response),
     }
 }
 
-/// Repeats a request until it is answered so, or its time is over; gives the last answer.
-async fn until(client: &mut Client, call: &Call, status: u16) -> Result<Reply> {
-    let deadline = tokio::time::Instant::now() + COMES_WITHIN;
+/// Repeats a request until it returns `status` or times out. Returns the last response.
+async fn poll_until(client: &mut Client, request: &Request, status: u16) -> Result<Response> {
+    let deadline = tokio::time::Instant::now() + POLL_TIMEOUT;
     loop {
-        let reply = client.send(call).await?;
-        if reply.status == status || tokio::time::Instant::now() > deadline {
-            return Ok(reply);
+        let response = client.send(request).await?;
+        if response.status == status || tokio::time::Instant::now() > deadline {
+            return Ok(response);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Whether a request was done.
-fn class(reply: &Reply) -> bool {
-    reply.status < 300
+fn is_success(response: &Response) -> bool {
+    response.status < 300
 }
 
-fn until_differences(status: u16, theirs: &Reply, ours: &Reply) -> Vec<Difference> {
-    if theirs.status == ours.status {
+fn until_differences(status: u16, upstream: &Response, ours: &Response) -> Vec<Difference> {
+    if upstream.status == ours.status {
         return Vec::new();
     }
     let path = format!("status, waiting for {status}");
-    vec![Difference { path, theirs: theirs.status.to_string(), ours: ours.status.to_string() }]
+    vec![Difference { path, theirs: upstream.status.to_string(), ours: ours.status.to_string() }]
 }
 
-fn parted(step: &Step, theirs: &Reply, ours: &Reply, differences: Vec<Difference>) -> Outcome {
-    if let Some(why) = known_differences::reason(step, theirs, ours, &differences) {
-        return Outcome::Deliberate(why);
+fn classify(step: &Step, upstream: &Response, ours: &Response, differences: Vec<Difference>) -> Outcome {
+    if let Some(reason) = known_differences::reason(step, upstream, ours, &differences) {
+        return Outcome::Deliberate(reason);
     }
     let watch = if step.kind == StepKind::Watch { "WATCH" } else { step.method.as_str() };
-    Outcome::Parted(Parting { step: step.id, request: format!("{watch} {}", kind_of_path(&step.path)), differences })
+    Outcome::Parted(Divergence { step: step.id, request: format!("{watch} {}", path_pattern(&step.path)), differences })
 }
 
-/// A path with `*` for the name of an object, without the namespace.
-fn kind_of_path(path: &str) -> String {
+/// Removes the namespace from a path and replaces the object name with `*`.
+fn path_pattern(path: &str) -> String {
     let path = path.replace("/namespaces/${ns}", "");
     let mut parts: Vec<&str> = path.split('/').collect();
     let name = if parts.get(1) == Some(&"api") { 4 } else { 5 };
@@ -224,60 +224,60 @@ fn kind_of_path(path: &str) -> String {
     parts.join("/")
 }
 
-/// A text without what is quoted or counted in it, and not all of that.
-fn gist(text: &str) -> String {
-    const LONGEST: usize = 70;
-    let mut gist = String::new();
+/// Removes quoted strings and digits from a message and truncates it.
+fn summary(text: &str) -> String {
+    const MAX_CHARS: usize = 70;
+    let mut summary = String::new();
     for (index, part) in text.split('"').enumerate() {
         if index % 2 == 0 {
-            gist.extend(part.chars().filter(|c| !c.is_ascii_digit()));
+            summary.extend(part.chars().filter(|c| !c.is_ascii_digit()));
         }
     }
-    gist.chars().take(LONGEST).collect()
+    summary.chars().take(MAX_CHARS).collect()
 }
 
-/// Remembers what later steps may speak of.
-fn learn(step: usize, reply: &Reply, names: &mut Variables) {
-    let Some(body) = reply.json() else { return };
+/// Stores the response values that later steps can refer to.
+fn capture(step: usize, response: &Response, variables: &mut Variables) {
+    let Some(body) = response.json() else { return };
     let mut keep = |name: String, path: &[&str]| {
         if let Some(text) = body.at(path).and_then(Value::as_str).filter(|text| !text.is_empty()) {
-            names.insert(name, text.to_owned());
+            variables.insert(name, text.to_owned());
         }
     };
-    // The version of a list is that of the whole store on one server and of a cache on the other: an object may have
-    // it by chance.
-    let of = if body.get("items").or(body.get("rows")).is_some() { "list" } else { "rv" };
-    keep(format!("{of}{step}"), &["metadata", "resourceVersion"]);
+    // Keep list versions apart from object versions. They come from the store on one server and from a cache on the
+    // other, so they equal an object's version only by coincidence.
+    let prefix = if body.get("items").or(body.get("rows")).is_some() { "list" } else { "rv" };
+    keep(format!("{prefix}{step}"), &["metadata", "resourceVersion"]);
     keep(format!("uid{step}"), &["metadata", "uid"]);
     keep(format!("name{step}"), &["metadata", "name"]);
     keep(format!("continue{step}"), &["metadata", "continue"]);
     keep(format!("token{step}"), &["status", "token"]);
 }
 
-/// Waits until both watches told the same number of events and fell silent, or one lags for too long.
+/// Waits until both watches are idle with the same number of events, or until the timeout.
 async fn settle(left: &Watch, right: &Watch) {
-    let deadline = tokio::time::Instant::now() + EVENTS_WITHIN;
+    let deadline = tokio::time::Instant::now() + EVENTS_TIMEOUT;
     loop {
         let before = (left.count(), right.count());
-        tokio::time::sleep(EVENTS_QUIET).await;
+        tokio::time::sleep(QUIET_PERIOD).await;
         let after = (left.count(), right.count());
-        let level = after.0.0 == after.1.0;
-        if before == after && level || tokio::time::Instant::now() > deadline {
+        let same_count = after.0.0 == after.1.0;
+        if before == after && same_count || tokio::time::Instant::now() > deadline {
             return;
         }
     }
 }
 
-/// Makes the namespace of a run and waits until it has what every namespace has.
-async fn make_namespace(client: &mut Client, word: &str) -> Result<()> {
-    let body = format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{{"name":"g-{word}"}}}}"#);
+/// Creates the run's namespace and waits for its default ServiceAccount and CA ConfigMap.
+async fn create_namespace(client: &mut Client, run_id: &str) -> Result<()> {
+    let body = format!(r#"{{"apiVersion":"v1","kind":"Namespace","metadata":{{"name":"g-{run_id}"}}}}"#);
     let path = "/api/v1/namespaces".to_owned();
-    let call = Call { method: "POST".to_owned(), path, body: Some(body.into_bytes()), ..Call::default() };
-    client.send(&call).await?;
+    let request = Request { method: "POST".to_owned(), path, body: Some(body.into_bytes()), ..Request::default() };
+    client.send(&request).await?;
     for path in ["serviceaccounts/default", "configmaps/kube-root-ca.crt"] {
-        let path = format!("/api/v1/namespaces/g-{word}/{path}");
-        let call = Call { method: "GET".to_owned(), path, ..Call::default() };
-        until(client, &call, 200).await?;
+        let path = format!("/api/v1/namespaces/g-{run_id}/{path}");
+        let request = Request { method: "GET".to_owned(), path, ..Request::default() };
+        poll_until(client, &request, 200).await?;
     }
     Ok(())
 }

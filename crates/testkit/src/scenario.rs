@@ -1,14 +1,14 @@
-//! Writes a sequence as a scenario of `tests/golden`, which `replay.py --record` completes with what
-//! kube-apiserver answers: that is how a difference becomes a test.
+//! Renders a sequence as a scenario for `tests/golden`. `replay.py --record` then adds kube-apiserver's responses,
+//! which turns a finding into a regression test.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::run::Parting;
+use crate::run::Divergence;
 use crate::sequence::{Body, Sequence, Step, StepKind, pattern};
 
-/// What answers to steps are known by, and where it stands in them.
-const LEARNED: &[(&str, &str)] = &[
+/// Variable prefixes and the response fields that they capture.
+const CAPTURES: &[(&str, &str)] = &[
     ("rv", "$.metadata.resourceVersion"),
     ("list", "$.metadata.resourceVersion"),
     ("uid", "$.metadata.uid"),
@@ -17,18 +17,18 @@ const LEARNED: &[(&str, &str)] = &[
     ("token", "$.status.token"),
 ];
 
-/// A scenario in YAML, without what is expected.
-pub fn render(name: &str, sequence: &Sequence, parting: Option<&Parting>) -> String {
-    let why = parting.map_or_else(String::new, describe);
-    let mut out = format!("  - name: {name}\n    area: found\n    why: {}\n    steps:\n", Value::from(why));
+/// Renders a scenario as YAML, without expected responses.
+pub fn render(name: &str, sequence: &Sequence, divergence: Option<&Divergence>) -> String {
+    let reason = divergence.map_or_else(String::new, describe);
+    let mut out = format!("  - name: {name}\n    area: found\n    why: {}\n    steps:\n", Value::from(reason));
     for step in &sequence.steps {
         out.push_str(&format!("      - do: {}\n", request(step)));
         if let StepKind::Until(status) = step.kind {
             out.push_str(&format!("        until: {{\"status\": {status}}}\n        setup: true\n"));
         }
-        let captured: Vec<String> = LEARNED
+        let captured: Vec<String> = CAPTURES
             .iter()
-            .map(|(what, path)| (format!("{what}{}", step.id), path))
+            .map(|(prefix, path)| (format!("{prefix}{}", step.id), path))
             .filter(|(name, _)| sequence.steps.iter().any(|other| other.mentions(&format!("${{{name}}}"))))
             .map(|(name, path)| format!("{name}: {path}"))
             .collect();
@@ -42,11 +42,11 @@ pub fn render(name: &str, sequence: &Sequence, parting: Option<&Parting>) -> Str
     out
 }
 
-/// All differences of a parting, a line each.
-pub fn describe(parting: &Parting) -> String {
-    let lines = parting.differences.iter().take(12);
-    let lines = lines.map(|each| format!("  {}\n    theirs {}\n    ours   {}", each.path, each.theirs, each.ours));
-    format!("step {} {}\n{}", parting.step, parting.request, lines.collect::<Vec<_>>().join("\n"))
+/// Formats the first 12 differences of a divergence.
+pub fn describe(divergence: &Divergence) -> String {
+    let lines = divergence.differences.iter().take(12);
+    let lines = lines.map(|diff| format!("  {}\n    theirs {}\n    ours   {}", diff.path, diff.theirs, diff.ours));
+    format!("step {} {}\n{}", divergence.step, divergence.request, lines.collect::<Vec<_>>().join("\n"))
 }
 
 fn request(step: &Step) -> Value {

@@ -1,77 +1,76 @@
-//! Sequences of requests as data: written once, put to any server.
+//! Request sequences that can be replayed against any server.
 //!
-//! A text may hold `${name}`: `r`, `ns` and `g` stand for names of the run's own, `rv3`, `list3`, `uid3`,
-//! `continue3` for what the answer to step 3 said: the version of an object, that of a list, and so on. What is not
-//! known is sent as `1`, a version as `0`.
+//! Strings can contain `${name}` variables. `r`, `ns` and `g` are the run's ID, namespace and API group. `rv3`,
+//! `list3`, `uid3` and `continue3` come from the response to step 3: the object's resource version, the list's resource
+//! version, the UID and the continue token.
 
 use std::collections::BTreeMap;
 
 use allotment_machinery::json::{Map, Value};
 
-use crate::client::Call;
+use crate::client::Request;
 
 /// A sequence of requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sequence {
-    /// Its steps, in order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
 /// One request of a sequence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Step {
-    /// Which step it was when the sequence was made; what its answer says is known by this number.
+    /// The step's original position. Variables refer to it, so shrinking does not change it.
     pub id: usize,
-    /// `GET`, …
+    /// HTTP method.
     pub method: String,
     /// The path, without query.
     pub path: String,
     /// The query's parameters, unescaped.
     pub query: Vec<(String, String)>,
-    /// Headers beside the usual ones.
+    /// Headers that extend or override the defaults.
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: Body,
-    /// What kind of step it is.
+    /// How the step is run and compared.
     pub kind: StepKind,
 }
 
-/// What is done with a step's answer.
+/// The way a step is run and compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StepKind {
-    /// It is compared.
+    /// Send the request once and compare the responses.
     #[default]
     Request,
-    /// It is repeated until it has this status; only that is compared.
+    /// Repeat the request until it returns this status, and compare only the status.
     Until(u16),
-    /// It is a watch; its events are compared at the end.
+    /// Open a watch and compare its events at the end of the sequence.
     Watch,
 }
 
-/// What is sent.
+/// A request body.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Body {
-    /// Nothing.
+    /// No body.
     #[default]
     None,
     /// JSON.
     Json(Value),
-    /// Any text.
+    /// Raw text, which may be malformed.
     Raw(String),
 }
 
-/// What the variables of a run stand for on one server.
+/// A run's variable values for one server.
 pub(crate) type Variables = BTreeMap<String, String>;
 
 impl Sequence {
-    /// Whether a namespace of its own is wanted.
-    pub(crate) fn wants_namespace(&self) -> bool {
+    pub(crate) fn needs_namespace(&self) -> bool {
         self.steps.iter().any(|step| step.mentions("${ns}"))
     }
 }
 
 impl Step {
-    /// Whether `text` stands anywhere in it.
+    /// Returns true if `text` occurs in the path, the body, or a query or header value.
     pub(crate) fn mentions(&self, text: &str) -> bool {
         let pairs = self.query.iter().chain(&self.headers);
         let in_body = match &self.body {
@@ -82,58 +81,58 @@ impl Step {
         in_body || self.path.contains(text) || pairs.into_iter().any(|(_, value)| value.contains(text))
     }
 
-    /// The name of the object in its body.
+    /// Returns `metadata.name` from a JSON body.
     pub(crate) fn json_name(&self) -> Option<String> {
         let Body::Json(body) = &self.body else { return None };
         body.at(&["metadata", "name"]).and_then(Value::as_str).map(str::to_owned)
     }
 
-    /// The path with its query, escaped.
+    /// Returns the percent-encoded path and query.
     pub(crate) fn target(&self, variables: &Variables) -> String {
-        self.written(|text, also| escape(&substitute(text, variables), also))
+        self.format_target(|text, allowed| escape(&substitute(text, variables), allowed))
     }
 
-    fn written(&self, write: impl Fn(&str, &str) -> String) -> String {
-        let mut target = write(&self.path, "/:");
+    fn format_target(&self, encode: impl Fn(&str, &str) -> String) -> String {
+        let mut target = encode(&self.path, "/:");
         for (index, (name, value)) in self.query.iter().enumerate() {
             target.push(if index == 0 { '?' } else { '&' });
-            target.extend([&write(name, ""), "=", &write(value, "")]);
+            target.extend([&encode(name, ""), "=", &encode(value, "")]);
         }
         target
     }
 
-    /// The request, with what the variables stand for.
-    pub(crate) fn call(&self, variables: &Variables) -> Call {
+    /// Builds the request, substituting variables.
+    pub(crate) fn request(&self, variables: &Variables) -> Request {
         let body = match &self.body {
             Body::None => None,
             Body::Json(value) => Some(substitute_all(value, variables).to_vec()),
             Body::Raw(text) => Some(substitute(text, variables).into_bytes()),
         };
         let headers = self.headers.iter().map(|(name, value)| (name.clone(), substitute(value, variables)));
-        Call { method: self.method.clone(), path: self.target(variables), headers: headers.collect(), body }
+        Request { method: self.method.clone(), path: self.target(variables), headers: headers.collect(), body }
     }
 }
 
-/// The path with its query, escaped but for the variables.
+/// Returns the percent-encoded path and query, leaving variables intact.
 pub(crate) fn pattern(step: &Step) -> String {
-    step.written(|text, also| {
+    step.format_target(|text, allowed| {
         let mut out = String::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once("${") {
             let Some((name, after)) = after.split_once('}') else { break };
-            out.extend([&escape(before, also), "${", name, "}"]);
+            out.extend([&escape(before, allowed), "${", name, "}"]);
             rest = after;
         }
-        out + &escape(rest, also)
+        out + &escape(rest, allowed)
     })
 }
 
-/// Percent-encodes all but unreserved characters and those of `also`.
-fn escape(text: &str, also: &str) -> String {
+/// Percent-encodes everything except unreserved characters and those in `allowed`.
+fn escape(text: &str, allowed: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
         let c = char::from(byte);
-        if c.is_ascii_alphanumeric() || "-._~".contains(c) || also.contains(c) {
+        if c.is_ascii_alphanumeric() || "-._~".contains(c) || allowed.contains(c) {
             out.push(c);
         } else {
             out.push_str(&format!("%{byte:02X}"));
@@ -142,7 +141,7 @@ fn escape(text: &str, also: &str) -> String {
     out
 }
 
-/// Puts in what variables stand for; where one is not known, what is nobody's: version `0`, else `1`.
+/// Substitutes variables. An unknown resource version becomes `0`, and any other unknown variable becomes `1`.
 pub(crate) fn substitute(text: &str, variables: &Variables) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -161,8 +160,8 @@ fn substitute_all(value: &Value, variables: &Variables) -> Value {
         Value::String(text) => substitute(text, variables).into(),
         Value::Array(items) => Value::Array(items.iter().map(|item| substitute_all(item, variables)).collect()),
         Value::Object(map) => {
-            let members = map.iter().map(|(key, value)| (substitute(key, variables), substitute_all(value, variables)));
-            Value::Object(members.collect::<Map>())
+            let fields = map.iter().map(|(key, value)| (substitute(key, variables), substitute_all(value, variables)));
+            Value::Object(fields.collect::<Map>())
         }
         other => other.clone(),
     }
@@ -175,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_are_put_in_and_queries_escaped() {
+    fn substitutes_variables_and_escapes_queries() {
         let step = Step {
             method: "PUT".to_owned(),
             path: "/api/v1/namespaces/${ns}/configmaps/a".to_owned(),
@@ -185,9 +184,12 @@ mod tests {
         };
         let known = [("ns", "g-x"), ("uid1", "u/1"), ("rv4", "77"), ("r", "x")];
         let variables = known.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let call = step.call(&variables);
-        assert_eq!(call.path, "/api/v1/namespaces/g-x/configmaps/a?labelSelector=a%20in%20%28b%2Cc%29%2Cx%3Du%2F1");
-        assert_eq!(String::from_utf8(call.body.unwrap()).unwrap(), r#"{"metadata":{"resourceVersion":"77","x":"1"}}"#);
+        let request = step.request(&variables);
+        assert_eq!(request.path, "/api/v1/namespaces/g-x/configmaps/a?labelSelector=a%20in%20%28b%2Cc%29%2Cx%3Du%2F1");
+        assert_eq!(
+            String::from_utf8(request.body.unwrap()).unwrap(),
+            r#"{"metadata":{"resourceVersion":"77","x":"1"}}"#
+        );
         assert_eq!(
             pattern(&step),
             "/api/v1/namespaces/${ns}/configmaps/a?labelSelector=a%20in%20%28b%2Cc%29%2Cx%3D${uid1}"

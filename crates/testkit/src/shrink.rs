@@ -1,42 +1,41 @@
-//! The smallest sequence that parts in the same way: steps, parameters and members of bodies are left out
-//! as long as it does.
+//! Minimizes a diverging sequence by removing steps, parameters and body fields while the divergence persists.
 
 use allotment_machinery::json::Value;
 use anyhow::Result;
 
-use crate::run::{Bench, Outcome, Parting};
+use crate::run::{Divergence, Outcome, Runner};
 use crate::sequence::{Body, Sequence, Step, StepKind};
 
-/// How many runs shrinking may cost.
-const MOST_RUNS: usize = 400;
+/// Maximum number of runs spent on one sequence.
+const MAX_RUNS: usize = 400;
 
-/// Makes `sequence`, which parted as `parting` says, smaller. Gives what is left, and how that parts.
+/// Returns the smallest sequence found that diverges with the same signature, and its divergence.
 ///
 /// # Errors
-/// A server does not answer.
+/// Fails if a server does not respond.
 pub async fn shrink(
-    bench: &mut Bench,
-    words: &mut impl FnMut() -> String,
+    runner: &mut Runner,
+    next_run_id: &mut impl FnMut() -> String,
     sequence: Sequence,
-    parting: Parting,
-) -> Result<(Sequence, Parting)> {
-    let mut best = (sequence, parting);
+    divergence: Divergence,
+) -> Result<(Sequence, Divergence)> {
+    let mut best = (sequence, divergence);
     let mut runs = 0;
     loop {
         let before = best.0.clone();
         for candidate in 0.. {
-            // What can be left out is listed anew after each success: positions have moved.
+            // Recompute the candidates, because each successful removal shifts their positions.
             let Some(smaller) = smaller(&best.0).nth(candidate) else { break };
             let mut smaller = smaller;
             loop {
                 runs += 1;
-                if runs > MOST_RUNS {
+                if runs > MAX_RUNS {
                     return Ok(best);
                 }
-                let outcome = bench.run(&smaller, &words()).await?;
+                let outcome = runner.run(&smaller, &next_run_id()).await?;
                 match outcome {
-                    Outcome::Parted(parting) if parting.signature() == best.1.signature() => {
-                        best = (smaller, parting);
+                    Outcome::Parted(divergence) if divergence.signature() == best.1.signature() => {
+                        best = (smaller, divergence);
                     }
                     _ => break,
                 }
@@ -50,30 +49,30 @@ pub async fn shrink(
     }
 }
 
-/// What is one thing less than `sequence`, large things first.
+/// Returns copies of `sequence` with one part removed, largest parts first.
 fn smaller(sequence: &Sequence) -> impl Iterator<Item = Sequence> + '_ {
     let length = sequence.steps.len();
     let halves = [length / 2, length / 4].into_iter().filter(|size| *size > 1).flat_map(move |size| {
         (0..length.saturating_sub(size)).step_by(size).map(move |start| without(sequence, start, size))
     });
     let steps = (0..length).map(move |index| without(sequence, index, 1));
-    let within = sequence.steps.iter().enumerate().flat_map(move |(index, step)| {
+    let reduced_steps = sequence.steps.iter().enumerate().flat_map(move |(index, step)| {
         smaller_steps(step).into_iter().map(move |step| {
             let mut sequence = sequence.clone();
             sequence.steps[index] = step;
             sequence
         })
     });
-    let keeps = |smaller: &Sequence| !smaller.steps.is_empty() && waits(smaller) == waits(sequence);
-    halves.chain(steps).chain(within).filter(keeps)
+    let is_valid = |smaller: &Sequence| !smaller.steps.is_empty() && setup_steps(smaller) == setup_steps(sequence);
+    halves.chain(steps).chain(reduced_steps).filter(is_valid)
 }
 
-/// The steps that wait, and those that make what is waited for. They stay: without them the others meet a server
-/// that is not ready, which is another difference.
-fn waits(sequence: &Sequence) -> Vec<usize> {
+/// Returns the IDs of the polling steps and the creates before them. Removing these would send later requests to a
+/// server that is not ready, and cause an unrelated difference.
+fn setup_steps(sequence: &Sequence) -> Vec<usize> {
     let last = sequence.steps.iter().rposition(|step| matches!(step.kind, StepKind::Until(_)));
-    let ahead = sequence.steps.iter().take(last.map_or(0, |last| last + 1));
-    ahead.filter(|step| step.method == "POST" || matches!(step.kind, StepKind::Until(_))).map(|step| step.id).collect()
+    let prefix = sequence.steps.iter().take(last.map_or(0, |last| last + 1));
+    prefix.filter(|step| step.method == "POST" || matches!(step.kind, StepKind::Until(_))).map(|step| step.id).collect()
 }
 
 fn without(sequence: &Sequence, start: usize, count: usize) -> Sequence {
@@ -83,64 +82,64 @@ fn without(sequence: &Sequence, start: usize, count: usize) -> Sequence {
 }
 
 fn smaller_steps(step: &Step) -> Vec<Step> {
-    let mut all = Vec::new();
+    let mut candidates = Vec::new();
     for (index, (_, value)) in step.query.iter().enumerate() {
-        // What keeps a step to the objects of its own run stays.
+        // Keep the selector that limits the step to this run's objects.
         if !value.contains("${r}") && step.kind != StepKind::Watch {
             let mut step = step.clone();
             step.query.remove(index);
-            all.push(step);
+            candidates.push(step);
         }
     }
     for index in 0..step.headers.len() {
         let mut step = step.clone();
         step.headers.remove(index);
-        all.push(step);
+        candidates.push(step);
     }
     if let Body::Json(body) = &step.body {
-        all.extend(smaller_values(body).into_iter().map(|body| Step { body: Body::Json(body), ..step.clone() }));
+        candidates.extend(smaller_values(body).into_iter().map(|body| Step { body: Body::Json(body), ..step.clone() }));
     }
-    all
+    candidates
 }
 
 fn smaller_values(value: &Value) -> Vec<Value> {
-    let mut all = Vec::new();
+    let mut candidates = Vec::new();
     match value {
         Value::Object(map) => {
-            for (key, member) in map.iter() {
-                // Whose an object is stays.
-                if key == "run" || (key == "name" && member.as_str().is_some_and(|name| name.contains("${"))) {
+            for (key, field) in map.iter() {
+                // Keep the label and name that tie the object to this run.
+                if key == "run" || (key == "name" && field.as_str().is_some_and(|name| name.contains("${"))) {
                     continue;
                 }
-                let mut less = map.clone();
-                less.remove(key);
-                all.push(Value::Object(less));
+                let mut reduced = map.clone();
+                reduced.remove(key);
+                candidates.push(Value::Object(reduced));
             }
-            for (key, member) in map.iter() {
-                for smaller in smaller_values(member) {
-                    let mut less = map.clone();
-                    less.insert(key, smaller);
-                    all.push(Value::Object(less));
+            for (key, field) in map.iter() {
+                for smaller in smaller_values(field) {
+                    let mut reduced = map.clone();
+                    reduced.insert(key, smaller);
+                    candidates.push(Value::Object(reduced));
                 }
             }
         }
         Value::Array(items) => {
             for index in 0..items.len() {
-                let mut less = items.clone();
-                less.remove(index);
-                all.push(Value::Array(less));
+                let mut reduced = items.clone();
+                reduced.remove(index);
+                candidates.push(Value::Array(reduced));
             }
             for (index, item) in items.iter().enumerate() {
                 for smaller in smaller_values(item) {
-                    let mut less = items.clone();
-                    less[index] = smaller;
-                    all.push(Value::Array(less));
+                    let mut reduced = items.clone();
+                    reduced[index] = smaller;
+                    candidates.push(Value::Array(reduced));
                 }
             }
         }
         _ => {}
     }
-    all
+    candidates
 }
 
 #[cfg(test)]
@@ -158,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn every_candidate_is_another_and_the_same_one_less() {
+    fn candidates_are_strictly_smaller() {
         let original = sequence();
         for candidate in smaller(&original) {
             assert_ne!(candidate, original);
@@ -168,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_keeps_a_run_to_itself_stays() {
+    fn keeps_run_isolation() {
         for candidate in smaller(&sequence()) {
             for step in &candidate.steps {
                 assert!(step.query.iter().any(|(_, value)| value == "run=${r}"));
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_waited_for_stays() {
+    fn keeps_setup_steps() {
         let mut original = sequence();
         original.steps[1].kind = StepKind::Until(200);
         original.steps.push(Step { id: 3, method: "GET".to_owned(), ..Step::default() });

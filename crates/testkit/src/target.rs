@@ -1,21 +1,21 @@
-//! A server that requests are put to: where it is, and who asks.
+//! Connection details of a server under test.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio_rustls::TlsConnector;
 
-/// The user that asks, on every server: an administrator by `system:masters`.
+/// The admin user on every server, a member of `system:masters`.
 pub const ADMIN: &str = "admin";
 
-/// A server on loopback, asked by bearer token.
+/// A loopback server and its bearer token.
 #[derive(Clone)]
 pub struct Target {
-    /// What differences call it.
+    /// Name for error messages.
     pub name: &'static str,
-    /// Where it listens.
+    /// Listen address.
     pub address: SocketAddr,
-    /// How TLS is spoken; `None`: not at all.
+    /// TLS configuration, or `None` for plain HTTP.
     pub tls: Option<TlsConnector>,
     /// The administrator's token.
     pub token: Arc<str>,

@@ -1,17 +1,17 @@
-//! Programs built from Go modules: kube-apiserver, kube-controller-manager, etcd and etcdctl, whose exact
-//! sources are pinned by the module files in `tests/kube`. Built once for each content of these files.
+//! Builds kube-apiserver, kube-controller-manager, etcd and etcdctl from the Go modules pinned in `tests/kube`. The
+//! binaries are rebuilt only when the module files change.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::run::{output, root, run, say};
+use crate::run::{info, output, root, run};
 
-/// A module in `tests/kube` and what is built from it.
+/// A Go module in `tests/kube`.
 struct Module {
-    folder: &'static str,
-    /// The Go module whose version the programs carry.
+    dir: &'static str,
+    /// The dependency whose version the binaries report.
     versioned: &'static str,
     /// Programs and their packages.
     programs: &'static [(&'static str, &'static str)],
@@ -19,12 +19,12 @@ struct Module {
 
 const MODULES: &[Module] = &[
     Module {
-        folder: "etcd",
+        dir: "etcd",
         versioned: "go.etcd.io/etcd/server/v3",
         programs: &[("etcd", "go.etcd.io/etcd/server/v3"), ("etcdctl", "go.etcd.io/etcd/etcdctl/v3")],
     },
     Module {
-        folder: "kube",
+        dir: "kube",
         versioned: "k8s.io/kubernetes",
         programs: &[
             ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
@@ -33,9 +33,9 @@ const MODULES: &[Module] = &[
     },
 ];
 
-/// Builds what is missing or of other sources into `dir`, and gives `dir`.
+/// Builds missing or outdated binaries into `dir` and returns `dir`.
 pub(super) fn build(dir: &Path) -> Result<PathBuf> {
-    std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     for module in MODULES {
         module.build(dir)?;
     }
@@ -44,40 +44,40 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
 
 impl Module {
     fn build(&self, dir: &Path) -> Result<()> {
-        let sources = root().join("tests/kube").join(self.folder);
+        let sources = root().join("tests/kube").join(self.dir);
         let read = |name: &str| {
             let path = sources.join(name);
             std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
         };
-        let wanted = read("go.mod")? + &read("go.sum")?;
-        let stamp = dir.join(format!("{}.sources", self.folder));
-        let all_there = self.programs.iter().all(|(name, _)| dir.join(name).is_file());
-        if all_there && std::fs::read_to_string(&stamp).is_ok_and(|have| have == wanted) {
+        let expected = read("go.mod")? + &read("go.sum")?;
+        let stamp = dir.join(format!("{}.sources", self.dir));
+        let all_exist = self.programs.iter().all(|(name, _)| dir.join(name).is_file());
+        if all_exist && std::fs::read_to_string(&stamp).is_ok_and(|built| built == expected) {
             return Ok(());
         }
         let version = output(self.go(&sources).args(["list", "-m", "-f", "{{.Version}}", self.versioned]))?;
         let version = version.trim();
         for (name, package) in self.programs {
-            say(&format!("building {name} {version} from its Go modules; the first time takes minutes"));
+            info(&format!("building {name} {version} from its Go modules; the first time takes minutes"));
             let out = dir.join(name);
             let flags = format!("-ldflags={}", linker_flags(version));
             run(self.go(&sources).args(["build", "-trimpath", "-mod=readonly", &flags, "-o"]).arg(&out).arg(package))?;
         }
-        std::fs::write(&stamp, wanted).with_context(|| format!("cannot write {}", stamp.display()))
+        std::fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
     }
 
     fn go(&self, sources: &Path) -> Command {
         let mut command = Command::new("go");
-        // A workspace file further up, or flags of the user's own, would choose other sources.
+        // A parent `go.work` file or the user's flags could select different sources.
         command.current_dir(sources).env("GOWORK", "off").env("GOFLAGS", "");
         command
     }
 }
 
-/// Without these Kubernetes' programs say that they are of version 0.
+/// Returns the flags that embed the version. Without them, Kubernetes binaries report version 0.
 fn linker_flags(version: &str) -> String {
     let mut numbers = version.trim_start_matches('v').split('.');
     let (major, minor) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
-    let at = "k8s.io/component-base/version";
-    format!("-s -w -X {at}.gitVersion={version} -X {at}.gitMajor={major} -X {at}.gitMinor={minor}")
+    let package = "k8s.io/component-base/version";
+    format!("-s -w -X {package}.gitVersion={version} -X {package}.gitMajor={major} -X {package}.gitMinor={minor}")
 }

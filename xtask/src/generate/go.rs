@@ -1,5 +1,5 @@
-//! Reads type declarations out of gofmt'd Go files: structs with their field tags and markers, named
-//! types, string constants. Just the part of the language in which the API types are written.
+//! Parses structs, named types and string constants from gofmt-formatted files. Supports only the subset of Go that the
+//! Kubernetes API types use.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use anyhow::Context;
 pub(crate) struct Source {
     /// Structs and named types.
     pub(crate) types: BTreeMap<String, Declaration>,
-    /// Values of the string constants of a type, in the order of the source.
+    /// Names and values of each type's string constants, in source order.
     pub(crate) constants: BTreeMap<String, Vec<(String, String)>>,
     /// Import path to short name.
     packages: BTreeMap<String, String>,
@@ -22,20 +22,18 @@ pub(crate) struct Source {
 pub(crate) struct Declaration {
     /// The short name of its package.
     pub(crate) package: String,
-    /// Markers of its comment, without the plus.
+    /// Comment markers, without the leading `+`.
     pub(crate) markers: Vec<String>,
-    /// Import aliases of the file it stands in.
+    /// Import aliases of the declaring file.
     pub(crate) imports: BTreeMap<String, String>,
-    /// What it is.
     pub(crate) body: Body,
 }
 
-/// What a declared type is.
+/// The definition of a declared type.
 #[derive(Debug)]
 pub(crate) enum Body {
-    /// A struct.
     Struct(Vec<Field>),
-    /// Another name for this type.
+    /// A named type or alias, with its underlying type.
     Named(String),
 }
 
@@ -44,32 +42,31 @@ pub(crate) enum Body {
 pub(crate) struct Field {
     /// The Go type as written.
     pub(crate) go_type: String,
-    /// Whether it has no name of its own.
     pub(crate) embedded: bool,
     /// The tags: `json`, `protobuf`, `patchStrategy`, `patchMergeKey`.
     pub(crate) tags: BTreeMap<String, String>,
-    /// Markers of its comment, without the plus.
+    /// Comment markers, without the leading `+`.
     pub(crate) markers: Vec<String>,
 }
 
 impl Source {
-    /// Reads all files of a package but tests and generated ones.
-    pub(crate) fn read_package(&mut self, folder: &Path, import: &str, short: &str) -> anyhow::Result<()> {
+    /// Reads a package, skipping tests and generated files.
+    pub(crate) fn read_package(&mut self, dir: &Path, import: &str, short: &str) -> anyhow::Result<()> {
         self.packages.insert(import.to_owned(), short.to_owned());
-        let mut files: Vec<_> = std::fs::read_dir(folder)
-            .with_context(|| format!("read {}", folder.display()))?
+        let mut files: Vec<_> = std::fs::read_dir(dir)
+            .with_context(|| format!("read {}", dir.display()))?
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
             .filter(|name| name.ends_with(".go") && !name.ends_with("_test.go") && !name.contains("generated"))
             .collect();
         files.sort();
         for name in files {
-            let text = std::fs::read_to_string(folder.join(&name)).with_context(|| format!("read {name}"))?;
+            let text = std::fs::read_to_string(dir.join(&name)).with_context(|| format!("read {name}"))?;
             self.read_file(&text, short);
         }
         Ok(())
     }
 
-    /// The short name of the package behind an import path.
+    /// Returns the short package name for an import path.
     pub(crate) fn short(&self, import: &str) -> Option<&str> {
         self.packages.get(import).map(String::as_str)
     }
@@ -99,8 +96,8 @@ impl Source {
                     body,
                 };
                 self.types.insert(format!("{short}.{name}"), declaration);
-            } else if let Some((name, of, value)) = constant(trimmed) {
-                self.constants.entry(format!("{short}.{of}")).or_default().push((name, value));
+            } else if let Some((name, type_name, value)) = constant(trimmed) {
+                self.constants.entry(format!("{short}.{type_name}")).or_default().push((name, value));
             } else if !trimmed.starts_with("//") && !trimmed.is_empty() {
                 markers.clear();
             }
@@ -108,13 +105,13 @@ impl Source {
     }
 }
 
-/// `// +optional` → `optional`
+/// Extracts `optional` from `// +optional`.
 fn marker(line: &str) -> Option<String> {
     let text = line.strip_prefix("//")?.trim().strip_prefix('+')?;
     Some(text.to_owned())
 }
 
-/// `metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"` → alias and path.
+/// Parses `metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"` into alias and path.
 fn import(line: &str) -> Option<(String, String)> {
     let line = line.strip_prefix("import ").unwrap_or(line);
     let (alias, rest) = line.split_once('"')?;
@@ -126,18 +123,18 @@ fn import(line: &str) -> Option<(String, String)> {
     Some((alias.to_owned(), path.to_owned()))
 }
 
-/// `ProtocolTCP Protocol = "TCP"` → name, type, value.
+/// Parses `ProtocolTCP Protocol = "TCP"` into name, type and value.
 fn constant(line: &str) -> Option<(String, String, String)> {
     let line = line.strip_prefix("const ").unwrap_or(line);
     let (left, right) = line.split_once(" = \"")?;
-    let (name, of) = left.split_once(char::is_whitespace)?;
+    let (name, type_name) = left.split_once(char::is_whitespace)?;
     let value = right.split('"').next()?;
-    let of = of.trim();
-    let plain = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || c == '_');
-    (plain(name) && plain(of)).then(|| (name.to_owned(), of.to_owned(), value.to_owned()))
+    let type_name = type_name.trim();
+    let is_identifier = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || c == '_');
+    (is_identifier(name) && is_identifier(type_name)).then(|| (name.to_owned(), type_name.to_owned(), value.to_owned()))
 }
 
-/// The fields of a struct up to its closing brace.
+/// Parses struct fields up to the closing brace.
 fn fields<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Vec<Field> {
     let mut fields = Vec::new();
     let mut markers: Vec<String> = Vec::new();
@@ -172,7 +169,7 @@ fn fields<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Vec<Field> {
     fields
 }
 
-/// `json:"a,omitempty" protobuf:"bytes,1,opt,name=a"` → by name.
+/// Parses `json:"a,omitempty" protobuf:"bytes,1,opt,name=a"` into a map by tag name.
 fn parse_tags(text: &str) -> BTreeMap<String, String> {
     let mut tags = BTreeMap::new();
     let mut rest = text.trim();

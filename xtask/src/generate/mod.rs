@@ -1,6 +1,6 @@
-//! `cargo xtask generate`: files that are made from published sources and committed.
+//! Generates committed files from the Kubernetes Go modules.
 //!
-//! Owns which sources and which versions. Reading Go is left to [`go`], the table's form to [`table`].
+//! This module selects the sources and versions. [`go`] parses them and [`table`] renders the output.
 
 mod go;
 mod table;
@@ -13,10 +13,10 @@ use anyhow::{Context, bail};
 /// The release of the Kubernetes modules that the tables describe.
 const KUBERNETES: &str = "v0.36.3";
 
-/// Where the table of the built-in types is kept, from the root of the workspace.
+/// Path of the built-in type table, relative to the workspace root.
 const TYPES: &str = "crates/apiserver/src/builtin/types/types.txt";
 
-/// Go packages whose types the table holds: module, folder in it, short name in the table.
+/// Go packages to include: module, directory within it, and short name in the table.
 const PACKAGES: &[(&str, &str, &str)] = &[
     ("k8s.io/apimachinery", "pkg/apis/meta/v1", "meta/v1"),
     ("k8s.io/api", "admissionregistration/v1", "admissionregistration/v1"),
@@ -41,51 +41,52 @@ const PACKAGES: &[(&str, &str, &str)] = &[
     ("k8s.io/kube-aggregator", "pkg/apis/apiregistration/v1", "apiregistration/v1"),
 ];
 
-/// Makes the table of the built-in types anew, or with `check` says whether the committed one is it.
+/// Regenerates the built-in type table. With `check`, only verifies that it is up to date.
 pub(crate) fn types(check: bool) -> anyhow::Result<()> {
     let mut source = go::Source::default();
-    let mut folders = std::collections::BTreeMap::new();
-    for (module, folder, short) in PACKAGES {
-        if !folders.contains_key(module) {
-            folders.insert(*module, download(module)?);
+    let mut dirs = std::collections::BTreeMap::new();
+    for (module, dir, short) in PACKAGES {
+        if !dirs.contains_key(module) {
+            dirs.insert(*module, download(module)?);
         }
-        source.read_package(&folders[module].join(folder), &format!("{module}/{folder}"), short)?;
+        source.read_package(&dirs[module].join(dir), &format!("{module}/{dir}"), short)?;
     }
-    let machinery = &folders["k8s.io/apimachinery"];
+    let machinery = &dirs["k8s.io/apimachinery"];
     source.read_package(&machinery.join("pkg/types"), "k8s.io/apimachinery/pkg/types", "types")?;
     let text = table::render(&source, KUBERNETES)?;
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(TYPES);
     if check {
         let committed = std::fs::read_to_string(&path).unwrap_or_default();
         if committed != text {
-            bail!("{TYPES} is not what its sources give; run `cargo xtask generate types`");
+            bail!("{TYPES} is out of date; run `cargo xtask generate types`");
         }
         return Ok(());
     }
     std::fs::write(&path, text).with_context(|| format!("write {TYPES}"))
 }
 
-/// The sources of Kubernetes itself, of the same release.
+/// Returns the source directory of the matching Kubernetes release.
 pub(crate) fn kubernetes_sources() -> anyhow::Result<PathBuf> {
     download_version("k8s.io/kubernetes", &KUBERNETES.replacen("v0.", "v1.", 1))
 }
 
-/// The folder of a module's files, fetched if need be.
+/// Downloads a module if necessary and returns its directory.
 fn download(module: &str) -> anyhow::Result<PathBuf> {
     download_version(module, KUBERNETES)
 }
 
 fn download_version(module: &str, version: &str) -> anyhow::Result<PathBuf> {
-    let wanted = format!("{module}@{version}");
+    let query = format!("{module}@{version}");
     let output = Command::new("go")
-        .args(["mod", "download", "-json", &wanted])
+        .args(["mod", "download", "-json", &query])
         .current_dir(std::env::temp_dir())
         .output()
         .context("run `go mod download`; generating types needs a Go toolchain")?;
     if !output.status.success() {
-        bail!("go mod download {wanted}: {}", String::from_utf8_lossy(&output.stdout));
+        bail!("go mod download {query}: {}", String::from_utf8_lossy(&output.stdout));
     }
-    let answer: serde_json::Value = serde_json::from_slice(&output.stdout).context("read the answer of go")?;
-    let folder = answer["Dir"].as_str().context("go names no folder")?;
-    Ok(PathBuf::from(folder))
+    let info: serde_json::Value =
+        serde_json::from_slice(&output.stdout).context("parse the output of `go mod download`")?;
+    let dir = info["Dir"].as_str().context("`go mod download` reported no directory")?;
+    Ok(PathBuf::from(dir))
 }

@@ -1,5 +1,5 @@
-//! Writes the table of the built-in types: a line for each message, a line for each of its fields. Its
-//! form is described at the head of the table and read by `allotment-apiserver`'s `builtin::types`.
+//! Renders the built-in type table, with one line per message and per field. The table's header describes the format,
+//! and `builtin::types` in `allotment-apiserver` reads it.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 
 use super::go::{Body, Declaration, Field, Source};
 
-const HEAD: &str = "\
+const HEADER: &str = "\
 # The types of Kubernetes' built-in API, generated from the Go modules of release VERSION by
 # `cargo xtask generate types`; do not edit.
 #
@@ -20,7 +20,7 @@ const HEAD: &str = "\
 #        d=JSON default            v=A|B all values (~ is a blank)
 ";
 
-/// Types with a form of their own in JSON or protobuf.
+/// Types with a custom JSON or protobuf encoding.
 const SPECIAL: &[(&str, &str)] = &[
     ("k8s.io/apimachinery/pkg/util/intstr.IntOrString", "intorstring"),
     ("k8s.io/apimachinery/pkg/api/resource.Quantity", "quantity"),
@@ -35,9 +35,8 @@ const SPECIAL: &[(&str, &str)] = &[
     ("apiextensions/v1.JSONSchemaPropsOrStringArray", "schemaorstrings"),
 ];
 
-/// The whole table.
 pub(crate) fn render(source: &Source, version: &str) -> anyhow::Result<String> {
-    let mut out = HEAD.replace("VERSION", version);
+    let mut out = HEADER.replace("VERSION", version);
     for (name, declaration) in &source.types {
         let Body::Struct(fields) = &declaration.body else { continue };
         let special = SPECIAL.iter().any(|(special, _)| special == name);
@@ -57,7 +56,7 @@ pub(crate) fn render(source: &Source, version: &str) -> anyhow::Result<String> {
             let line = field_line(source, declaration, field).with_context(|| format!("a field of {name}"))?;
             let Some(line) = line else { continue };
             if line.1 != 0 && !numbers.insert(line.1) {
-                bail!("{name} has the number {} twice", line.1);
+                bail!("{name} has duplicate field number {}", line.1);
             }
             out.push_str(&line.0);
             out.push('\n');
@@ -66,12 +65,12 @@ pub(crate) fn render(source: &Source, version: &str) -> anyhow::Result<String> {
     Ok(out)
 }
 
-/// Types without protobuf tags are discovery documents and the like, never bodies of requests.
+/// Returns false for types without protobuf tags, such as discovery documents. They are never request bodies.
 fn on_the_wire(fields: &[Field]) -> bool {
     fields.is_empty() || fields.iter().any(|field| field.tags.contains_key("protobuf"))
 }
 
-/// Lists are the same for all kinds and need no line.
+/// Returns true for list types, which share one layout and need no entry.
 fn is_list(fields: &[Field]) -> bool {
     let has_items = fields.iter().any(|field| field.tags.get("json").is_some_and(|json| json.starts_with("items")));
     has_items && fields.iter().any(|field| field.go_type.ends_with("ListMeta"))
@@ -85,14 +84,16 @@ fn field_line(source: &Source, owner: &Declaration, field: &Field) -> anyhow::Re
     }
     let name = if name.is_empty() { "." } else { name };
     let number: u32 = match field.tags.get("protobuf") {
-        Some(tag) if tag != "-" => tag.split(',').nth(1).context("no number")?.parse().context("number")?,
+        Some(tag) if tag != "-" => {
+            tag.split(',').nth(1).context("the protobuf tag has no field number")?.parse().context("number")?
+        }
         _ => 0,
     };
     let resolved = resolve(source, owner, &field.go_type)?;
     let mut line = format!("{name} {number} {}", resolved.text);
     let omitempty = options.split(',').any(|option| option == "omitempty");
     let omitzero = options.split(',').any(|option| option == "omitzero");
-    let has = |wanted: &str| field.markers.iter().any(|marker| marker == wanted);
+    let has = |expected: &str| field.markers.iter().any(|marker| marker == expected);
     if omitempty {
         line.push_str(" e");
     }
@@ -125,21 +126,21 @@ fn field_line(source: &Source, owner: &Declaration, field: &Field) -> anyhow::Re
 
 fn list_flag(field: &Field) -> anyhow::Result<String> {
     let values = |name: &str| {
-        let wanted = [format!("{name}="), format!("k8s:{name}=")];
+        let prefixes = [format!("{name}="), format!("k8s:{name}=")];
         let values: Vec<&str> = field
             .markers
             .iter()
-            .filter_map(|marker| wanted.iter().find_map(|prefix| marker.strip_prefix(prefix.as_str())))
+            .filter_map(|marker| prefixes.iter().find_map(|prefix| marker.strip_prefix(prefix.as_str())))
             .collect();
-        let mut once = BTreeSet::new();
-        values.into_iter().filter(|value| once.insert(*value)).collect::<Vec<_>>()
+        let mut seen = BTreeSet::new();
+        values.into_iter().filter(|value| seen.insert(*value)).collect::<Vec<_>>()
     };
     Ok(match values("listType").first() {
         None => String::new(),
         Some(&"map") => {
             let keys = values("listMapKey");
             if keys.is_empty() {
-                bail!("a list map without keys");
+                bail!("listType=map requires a listMapKey");
             }
             format!(" l=map:{}", keys.join(","))
         }
@@ -147,13 +148,13 @@ fn list_flag(field: &Field) -> anyhow::Result<String> {
     })
 }
 
-/// `+default=` gives JSON or `ref(CONSTANT)`.
+/// Converts a `+default=` marker, which holds JSON or `ref(CONSTANT)`, to JSON.
 fn default_value(source: &Source, owner: &Declaration, text: &str) -> anyhow::Result<String> {
     if let Some(name) = text.strip_prefix("ref(").and_then(|rest| rest.strip_suffix(')')) {
         let found = source
             .constants
             .iter()
-            .filter(|(of, _)| of.starts_with(&format!("{}.", owner.package)))
+            .filter(|(type_name, _)| type_name.starts_with(&format!("{}.", owner.package)))
             .flat_map(|(_, values)| values)
             .find(|(constant, _)| constant == name);
         return Ok(format!("\"{}\"", found.with_context(|| format!("no constant {name}"))?.1));
@@ -161,12 +162,12 @@ fn default_value(source: &Source, owner: &Declaration, text: &str) -> anyhow::Re
     let value: serde_json::Value = serde_json::from_str(text).with_context(|| format!("default {text}"))?;
     let text = value.to_string();
     if text.contains(' ') {
-        bail!("a default with a blank: {text}");
+        bail!("defaults cannot contain spaces: {text}");
     }
     Ok(text)
 }
 
-/// A type in the table's form, and all its values where it is a closed set.
+/// A type in the table's notation, with its values if it is an enum.
 struct Resolved {
     text: String,
     values: Vec<String>,
@@ -176,9 +177,9 @@ fn resolve(source: &Source, owner: &Declaration, go_type: &str) -> anyhow::Resul
     if go_type == "[]byte" {
         return Ok(Resolved { text: "bytes".to_owned(), values: Vec::new() });
     }
-    let nested = |shown: &str, rest: &str| -> anyhow::Result<Resolved> {
+    let nested = |prefix: &str, rest: &str| -> anyhow::Result<Resolved> {
         let inner = resolve(source, owner, rest)?;
-        Ok(Resolved { text: format!("{shown}{}", inner.text), values: inner.values })
+        Ok(Resolved { text: format!("{prefix}{}", inner.text), values: inner.values })
     };
     if let Some(rest) = go_type.strip_prefix('*') {
         return nested("*", rest);
@@ -187,7 +188,7 @@ fn resolve(source: &Source, owner: &Declaration, go_type: &str) -> anyhow::Resul
         return nested("[]", rest);
     }
     if let Some(rest) = go_type.strip_prefix("map[") {
-        return nested("{}", rest.split_once(']').context("a map without value")?.1);
+        return nested("{}", rest.split_once(']').context("the map has no value type")?.1);
     }
     let scalar = match go_type {
         "string" | "bool" | "int32" | "int64" => Some(go_type),
@@ -214,7 +215,7 @@ fn named(source: &Source, owner: &Declaration, go_type: &str) -> anyhow::Result<
     let declaration = source.types.get(&name).with_context(|| format!("{name} is not declared"))?;
     match &declaration.body {
         Body::Struct(_) => Ok(Resolved { text: format!("@{name}"), values: Vec::new() }),
-        // A nullable list is a message of its own on the wire, since protobuf has no lists in maps.
+        // A nullable list is wrapped in a message, because protobuf map values cannot be lists.
         Body::Named(_) if declaration.markers.iter().any(|marker| marker == "protobuf.nullable=true") => {
             Ok(Resolved { text: "items".to_owned(), values: Vec::new() })
         }

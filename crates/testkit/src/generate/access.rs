@@ -1,35 +1,35 @@
-//! Who may do what, and who is asking: impersonation, reviews, tokens.
+//! Generates impersonated requests, access reviews and token requests.
 //!
-//! kube-apiserver learns of roles, bindings, accounts and secrets some time after they are written, so rights
-//! are granted first, waited for, and not taken back within a sequence.
+//! kube-apiserver reads RBAC objects, ServiceAccounts and Secrets from caches. A sequence therefore grants permissions
+//! first, waits until they take effect, and never revokes them.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use super::Maker;
-use super::kinds::{merge, some};
-use crate::rng::Chance;
+use super::Generator;
+use super::kinds::{merge, random_fields};
+use crate::rng::Rng;
 use crate::sequence::{Body, Step, StepKind};
 
 const AUTHORIZATION: &str = "/apis/authorization.k8s.io/v1";
 pub(super) const AUTHENTICATION: &str = "/apis/authentication.k8s.io/v1";
 pub(super) const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 pub(super) const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
-/// Whom rights are granted to.
-const GRANTED: &[&str] = &["jane", "system:serviceaccount:${ns}:default"];
+/// Users that can receive permissions.
+const GRANTEES: &[&str] = &["jane", "system:serviceaccount:${ns}:default"];
 
-impl Maker {
-    /// Appends requests of others than the administrator, and questions about them.
-    pub(super) fn ask_for_access(&mut self, length: usize) {
-        let granted = self.chance.strikes(60);
+impl Generator {
+    /// Appends requests from unprivileged users, and access reviews for them.
+    pub(super) fn access_requests(&mut self, length: usize) {
+        let granted = self.rng.percent(60);
         if granted {
             self.grant();
         }
-        let with_token = self.chance.strikes(40);
+        let with_token = self.rng.percent(40);
         let token = with_token.then(|| self.account_token());
         let first = self.steps.len();
         while self.steps.len() < first + length {
-            match self.chance.below(10) {
+            match self.rng.below(10) {
                 0..4 => self.impersonate(token),
                 4..8 => self.review(token),
                 _ => self.read_as_account(token),
@@ -37,20 +37,20 @@ impl Maker {
         }
     }
 
-    /// Appends requests for tokens and what becomes of them.
-    pub(super) fn ask_for_tokens(&mut self, length: usize) {
+    /// Appends TokenRequests and TokenReviews.
+    pub(super) fn token_requests(&mut self, length: usize) {
         let first = self.steps.len();
         self.post("/api/v1/namespaces/${ns}/secrets", json!({"metadata": {"name": "s"}}));
         let mut tokens = Vec::new();
         while self.steps.len() < first + length {
-            match self.chance.below(10) {
+            match self.rng.below(10) {
                 0..6 => {
                     self.request_token();
                     tokens.push(self.steps.len());
                 }
                 6 if tokens.len() < 4 => tokens.push(self.account_token()),
                 _ => {
-                    let token = (!tokens.is_empty()).then(|| *self.chance.pick(&tokens));
+                    let token = (!tokens.is_empty()).then(|| *self.rng.pick(&tokens));
                     self.review_token(token);
                 }
             }
@@ -61,9 +61,9 @@ impl Maker {
         self.push(Step { method: "POST".to_owned(), path: path.to_owned(), body: Body::Json(body), ..Step::default() });
     }
 
-    /// Gives some rights within the namespace, and waits until they are there.
+    /// Grants permissions in the namespace and waits until they take effect.
     fn grant(&mut self) {
-        let user = self.chance.text(GRANTED);
+        let user = self.rng.pick_string(GRANTEES);
         let rules = json!([
             {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "list", "create"]},
             {"apiGroups": ["", "authentication.k8s.io"], "resources": ["users", "groups", "serviceaccounts", "uids"],
@@ -89,7 +89,7 @@ impl Maker {
         self.push(Step { method: "GET".to_owned(), path, headers, kind, ..Step::default() });
     }
 
-    /// Asks for a good token of the default account; gives the step.
+    /// Requests a valid token for the default ServiceAccount and returns the step ID.
     fn account_token(&mut self) -> usize {
         self.post("/api/v1/namespaces/${ns}/serviceaccounts/default/token", json!({"spec": {}}));
         self.steps.len()
@@ -97,7 +97,7 @@ impl Maker {
 
     fn bearer(&mut self, token: Option<usize>) -> Vec<(String, String)> {
         match token {
-            Some(step) if self.chance.strikes(40) => {
+            Some(step) if self.rng.percent(40) => {
                 vec![("Authorization".to_owned(), format!("Bearer ${{token{step}}}"))]
             }
             _ => Vec::new(),
@@ -114,7 +114,7 @@ impl Maker {
                 "system:anonymous",
                 "system:kube-scheduler",
             ];
-            headers.push(("Impersonate-User".to_owned(), self.chance.text(&user)));
+            headers.push(("Impersonate-User".to_owned(), self.rng.pick_string(&user)));
         }
         let paths = [
             "/api/v1/namespaces/${ns}/configmaps",
@@ -128,35 +128,35 @@ impl Maker {
             "/metrics",
             "/odd",
         ];
-        let path = self.chance.text(&paths);
-        let method = self.chance.text(&["GET", "GET", "GET", "GET", "DELETE"]);
-        // What a DELETE of a collection takes with it others may need.
+        let path = self.rng.pick_string(&paths);
+        let method = self.rng.pick_string(&["GET", "GET", "GET", "GET", "DELETE"]);
+        // Delete a single object, because other steps may need the rest of the collection.
         let path = if method == "DELETE" { "/api/v1/namespaces/${ns}/configmaps/a".to_owned() } else { path };
         self.push(Step { method, path, headers, ..Step::default() });
     }
 
-    /// Somebody asks who he is, or for something, as somebody else.
+    /// Appends an impersonated SelfSubjectReview or GET request.
     fn impersonate(&mut self, token: Option<usize>) {
         let mut headers = self.bearer(token);
-        headers.extend(impersonated(&mut self.chance));
-        if self.chance.strikes(60) {
+        headers.extend(impersonation_headers(&mut self.rng));
+        if self.rng.percent(60) {
             let path = format!("{AUTHENTICATION}/selfsubjectreviews");
             let bodies = [json!({}), json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"})];
-            let body = Body::Json(self.chance.pick(&bodies).clone());
+            let body = Body::Json(self.rng.pick(&bodies).clone());
             self.push(Step { method: "POST".to_owned(), path, headers, body, ..Step::default() });
         } else {
             let paths = ["/api/v1/namespaces/${ns}/configmaps", "/version", "/apis/apps/v1", "/readyz"];
-            let path = self.chance.text(&paths);
+            let path = self.rng.pick_string(&paths);
             self.push(Step { method: "GET".to_owned(), path, headers, ..Step::default() });
         }
     }
 
     fn review(&mut self, token: Option<usize>) {
         let mut headers = self.bearer(token);
-        if headers.is_empty() && self.chance.strikes(30) {
-            headers = impersonated(&mut self.chance);
+        if headers.is_empty() && self.rng.percent(30) {
+            headers = impersonation_headers(&mut self.rng);
         }
-        let (path, kind) = match self.chance.below(6) {
+        let (path, kind) = match self.rng.below(6) {
             0..2 => (format!("{AUTHORIZATION}/subjectaccessreviews"), "SubjectAccessReview"),
             2..4 => (format!("{AUTHORIZATION}/selfsubjectaccessreviews"), "SelfSubjectAccessReview"),
             4 => (format!("{AUTHORIZATION}/namespaces/${{ns}}/localsubjectaccessreviews"), "LocalSubjectAccessReview"),
@@ -165,16 +165,16 @@ impl Maker {
         let mut body = if kind == "SelfSubjectRulesReview" {
             let specs =
                 [json!({"namespace": "${ns}"}), json!({"namespace": "odd"}), json!({"namespace": ""}), json!({})];
-            json!({"spec": (self.chance.pick(&specs).clone())})
+            json!({"spec": (self.rng.pick(&specs).clone())})
         } else {
-            json!({"spec": (access_spec(&mut self.chance, kind))})
+            json!({"spec": (access_spec(&mut self.rng, kind))})
         };
-        let named = json!({"apiVersion": "authorization.k8s.io/v1", "kind": kind});
-        if self.chance.strikes(70) {
-            merge(&mut body, named);
+        let type_meta = json!({"apiVersion": "authorization.k8s.io/v1", "kind": kind});
+        if self.rng.percent(70) {
+            merge(&mut body, type_meta);
         }
-        if self.chance.strikes(5) {
-            let odd = [
+        if self.rng.percent(5) {
+            let unusual = [
                 json!({"metadata": {"name": "x"}}),
                 json!({"metadata": {"namespace": "${ns}"}}),
                 json!({"metadata": {"namespace": "other"}}),
@@ -183,23 +183,23 @@ impl Maker {
                 json!({"spec": "x"}),
                 json!({"unknown": 1}),
             ];
-            merge(&mut body, self.chance.pick(&odd).clone());
+            merge(&mut body, self.rng.pick(&unusual).clone());
         }
         let mut query = Vec::new();
-        if self.chance.strikes(5) {
-            let odd = [("dryRun", "All"), ("dryRun", "Odd"), ("fieldValidation", "Strict"), ("pretty", "true")];
-            let (name, value) = *self.chance.pick(&odd);
+        if self.rng.percent(5) {
+            let unusual = [("dryRun", "All"), ("dryRun", "Odd"), ("fieldValidation", "Strict"), ("pretty", "true")];
+            let (name, value) = *self.rng.pick(&unusual);
             query.push((name.to_owned(), value.to_owned()));
         }
-        let method = if self.chance.strikes(96) { "POST" } else { "GET" };
+        let method = if self.rng.percent(96) { "POST" } else { "GET" };
         let body = Body::Json(body);
         self.push(Step { method: method.to_owned(), path, query, headers, body, ..Step::default() });
     }
 
     fn request_token(&mut self) {
-        let uid = self.earlier("uid");
-        let mut spec = some(
-            &mut self.chance,
+        let uid = self.earlier_value("uid");
+        let mut spec = random_fields(
+            &mut self.rng,
             35,
             &[
                 ("audiences", &[json!(["a"]), json!(["a", "b"]), json!([]), json!([""]), json!("x")]),
@@ -222,12 +222,12 @@ impl Maker {
             json!({"kind": "Deployment", "apiVersion": "apps/v1", "name": "a"}),
             json!({}),
         ];
-        if self.chance.strikes(45) {
-            merge(&mut spec, json!({"boundObjectRef": (self.chance.pick(&bound).clone())}));
+        if self.rng.percent(45) {
+            merge(&mut spec, json!({"boundObjectRef": (self.rng.pick(&bound).clone())}));
         }
         let mut body = json!({"spec": spec});
-        if self.chance.strikes(10) {
-            let odd = [
+        if self.rng.percent(10) {
+            let unusual = [
                 json!({"metadata": {"name": "default", "namespace": "${ns}"}}),
                 json!({"metadata": {"name": "other"}}),
                 json!({"metadata": {"namespace": "other"}}),
@@ -238,50 +238,52 @@ impl Maker {
                 json!({"unknown": 1}),
                 json!({"spec": "x"}),
             ];
-            merge(&mut body, self.chance.pick(&odd).clone());
+            merge(&mut body, self.rng.pick(&unusual).clone());
         }
-        let account = if self.chance.strikes(92) { "default" } else { "none" };
+        let account = if self.rng.percent(92) { "default" } else { "none" };
         let path = format!("/api/v1/namespaces/${{ns}}/serviceaccounts/{account}/token");
         let mut query = Vec::new();
-        if self.chance.strikes(5) {
-            query.push(("dryRun".to_owned(), self.chance.text(&["All", "Odd"])));
+        if self.rng.percent(5) {
+            query.push(("dryRun".to_owned(), self.rng.pick_string(&["All", "Odd"])));
         }
-        let method = if self.chance.strikes(96) { "POST" } else { "GET" };
+        let method = if self.rng.percent(96) { "POST" } else { "GET" };
         let body = Body::Json(body);
         self.push(Step { method: method.to_owned(), path, query, body, ..Step::default() });
     }
 
     fn review_token(&mut self, token: Option<usize>) {
         let token = match token {
-            Some(step) if self.chance.strikes(85) => format!("${{token{step}}}"),
-            _ => self.chance.text(&["x", "a.b.c", "", "eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJ4In0.c2ln"]),
+            Some(step) if self.rng.percent(85) => format!("${{token{step}}}"),
+            _ => self.rng.pick_string(&["x", "a.b.c", "", "eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJ4In0.c2ln"]),
         };
         let mut spec = json!({"token": token});
-        if self.chance.strikes(40) {
+        if self.rng.percent(40) {
             let audiences =
                 [json!(["a"]), json!(["b", "a"]), json!(["c"]), json!([]), json!(["https://kubernetes.default.svc"])];
-            merge(&mut spec, json!({"audiences": (self.chance.pick(&audiences).clone())}));
+            merge(&mut spec, json!({"audiences": (self.rng.pick(&audiences).clone())}));
         }
         let mut body = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec});
-        if self.chance.strikes(5) {
-            let odd = [
+        if self.rng.percent(5) {
+            let unusual = [
                 json!({"metadata": {"name": "x"}}),
                 json!({"spec": {}}),
                 json!({"kind": "Odd"}),
                 json!({"status": {"authenticated": true}}),
             ];
-            merge(&mut body, self.chance.pick(&odd).clone());
+            merge(&mut body, self.rng.pick(&unusual).clone());
         }
         self.post(&format!("{AUTHENTICATION}/tokenreviews"), body);
     }
 }
 
-/// Headers that ask to be taken for somebody else. Not for a node: whose rights are not confined is taken for one in a
-/// way that depends on what it did last, in all sequences.
-fn impersonated(chance: &mut Chance) -> Vec<(String, String)> {
+/// Returns random impersonation headers.
+///
+/// Nodes are excluded. When an unconstrained user impersonates a node, the result depends on that user's previous
+/// request, which may belong to another sequence.
+fn impersonation_headers(rng: &mut Rng) -> Vec<(String, String)> {
     let mut headers = Vec::new();
     let mut add = |name: &str, value: String| headers.push((name.to_owned(), value));
-    if chance.strikes(92) {
+    if rng.percent(92) {
         let users = [
             "jane",
             "jane",
@@ -294,16 +296,16 @@ fn impersonated(chance: &mut Chance) -> Vec<(String, String)> {
             "bob@example.com",
             "",
         ];
-        add("Impersonate-User", chance.text(&users));
+        add("Impersonate-User", rng.pick_string(&users));
     }
-    while chance.strikes(25) {
+    while rng.percent(25) {
         let groups = ["team", "system:masters", "system:authenticated", "system:unauthenticated", "system:nodes", ""];
-        add("Impersonate-Group", chance.text(&groups));
+        add("Impersonate-Group", rng.pick_string(&groups));
     }
-    if chance.strikes(15) {
-        add("Impersonate-Uid", chance.text(&["11111111-2222-3333-4444-555555555555", "x", ""]));
+    if rng.percent(15) {
+        add("Impersonate-Uid", rng.pick_string(&["11111111-2222-3333-4444-555555555555", "x", ""]));
     }
-    if chance.strikes(20) {
+    if rng.percent(20) {
         let names = [
             "Impersonate-Extra-scopes",
             "Impersonate-Extra-Example.com%2fthing",
@@ -311,22 +313,22 @@ fn impersonated(chance: &mut Chance) -> Vec<(String, String)> {
             "Impersonate-Extra-bad%zz",
             "Impersonate-Extra-",
         ];
-        let name = chance.text(&names);
-        add(&name, chance.text(&["view", "x", ""]));
-        if chance.strikes(30) {
+        let name = rng.pick_string(&names);
+        add(&name, rng.pick_string(&["view", "x", ""]));
+        if rng.percent(30) {
             add(&name, "more".to_owned());
         }
     }
     headers
 }
 
-/// What a review of access asks.
-fn access_spec(chance: &mut Chance, kind: &str) -> Value {
+/// Returns a random spec for an access review.
+fn access_spec(rng: &mut Rng, kind: &str) -> Value {
     let mut spec = Map::new();
-    if chance.strikes(88) {
-        spec.insert("resourceAttributes", resource_attributes(chance));
+    if rng.percent(88) {
+        spec.insert("resourceAttributes", resource_attributes(rng));
     }
-    if chance.strikes(if spec.is_empty() { 70 } else { 4 }) {
+    if rng.percent(if spec.is_empty() { 70 } else { 4 }) {
         let paths = [
             json!({"path": "/healthz", "verb": "get"}),
             json!({"path": "/metrics", "verb": "get"}),
@@ -334,10 +336,10 @@ fn access_spec(chance: &mut Chance, kind: &str) -> Value {
             json!({"path": "", "verb": "*"}),
             json!({}),
         ];
-        spec.insert("nonResourceAttributes", chance.pick(&paths).clone());
+        spec.insert("nonResourceAttributes", rng.pick(&paths).clone());
     }
     if kind != "SelfSubjectAccessReview" {
-        if chance.strikes(88) {
+        if rng.percent(88) {
             let users = [
                 "jane",
                 "jane",
@@ -347,9 +349,9 @@ fn access_spec(chance: &mut Chance, kind: &str) -> Value {
                 "system:anonymous",
                 "",
             ];
-            spec.insert("user", chance.text(&users));
+            spec.insert("user", rng.pick_string(&users));
         }
-        if chance.strikes(40) {
+        if rng.percent(40) {
             let groups = [
                 json!(["system:masters"]),
                 json!(["system:authenticated"]),
@@ -358,19 +360,19 @@ fn access_spec(chance: &mut Chance, kind: &str) -> Value {
                 json!(["system:nodes"]),
                 json!([]),
             ];
-            spec.insert("groups", chance.pick(&groups).clone());
+            spec.insert("groups", rng.pick(&groups).clone());
         }
-        if chance.strikes(8) {
+        if rng.percent(8) {
             spec.insert("extra", json!({"scopes": ["x"], "Upper": []}));
         }
-        if chance.strikes(8) {
+        if rng.percent(8) {
             spec.insert("uid", "u");
         }
     }
     Value::Object(spec)
 }
 
-fn resource_attributes(chance: &mut Chance) -> Value {
+fn resource_attributes(rng: &mut Rng) -> Value {
     let mut attributes = Map::new();
     let choices: [(&str, usize, &[&str]); 7] = [
         ("namespace", 75, &["${ns}", "${ns}", "${ns}", "kube-system", ""]),
@@ -382,11 +384,11 @@ fn resource_attributes(chance: &mut Chance) -> Value {
         ("version", 15, &["v1", "*"]),
     ];
     for (name, percent, values) in choices {
-        if chance.strikes(percent) {
-            attributes.insert(name, chance.text(values));
+        if rng.percent(percent) {
+            attributes.insert(name, rng.pick_string(values));
         }
     }
-    if chance.strikes(8) {
+    if rng.percent(8) {
         let selectors = [
             json!({"rawSelector": "a=b"}),
             json!({"rawSelector": "a in ("}),
@@ -397,10 +399,8 @@ fn resource_attributes(chance: &mut Chance) -> Value {
             json!({"requirements": [{"key": "a", "operator": "Exists"}], "rawSelector": "x"}),
             json!({}),
         ];
-        attributes.insert(
-            if chance.strikes(50) { "fieldSelector" } else { "labelSelector" },
-            chance.pick(&selectors).clone(),
-        );
+        attributes
+            .insert(if rng.percent(50) { "fieldSelector" } else { "labelSelector" }, rng.pick(&selectors).clone());
     }
     Value::Object(attributes)
 }

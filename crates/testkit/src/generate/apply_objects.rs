@@ -1,48 +1,48 @@
-//! What the managers of server-side apply write: objects of the kinds that they share, with some of their members.
+//! Generates the partial objects that field managers write in server-side apply sequences.
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Number, Value};
 
 use super::apply::GROUP;
-use crate::rng::Chance;
+use crate::rng::Rng;
 
-/// An object with some of these members.
-pub(super) fn some(chance: &mut Chance, names: &[&str], values: &[Value]) -> Value {
+/// Returns an object with a random subset of the named fields.
+pub(super) fn random_fields(rng: &mut Rng, names: &[&str], values: &[Value]) -> Value {
     let mut object = Map::new();
     for name in names {
-        if chance.strikes(50) {
-            object.insert(*name, chance.pick(values).clone());
+        if rng.percent(50) {
+            object.insert(*name, rng.pick(values).clone());
         }
     }
     Value::Object(object)
 }
 
-pub(super) fn config_map(chance: &mut Chance) -> Value {
+pub(super) fn config_map(rng: &mut Rng) -> Value {
     let mut object = Map::new();
-    if chance.strikes(85) {
-        object.insert("data", some(chance, &["k", "l", "m", "n"], &[json!("1"), json!("2"), json!("")]));
+    if rng.percent(85) {
+        object.insert("data", random_fields(rng, &["k", "l", "m", "n"], &[json!("1"), json!("2"), json!("")]));
     }
-    if chance.strikes(15) {
-        object.insert("binaryData", some(chance, &["x", "y"], &[json!("MQ=="), json!("")]));
+    if rng.percent(15) {
+        object.insert("binaryData", random_fields(rng, &["x", "y"], &[json!("MQ=="), json!("")]));
     }
     Value::Object(object)
 }
 
-pub(super) fn secret(chance: &mut Chance) -> Value {
+pub(super) fn secret(rng: &mut Rng) -> Value {
     let mut object = Map::new();
-    if chance.strikes(60) {
-        object.insert("data", some(chance, &["k", "l"], &[json!("MQ=="), json!("Mg==")]));
+    if rng.percent(60) {
+        object.insert("data", random_fields(rng, &["k", "l"], &[json!("MQ=="), json!("Mg==")]));
     }
-    if chance.strikes(40) {
-        object.insert("stringData", some(chance, &["k", "m"], &[json!("1"), json!("2")]));
+    if rng.percent(40) {
+        object.insert("stringData", random_fields(rng, &["k", "m"], &[json!("1"), json!("2")]));
     }
-    if chance.strikes(10) {
+    if rng.percent(10) {
         object.insert("type", "Opaque");
     }
     Value::Object(object)
 }
 
-pub(super) fn service_account(chance: &mut Chance) -> Value {
+pub(super) fn service_account(rng: &mut Rng) -> Value {
     let lists = [
         json!([{"name": "a"}]),
         json!([{"name": "b"}, {"name": "a", "namespace": "x"}]),
@@ -52,48 +52,48 @@ pub(super) fn service_account(chance: &mut Chance) -> Value {
     ];
     let mut object = Map::new();
     for name in ["secrets", "imagePullSecrets"] {
-        if chance.strikes(60) {
+        if rng.percent(60) {
             let usable = if name == "secrets" { &lists[..] } else { &lists[..1] };
-            object.insert(name, chance.pick(usable).clone());
+            object.insert(name, rng.pick(usable).clone());
         }
     }
-    if chance.strikes(20) {
-        object.insert("automountServiceAccountToken", chance.strikes(50));
+    if rng.percent(20) {
+        object.insert("automountServiceAccountToken", rng.percent(50));
     }
     Value::Object(object)
 }
 
-pub(super) fn role(chance: &mut Chance) -> Value {
+pub(super) fn role(rng: &mut Rng) -> Value {
     let lists = [
         json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]),
         json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"]}]),
         json!([{"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["*"]}]),
     ];
     let mut object = Map::new();
-    if chance.strikes(80) {
-        object.insert("rules", chance.pick(&lists).clone());
+    if rng.percent(80) {
+        object.insert("rules", rng.pick(&lists).clone());
     }
     Value::Object(object)
 }
 
-pub(super) fn lease(chance: &mut Chance) -> Value {
+pub(super) fn lease(rng: &mut Rng) -> Value {
     let mut spec = Map::new();
-    if chance.strikes(50) {
-        spec.insert("holderIdentity", chance.text(&["a", "b"]));
+    if rng.percent(50) {
+        spec.insert("holderIdentity", rng.pick_string(&["a", "b"]));
     }
-    if chance.strikes(50) {
-        spec.insert("leaseDurationSeconds", chance.pick(&[json!(10), json!(20)]).clone());
+    if rng.percent(50) {
+        spec.insert("leaseDurationSeconds", rng.pick(&[json!(10), json!(20)]).clone());
     }
-    if chance.strikes(30) {
+    if rng.percent(30) {
         let times = [json!("2026-01-02T03:04:05.000000Z"), json!("2026-01-02T03:04:05Z")];
-        spec.insert("renewTime", chance.pick(&times).clone());
+        spec.insert("renewTime", rng.pick(&times).clone());
     }
     json!({"spec": (Value::Object(spec))})
 }
 
-pub(super) fn service(chance: &mut Chance) -> Value {
+pub(super) fn service(rng: &mut Rng) -> Value {
     let mut spec = Map::new();
-    // Headless, so that no address is given out.
+    // A headless Service needs no IP allocation.
     spec.insert("clusterIP", "None");
     let ports = [
         json!([{"name": "a", "port": 80}]),
@@ -101,50 +101,50 @@ pub(super) fn service(chance: &mut Chance) -> Value {
         json!([{"name": "b", "port": 443, "targetPort": "https"}, {"name": "a", "port": 80, "targetPort": 8080}]),
         json!([{"port": 80}]),
     ];
-    if chance.strikes(85) {
-        spec.insert("ports", chance.pick(&ports).clone());
+    if rng.percent(85) {
+        spec.insert("ports", rng.pick(&ports).clone());
     }
-    if chance.strikes(40) {
-        spec.insert("selector", some(chance, &["a", "b"], &[json!("1"), json!("2")]));
+    if rng.percent(40) {
+        spec.insert("selector", random_fields(rng, &["a", "b"], &[json!("1"), json!("2")]));
     }
-    if chance.strikes(20) {
+    if rng.percent(20) {
         spec.insert("sessionAffinity", "None");
     }
     json!({"spec": (Value::Object(spec))})
 }
 
-pub(super) fn deployment(chance: &mut Chance) -> Value {
+pub(super) fn deployment(rng: &mut Rng) -> Value {
     let mut spec = Map::new();
-    if chance.strikes(50) {
-        spec.insert("replicas", chance.pick(&[json!(0), json!(1), json!(2)]).clone());
+    if rng.percent(50) {
+        spec.insert("replicas", rng.pick(&[json!(0), json!(1), json!(2)]).clone());
     }
-    if chance.strikes(30) {
+    if rng.percent(30) {
         let strategies = [
             json!({"type": "Recreate"}),
             json!({"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1}}),
             json!({"rollingUpdate": {"maxUnavailable": "20%"}}),
         ];
-        spec.insert("strategy", chance.pick(&strategies).clone());
+        spec.insert("strategy", rng.pick(&strategies).clone());
     }
     let mut pod = Map::new();
-    pod.insert("containers", containers(chance));
-    if chance.strikes(30) {
+    pod.insert("containers", containers(rng));
+    if rng.percent(30) {
         let volumes = [
             json!([{"name": "v", "emptyDir": {}}]),
             json!([{"name": "v", "configMap": {"name": "c"}}, {"name": "w", "emptyDir": {"medium": "Memory"}}]),
         ];
-        pod.insert("volumes", chance.pick(&volumes).clone());
+        pod.insert("volumes", rng.pick(&volumes).clone());
     }
-    if chance.strikes(20) {
-        pod.insert("nodeSelector", some(chance, &["a", "b"], &[json!("1")]));
+    if rng.percent(20) {
+        pod.insert("nodeSelector", random_fields(rng, &["a", "b"], &[json!("1")]));
     }
-    if chance.strikes(15) {
+    if rng.percent(15) {
         pod.insert("tolerations", json!([{"key": "a", "operator": "Exists"}]));
     }
-    if chance.strikes(15) {
-        pod.insert("securityContext", some(chance, &["runAsUser", "fsGroup"], &[json!(1), json!(2)]));
+    if rng.percent(15) {
+        pod.insert("securityContext", random_fields(rng, &["runAsUser", "fsGroup"], &[json!(1), json!(2)]));
     }
-    if chance.strikes(10) {
+    if rng.percent(10) {
         pod.insert("imagePullSecrets", json!([{"name": "p"}]));
     }
     spec.insert("selector", json!({"matchLabels": {"app": "a"}}));
@@ -152,47 +152,47 @@ pub(super) fn deployment(chance: &mut Chance) -> Value {
     json!({"spec": (Value::Object(spec))})
 }
 
-fn containers(chance: &mut Chance) -> Value {
+fn containers(rng: &mut Rng) -> Value {
     let mut names = vec!["c", "side"];
     let mut items = Vec::new();
-    while !names.is_empty() && (items.is_empty() || chance.strikes(40)) {
-        let name = names.remove(chance.below(names.len()));
-        let mut container = json!({"name": name, "image": (chance.text(&["i", "j"]))});
-        let Some(members) = container.as_object_mut() else { continue };
-        if chance.strikes(40) {
+    while !names.is_empty() && (items.is_empty() || rng.percent(40)) {
+        let name = names.remove(rng.below(names.len()));
+        let mut container = json!({"name": name, "image": (rng.pick_string(&["i", "j"]))});
+        let Some(fields) = container.as_object_mut() else { continue };
+        if rng.percent(40) {
             let variables = [
                 json!([{"name": "A", "value": "1"}]),
                 json!([{"name": "B", "value": "2"}, {"name": "A"}]),
                 json!([{"name": "C", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}]),
             ];
-            members.insert("env", chance.pick(&variables).clone());
+            fields.insert("env", rng.pick(&variables).clone());
         }
-        // One container alone has ports: kube-apiserver warns of those that stand twice.
-        if name == "c" && chance.strikes(50) {
+        // Only one container has ports, because kube-apiserver warns about duplicates.
+        if name == "c" && rng.percent(50) {
             let ports = [
                 json!([{"containerPort": 80}]),
                 json!([{"containerPort": 80, "protocol": "UDP"}, {"containerPort": 80, "name": "web"}]),
                 json!([{"containerPort": 443}, {"containerPort": 80}]),
             ];
-            members.insert("ports", chance.pick(&ports).clone());
+            fields.insert("ports", rng.pick(&ports).clone());
         }
-        if chance.strikes(30) {
+        if rng.percent(30) {
             let resources = [
                 json!({"limits": {"cpu": "1", "memory": "1Gi"}}),
                 json!({"limits": {"cpu": 1}, "requests": {"cpu": "500m"}}),
             ];
-            members.insert("resources", chance.pick(&resources).clone());
+            fields.insert("resources", rng.pick(&resources).clone());
         }
-        if chance.strikes(25) {
-            members.insert("args", chance.pick(&[json!(["x"]), json!(["x", "y"])]).clone());
+        if rng.percent(25) {
+            fields.insert("args", rng.pick(&[json!(["x"]), json!(["x", "y"])]).clone());
         }
-        if chance.strikes(20) {
-            members.insert("volumeMounts", json!([{"name": "v", "mountPath": "/v"}]));
+        if rng.percent(20) {
+            fields.insert("volumeMounts", json!([{"name": "v", "mountPath": "/v"}]));
         }
-        if chance.strikes(20) {
-            members.insert(
+        if rng.percent(20) {
+            fields.insert(
                 "livenessProbe",
-                json!({"httpGet": {"path": "/", "port": (chance.pick(&[json!(80), json!("web")]).clone())}}),
+                json!({"httpGet": {"path": "/", "port": (rng.pick(&[json!(80), json!("web")]).clone())}}),
             );
         }
         items.push(container);
@@ -200,8 +200,8 @@ fn containers(chance: &mut Chance) -> Value {
     Value::Array(items)
 }
 
-/// An object of the kind with everything in it.
-pub(super) fn thing(chance: &mut Chance) -> Value {
+/// Returns a custom resource whose schema covers every list and map type.
+pub(super) fn thing(rng: &mut Rng) -> Value {
     let fields: [(&str, Vec<Value>); 18] = [
         ("a", vec![json!("x"), json!("y"), Value::Null]),
         ("n", vec![json!(1), json!(2), number("9007199254740993"), number("2.0")]),
@@ -220,7 +220,7 @@ pub(super) fn thing(chance: &mut Chance) -> Value {
             vec![json!(["a"]), json!(["b", "a"]), json!(["c", "b", "a"]), json!(["a", "c"]), json!([]), Value::Null],
         ),
         ("nums", vec![json!([1]), json!([2, 1]), json!([10, 2]), json!([1, 3000000])]),
-        ("map", keyed(chance)),
+        ("map", keyed(rng)),
         (
             "two",
             vec![
@@ -253,15 +253,15 @@ pub(super) fn thing(chance: &mut Chance) -> Value {
     ];
     let mut spec = Map::new();
     for (name, values) in &fields {
-        if chance.strikes(18) {
-            spec.insert(*name, chance.pick(values).clone());
+        if rng.percent(18) {
+            spec.insert(*name, rng.pick(values).clone());
         }
     }
     let mut object = Map::new();
-    if chance.strikes(92) {
+    if rng.percent(92) {
         object.insert("spec", spec);
     }
-    if chance.strikes(30) {
+    if rng.percent(30) {
         let status = [
             json!({"s": "1"}),
             json!({"s": "2", "conditions": [{"type": "A", "status": "True"}]}),
@@ -269,41 +269,41 @@ pub(super) fn thing(chance: &mut Chance) -> Value {
             json!({}),
             json!({"replicas": 1}),
         ];
-        object.insert("status", chance.pick(&status).clone());
+        object.insert("status", rng.pick(&status).clone());
     }
-    if chance.strikes(10) {
-        object.insert("extra", some(chance, &["x", "y"], &[json!("1"), json!("2")]));
+    if rng.percent(10) {
+        object.insert("extra", random_fields(rng, &["x", "y"], &[json!("1"), json!("2")]));
     }
     Value::Object(object)
 }
 
-/// Lists whose elements are told apart by one member, in every order.
-fn keyed(chance: &mut Chance) -> Vec<Value> {
+/// Returns a map-type list with its elements in random order.
+fn keyed(rng: &mut Rng) -> Vec<Value> {
     let mut names = vec!["a", "b", "c", "d"];
     let mut items = Vec::new();
-    while !names.is_empty() && (items.is_empty() || chance.strikes(60)) {
-        let name = names.remove(chance.below(names.len()));
+    while !names.is_empty() && (items.is_empty() || rng.percent(60)) {
+        let name = names.remove(rng.below(names.len()));
         let mut item = json!({"k": name});
-        let Some(members) = item.as_object_mut() else { continue };
-        for member in ["v", "w"] {
-            if chance.strikes(40) {
-                members.insert(member, chance.text(&["1", "2"]));
+        let Some(fields) = item.as_object_mut() else { continue };
+        for field in ["v", "w"] {
+            if rng.percent(40) {
+                fields.insert(field, rng.pick_string(&["1", "2"]));
             }
         }
-        if chance.strikes(30) {
-            members.insert("sub", chance.pick(&[json!(["x"]), json!(["y", "x"])]).clone());
+        if rng.percent(30) {
+            fields.insert("sub", rng.pick(&[json!(["x"]), json!(["y", "x"])]).clone());
         }
         items.push(item);
     }
     vec![Value::Array(items)]
 }
 
-pub(super) fn definition() -> Value {
+pub(super) fn crd() -> Value {
     let text = || json!({"type": "string"});
     let integer = || json!({"type": "integer"});
     let two = || json!({"type": "object", "properties": {"x": (text()), "y": (text())}});
-    let texts = || json!({"type": "array", "items": (text())});
-    let set = |of: Value| json!({"type": "array", "items": of, "x-kubernetes-list-type": "set"});
+    let strings = || json!({"type": "array", "items": (text())});
+    let set = |items: Value| json!({"type": "array", "items": items, "x-kubernetes-list-type": "set"});
     let keyed = |keys: Value, properties: Value, required: Value| {
         json!({"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": keys,
             "items": {"type": "object", "required": required, "properties": properties}})
@@ -321,7 +321,7 @@ pub(super) fn definition() -> Value {
         "mm": {"type": "object", "additionalProperties": (two())},
         "atomic": atomic,
         "inner": inner,
-        "list": (texts()),
+        "list": (strings()),
         "set": (set(text())),
         "nums": (set(integer())),
         "map": (keyed(json!(["k"]), json!({"k": (text()), "v": (text()), "w": (text()), "sub": (set(text()))}), json!(["k"]))),
@@ -352,7 +352,7 @@ pub(super) fn definition() -> Value {
             "versions": [(version("v1", true)), (version("v2", false))]}})
 }
 
-/// A number with the text that it is to have.
+/// Parses a number and preserves its spelling.
 fn number(text: &str) -> Value {
     Number::parse(text).map_or(Value::Null, Value::Number)
 }

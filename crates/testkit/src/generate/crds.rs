@@ -1,22 +1,22 @@
-//! Definitions: kinds that a sequence makes for itself, objects of them, and what discovery says.
+//! Generates CustomResourceDefinitions, custom resources and discovery requests.
 
 use std::borrow::Cow;
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Number, Value};
 
-use super::Maker;
+use super::Generator;
 use super::kinds::{Kind, merge};
-use super::objects::damage;
-use crate::rng::Chance;
+use super::objects::corrupt;
+use crate::rng::Rng;
 use crate::sequence::{Body, Step, StepKind};
 
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+const CRDS_PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
-/// The group of a sequence's own kinds: a variable of the run.
+/// The variable that holds the run's API group.
 pub(super) const GROUP: &str = "${g}";
 
-/// A kind of a definition.
+/// The kind that the generated CRDs define.
 const THING: Kind = Kind {
     area: "definitions",
     group: GROUP,
@@ -25,25 +25,25 @@ const THING: Kind = Kind {
     kind: "Thing",
     namespaced: true,
     subresources: Cow::Borrowed(&[]),
-    members: thing,
+    fields: thing,
     change: thing,
     selectable: &["spec.color=red", "spec.size=3"],
 };
 
-impl Maker {
-    /// A definition, and a kind to go on with.
-    pub(super) fn define(&mut self) {
+impl Generator {
+    /// Appends the creation of a CRD and registers its kind for later requests.
+    pub(super) fn create_crd(&mut self) {
         let mut kind = THING;
-        let status = self.chance.strikes(60);
-        let scale = self.chance.strikes(30);
-        let selectable = self.chance.strikes(30);
-        let two_versions = self.chance.strikes(25);
+        let status = self.rng.percent(60);
+        let scale = self.rng.percent(30);
+        let selectable = self.rng.percent(30);
+        let two_versions = self.rng.percent(25);
         let mut names = Vec::new();
         names.extend(status.then_some("status"));
         names.extend(scale.then_some("scale"));
         kind.subresources = names.into();
         let mut version = json!({"name": "v1", "served": true, "storage": true,
-            "schema": {"openAPIV3Schema": (schema(&mut self.chance))}});
+            "schema": {"openAPIV3Schema": (schema(&mut self.rng))}});
         let mut subresources = json!({});
         if status {
             merge(&mut subresources, json!({"status": {}}));
@@ -57,7 +57,7 @@ impl Maker {
         if selectable {
             merge(&mut version, json!({"selectableFields": [{"jsonPath": ".spec.color"}, {"jsonPath": ".spec.size"}]}));
         }
-        if self.chance.strikes(30) {
+        if self.rng.percent(30) {
             let columns = json!([{"name": "Size", "type": "integer", "jsonPath": ".spec.size"},
                 {"name": "Tags", "type": "string", "jsonPath": ".spec.tags", "priority": 1},
                 {"name": "Since", "type": "date", "jsonPath": ".metadata.creationTimestamp"}]);
@@ -67,39 +67,39 @@ impl Maker {
         if two_versions {
             let mut second = version;
             merge(&mut second, json!({"name": "v1beta1", "storage": false, "deprecated": true}));
-            if self.chance.strikes(50) {
-                merge(&mut second, json!({"schema": {"openAPIV3Schema": (schema(&mut self.chance))}}));
+            if self.rng.percent(50) {
+                merge(&mut second, json!({"schema": {"openAPIV3Schema": (schema(&mut self.rng))}}));
             }
             versions.push(second);
         }
-        let broken = self.chance.strikes(25);
-        kind.namespaced = self.chance.strikes(85);
+        let broken = self.rng.percent(25);
+        kind.namespaced = self.rng.percent(85);
         let scope = if kind.namespaced { "Namespaced" } else { "Cluster" };
         let mut names = json!({"plural": "things", "kind": "Thing"});
-        if self.chance.strikes(30) {
-            let more =
+        if self.rng.percent(30) {
+            let extra =
                 json!({"singular": "thing", "listKind": "Things", "shortNames": ["th", "ti"], "categories": ["all"]});
-            merge(&mut names, more);
+            merge(&mut names, extra);
         }
-        let mut definition = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        let mut crd = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
             "metadata": {"name": "things.${g}"},
             "spec": {"group": "${g}", "scope": scope, "versions": (Value::Array(versions)), "names": names}});
-        if broken && let Some(spec) = definition.get_mut("spec") {
-            damage(&mut self.chance, spec);
+        if broken && let Some(spec) = crd.get_mut("spec") {
+            corrupt(&mut self.rng, spec);
         }
-        let body = Body::Json(definition);
-        let create = Step { method: "POST".to_owned(), path: DEFINITIONS.to_owned(), body, ..Step::default() };
+        let body = Body::Json(crd);
+        let create = Step { method: "POST".to_owned(), path: CRDS_PATH.to_owned(), body, ..Step::default() };
         self.push(create);
         if broken {
-            // Whether it is taken is the question; there is not always something to go on with.
+            // The servers may reject this CRD, so later steps cannot use it.
             return;
         }
         let served = Step { method: "GET".to_owned(), path: kind.collection(), ..Step::default() };
         self.push(Step { kind: StepKind::Until(200), ..served });
-        if self.chance.strikes(20) {
-            let told = Step { method: "GET".to_owned(), path: "/apis/${g}/v1".to_owned(), ..Step::default() };
-            self.push(Step { kind: StepKind::Until(200), ..told.clone() });
-            self.push(told);
+        if self.rng.percent(20) {
+            let discovery = Step { method: "GET".to_owned(), path: "/apis/${g}/v1".to_owned(), ..Step::default() };
+            self.push(Step { kind: StepKind::Until(200), ..discovery.clone() });
+            self.push(discovery);
         }
         if two_versions {
             let other = Kind { version: "v1beta1", ..kind.clone() };
@@ -110,12 +110,11 @@ impl Maker {
         self.kinds.push(kind);
     }
 
-    /// A change of a definition that is no good, the last step of a sequence: what is good changes what is served
-    /// some time later.
-    pub(super) fn redefine(&mut self) {
+    /// Appends an invalid CRD update as the last step. A valid update would take effect after an unpredictable delay.
+    pub(super) fn update_crd(&mut self) {
         const MERGE: &str = "application/merge-patch+json";
         const JSON: &str = "application/json-patch+json";
-        let path = format!("{DEFINITIONS}/things.${{g}}");
+        let path = format!("{CRDS_PATH}/things.${{g}}");
         let merges = [
             json!({"spec": {"names": {"kind": "Other"}}}),
             json!({"spec": {"names": {"plural": "others"}}}),
@@ -132,32 +131,36 @@ impl Maker {
             json!({"metadata": {"name": "other"}}),
             json!({"metadata": {"finalizers": ["bad"]}}),
         ];
-        let at = |op: &str, path: &str, value: Value| json!([{"op": op, "path": (format!("/spec/versions/0/{path}")), "value": value}]);
+        let operation = |op: &str, path: &str, value: Value| json!([{"op": op, "path": (format!("/spec/versions/0/{path}")), "value": value}]);
         let operations = [
-            at("replace", "storage", json!(false)),
-            at("replace", "name", json!("Bad")),
-            at("replace", "name", json!("v2")),
-            at("add", "schema", Value::Null),
-            at("add", "schema/openAPIV3Schema", json!({"type": "array"})),
-            at("add", "schema/openAPIV3Schema/default", json!({})),
-            at("add", "schema/openAPIV3Schema/properties/spec/properties/bad", json!({})),
-            at("add", "schema/openAPIV3Schema/properties/metadata", json!({"type": "object", "maxProperties": 1})),
-            at("add", "deprecationWarning", json!("x")),
-            at("add", "selectableFields", json!([{"jsonPath": ".spec.none"}])),
-            at("add", "additionalPrinterColumns", json!([{"name": "", "type": "odd", "jsonPath": "x"}])),
-            at("add", "subresources", json!({"scale": {"specReplicasPath": "spec"}})),
+            operation("replace", "storage", json!(false)),
+            operation("replace", "name", json!("Bad")),
+            operation("replace", "name", json!("v2")),
+            operation("add", "schema", Value::Null),
+            operation("add", "schema/openAPIV3Schema", json!({"type": "array"})),
+            operation("add", "schema/openAPIV3Schema/default", json!({})),
+            operation("add", "schema/openAPIV3Schema/properties/spec/properties/bad", json!({})),
+            operation(
+                "add",
+                "schema/openAPIV3Schema/properties/metadata",
+                json!({"type": "object", "maxProperties": 1}),
+            ),
+            operation("add", "deprecationWarning", json!("x")),
+            operation("add", "selectableFields", json!([{"jsonPath": ".spec.none"}])),
+            operation("add", "additionalPrinterColumns", json!([{"name": "", "type": "odd", "jsonPath": "x"}])),
+            operation("add", "subresources", json!({"scale": {"specReplicasPath": "spec"}})),
         ];
-        if self.chance.strikes(50) {
-            let patch = self.chance.pick(&merges).clone();
+        if self.rng.percent(50) {
+            let patch = self.rng.pick(&merges).clone();
             self.push_patch(path, MERGE, patch);
         } else {
-            let patch = self.chance.pick(&operations).clone();
+            let patch = self.rng.pick(&operations).clone();
             self.push_patch(path, JSON, patch);
         }
     }
 
-    /// What discovery says of what is served everywhere.
-    pub(super) fn discover(&mut self) {
+    /// Appends discovery and health requests that do not depend on the installed kinds.
+    pub(super) fn discovery_requests(&mut self) {
         const PATHS: &[&str] = &[
             "/apis/rbac.authorization.k8s.io/v1",
             "/apis/rbac.authorization.k8s.io",
@@ -175,18 +178,18 @@ impl Maker {
             "/livez",
             "/healthz",
         ];
-        for _ in 0..=self.chance.below(4) {
-            let path = (*self.chance.pick(PATHS)).to_owned();
-            let method = (*self.chance.pick(&["GET", "GET", "GET", "GET", "HEAD"])).to_owned();
+        for _ in 0..=self.rng.below(4) {
+            let path = (*self.rng.pick(PATHS)).to_owned();
+            let method = (*self.rng.pick(&["GET", "GET", "GET", "GET", "HEAD"])).to_owned();
             let accept = ["application/json", "application/yaml", "text/plain", "text/html", "*/*"];
-            let headers = vec![("Accept".to_owned(), (*self.chance.pick(&accept)).to_owned())];
+            let headers = vec![("Accept".to_owned(), (*self.rng.pick(&accept)).to_owned())];
             self.push(Step { method, path, headers, ..Step::default() });
         }
     }
 }
 
-/// A schema of fields that [`thing`] fills, each with some of the keywords that it may have.
-fn schema(chance: &mut Chance) -> Value {
+/// Returns a schema with random constraints for the fields that [`thing`] sets.
+fn schema(rng: &mut Rng) -> Value {
     let mut properties = Map::new();
     let fields: [(&str, [Value; 4]); 15] = [
         (
@@ -325,27 +328,27 @@ fn schema(chance: &mut Chance) -> Value {
             ],
         ),
     ];
-    for (name, forms) in &fields {
-        if chance.strikes(40) {
-            properties.insert(*name, chance.pick(forms).clone());
+    for (name, variants) in &fields {
+        if rng.percent(40) {
+            properties.insert(*name, rng.pick(variants).clone());
         }
     }
     let mut spec = json!({"type": "object", "properties": (Value::Object(properties))});
-    if chance.strikes(15) {
+    if rng.percent(15) {
         merge(&mut spec, json!({"required": ["color"]}));
     }
-    if chance.strikes(10) {
+    if rng.percent(10) {
         merge(&mut spec, json!({"x-kubernetes-preserve-unknown-fields": true}));
     }
-    if chance.strikes(10) {
+    if rng.percent(10) {
         merge(&mut spec, json!({"default": {}}));
     }
     let status = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     json!({"type": "object", "properties": {"spec": spec, "status": status}})
 }
 
-/// The members of an object, whatever the definition thinks of them.
-fn thing(chance: &mut Chance) -> Value {
+/// Returns the fields of a custom resource, which may violate its schema.
+fn thing(rng: &mut Rng) -> Value {
     let fields: [(&str, Vec<Value>); 16] = [
         ("size", vec![json!(1), json!(3), json!(7), number("1.0"), number("1.5"), json!("1"), Value::Null]),
         ("color", vec![json!("red"), json!("blue"), json!("purple!"), json!(""), json!(1), Value::Null]),
@@ -413,27 +416,27 @@ fn thing(chance: &mut Chance) -> Value {
     ];
     let mut spec = Map::new();
     for (name, values) in &fields {
-        if chance.strikes(25) {
-            spec.insert(*name, chance.pick(values).clone());
+        if rng.percent(25) {
+            spec.insert(*name, rng.pick(values).clone());
         }
     }
-    let mut object = match chance.below(12) {
+    let mut object = match rng.below(12) {
         0 => json!({}),
         1 => json!({"spec": (Value::Null)}),
         2 => json!({"spec": []}),
         _ => json!({"spec": (Value::Object(spec))}),
     };
-    if chance.strikes(20) {
+    if rng.percent(20) {
         let status = [json!({"size": 2, "selector": "app=web"}), json!({}), json!(1), json!({"conditions": []})];
-        merge(&mut object, json!({"status": (chance.pick(&status).clone())}));
+        merge(&mut object, json!({"status": (rng.pick(&status).clone())}));
     }
-    if chance.strikes(5) {
+    if rng.percent(5) {
         merge(&mut object, json!({"extra": {"x": 1}}));
     }
     object
 }
 
-/// A number with the text that it is to have.
+/// Parses a number and preserves its spelling.
 fn number(text: &str) -> Value {
     Number::parse(text).map_or(Value::Null, Value::Number)
 }

@@ -1,23 +1,26 @@
-//! Rights to be taken for somebody else that are confined to some users and to what is done as them (KEP-5284).
+//! Generates requests that use constrained impersonation (KEP-5284).
 //!
-//! Who asks is an account of the sequence's own namespace: kube-apiserver remembers by name which kind of right
-//! somebody used last, and answers accordingly.
+//! The caller is a ServiceAccount in the run's namespace. kube-apiserver caches each user's last impersonation mode, so
+//! a shared user would let runs affect each other.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::Maker;
+use super::Generator;
 use super::access::{AUTHENTICATION, RBAC, RBAC_GROUP};
 use crate::sequence::{Body, Step, StepKind};
 
-/// The group of the things that such rights are to.
+/// The API group of constrained impersonation permissions.
 const GROUP: &str = "authentication.k8s.io";
 
-impl Maker {
-    /// Appends requests of an account that may be others, to a degree.
-    pub(super) fn ask_as_others(&mut self, length: usize) {
-        let rights = self.rights();
-        self.post(&format!("{RBAC}/clusterroles"), json!({"metadata": {"name": "confined-${r}"}, "rules": rights}));
+impl Generator {
+    /// Appends requests from a ServiceAccount with constrained impersonation permissions.
+    pub(super) fn impersonation_requests(&mut self, length: usize) {
+        let impersonation_rules = self.impersonation_rules();
+        self.post(
+            &format!("{RBAC}/clusterroles"),
+            json!({"metadata": {"name": "confined-${r}"}, "rules": impersonation_rules}),
+        );
         let reference = json!({"apiGroup": RBAC_GROUP, "kind": "ClusterRole", "name": "confined-${r}"});
         let subject = json!({"kind": "ServiceAccount", "name": "default", "namespace": "${ns}"});
         self.post(
@@ -29,7 +32,7 @@ impl Maker {
         let query = vec![("limit".to_owned(), "1".to_owned()), ("labelSelector".to_owned(), "run=${r}".to_owned())];
         self.push(Step { method: "GET".to_owned(), path, query, headers, kind, ..Step::default() });
         let mut spec = json!({});
-        if self.chance.strikes(35) {
+        if self.rng.percent(35) {
             self.post(
                 "/api/v1/namespaces/${ns}/pods",
                 json!({"metadata": {"name": "p"}, "spec": {"nodeName": "n", "automountServiceAccountToken": false,
@@ -41,14 +44,14 @@ impl Maker {
         let token = format!("Bearer ${{token{}}}", self.steps.len());
         let first = self.steps.len();
         while self.steps.len() < first + length {
-            self.ask_as_another(&token);
+            self.constrained_request(&token);
         }
     }
 
-    /// Rules of a role; always with the one that tells that the role is known.
-    fn rights(&mut self) -> Value {
+    /// Returns random RBAC rules. They always allow listing nodes, which shows when the role has taken effect.
+    fn impersonation_rules(&mut self) -> Value {
         let mut rules = vec![json!({"apiGroups": [""], "resources": ["nodes"], "verbs": ["list"]})];
-        let things = [
+        let permissions = [
             ("users", "impersonate:user-info", "jane"),
             ("groups", "impersonate:user-info", "team"),
             ("uids", "impersonate:user-info", "u"),
@@ -57,38 +60,38 @@ impl Maker {
             ("nodes", "impersonate:associated-node", "*"),
             ("serviceaccounts", "impersonate:serviceaccount", "default"),
         ];
-        for (resource, verb, name) in things {
-            if !self.chance.strikes(60) {
+        for (resource, verb, name) in permissions {
+            if !self.rng.percent(60) {
                 continue;
             }
             let mut rule = json!({"apiGroups": [GROUP], "resources": [resource], "verbs": [verb]});
-            if let Some(rule) = rule.as_object_mut().filter(|_| self.chance.strikes(50)) {
+            if let Some(rule) = rule.as_object_mut().filter(|_| self.rng.percent(50)) {
                 rule.insert("resourceNames", json!([name]));
             }
             rules.push(rule);
         }
         for (group, resource, verb) in [("", "configmaps", "list"), (GROUP, "selfsubjectreviews", "create")] {
             for mode in ["user-info", "serviceaccount", "arbitrary-node", "associated-node"] {
-                if self.chance.strikes(60) {
+                if self.rng.percent(60) {
                     let verb = format!("impersonate-on:{mode}:{verb}");
                     rules.push(json!({"apiGroups": [group], "resources": [resource], "verbs": [verb]}));
                 }
             }
         }
-        if self.chance.strikes(40) {
+        if self.rng.percent(40) {
             rules.push(json!({"nonResourceURLs": ["/healthz"], "verbs": ["impersonate-on:user-info:get"]}));
         }
-        if self.chance.strikes(30) {
+        if self.rng.percent(30) {
             let resources = [json!(["users", "groups", "serviceaccounts"]), json!(["users"]), json!(["*"])];
             let groups = [json!([""]), json!(["", GROUP])];
-            let resources = self.chance.pick(&resources).clone();
-            let groups = self.chance.pick(&groups).clone();
+            let resources = self.rng.pick(&resources).clone();
+            let groups = self.rng.pick(&groups).clone();
             rules.push(json!({"apiGroups": groups, "resources": resources, "verbs": ["impersonate"]}));
         }
         Value::Array(rules)
     }
 
-    fn ask_as_another(&mut self, token: &str) {
+    fn constrained_request(&mut self, token: &str) {
         let mut headers = vec![("Authorization".to_owned(), token.to_owned())];
         let users = [
             "jane",
@@ -102,23 +105,23 @@ impl Maker {
             "system:serviceaccount:${ns}:other",
             "system:anonymous",
         ];
-        headers.push(("Impersonate-User".to_owned(), self.chance.text(&users)));
-        while self.chance.strikes(25) {
+        headers.push(("Impersonate-User".to_owned(), self.rng.pick_string(&users)));
+        while self.rng.percent(25) {
             let groups = ["team", "team", "other", "system:masters", "", "system:unauthenticated"];
-            headers.push(("Impersonate-Group".to_owned(), self.chance.text(&groups)));
+            headers.push(("Impersonate-Group".to_owned(), self.rng.pick_string(&groups)));
         }
-        if self.chance.strikes(15) {
-            headers.push(("Impersonate-Uid".to_owned(), self.chance.text(&["u", "v"])));
+        if self.rng.percent(15) {
+            headers.push(("Impersonate-Uid".to_owned(), self.rng.pick_string(&["u", "v"])));
         }
-        // One at a time: kube-apiserver looks at several in any order.
-        if self.chance.strikes(20) {
+        // Send only one extra key, because kube-apiserver checks them in random order.
+        if self.rng.percent(20) {
             let names = ["example.com%2Fscopes", "example.com%2fscopes", "scopes", "", "bad%zz"];
-            let name = format!("Impersonate-Extra-{}", self.chance.text(&names));
-            for _ in 0..=self.chance.below(5) {
-                headers.push((name.clone(), self.chance.text(&["view", "view", "x", ""])));
+            let name = format!("Impersonate-Extra-{}", self.rng.pick_string(&names));
+            for _ in 0..=self.rng.below(5) {
+                headers.push((name.clone(), self.rng.pick_string(&["view", "view", "x", ""])));
             }
         }
-        let (method, path, body) = match self.chance.below(5) {
+        let (method, path, body) = match self.rng.below(5) {
             0..2 => ("POST", format!("{AUTHENTICATION}/selfsubjectreviews"), Body::Json(json!({}))),
             2..4 => ("GET", "/api/v1/namespaces/${ns}/configmaps".to_owned(), Body::None),
             _ => ("GET", "/healthz".to_owned(), Body::None),

@@ -1,4 +1,4 @@
-//! The kinds that sequences are about: a row each, with what makes a valid object of it.
+//! The table of kinds under test, and object generators for the core, event and RBAC kinds.
 
 use std::borrow::Cow;
 
@@ -6,36 +6,36 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
 use super::{networks, storage, workloads};
-use crate::rng::Chance;
+use crate::rng::Rng;
 
 /// A kind that both servers serve.
 #[derive(Clone, Debug)]
 pub(super) struct Kind {
-    /// Which sequences it is in.
+    /// The area whose sequences use this kind.
     pub(super) area: &'static str,
-    /// Its group; empty for the core.
+    /// API group; empty for the core group.
     pub(super) group: &'static str,
     pub(super) version: &'static str,
     pub(super) plural: &'static str,
     pub(super) kind: &'static str,
     pub(super) namespaced: bool,
-    /// Subresources that take the whole object.
+    /// Subresources to send requests to.
     pub(super) subresources: Cow<'static, [&'static str]>,
-    /// An object's members beside its metadata.
-    pub(super) members: fn(&mut Chance) -> Value,
-    /// Members that patches change, with values.
-    pub(super) change: fn(&mut Chance) -> Value,
-    /// Field selectors that it may know.
+    /// Generates the fields other than metadata.
+    pub(super) fields: fn(&mut Rng) -> Value,
+    /// Generates the fields of a patch.
+    pub(super) change: fn(&mut Rng) -> Value,
+    /// Kind-specific field selectors to try.
     pub(super) selectable: &'static [&'static str],
 }
 
 impl Kind {
-    /// `v1` or `GROUP/VERSION`.
+    /// Returns `v1` or `GROUP/VERSION`.
     pub(super) fn api_version(&self) -> String {
         if self.group.is_empty() { self.version.to_owned() } else { format!("{}/{}", self.group, self.version) }
     }
 
-    /// The path of its collection.
+    /// Returns the collection's URL path.
     pub(super) fn collection(&self) -> String {
         let root = if self.group.is_empty() { "/api" } else { "/apis" };
         let namespace = if self.namespaced { "/namespaces/${ns}" } else { "" };
@@ -45,8 +45,8 @@ impl Kind {
 
 const NONE: Cow<'static, [&'static str]> = Cow::Borrowed(&[]);
 
-/// A namespaced kind with nothing of its own.
-pub(super) const PLAIN: Kind = Kind {
+/// Defaults for table entries: a namespaced core kind without fields.
+pub(super) const DEFAULT_KIND: Kind = Kind {
     area: "core",
     group: "",
     version: "v1",
@@ -54,68 +54,87 @@ pub(super) const PLAIN: Kind = Kind {
     kind: "",
     namespaced: true,
     subresources: NONE,
-    members: |_| json!({}),
+    fields: |_| json!({}),
     change: |_| json!({}),
     selectable: &[],
 };
 
-/// All kinds of an area.
-pub(super) fn of(area: &str) -> Vec<&'static Kind> {
+pub(super) fn in_area(area: &str) -> Vec<&'static Kind> {
     let all = [KINDS, workloads::KINDS, networks::KINDS, storage::KINDS];
     all.into_iter().flatten().filter(|kind| kind.area == area).collect()
 }
 
 const KINDS: &[Kind] = &[
-    Kind { plural: "configmaps", kind: "ConfigMap", members: config_map, change: config_map, ..PLAIN },
-    Kind { plural: "secrets", kind: "Secret", members: secret, change: secret, selectable: &["type=Opaque"], ..PLAIN },
-    Kind { plural: "serviceaccounts", kind: "ServiceAccount", members: account, change: account, ..PLAIN },
+    Kind { plural: "configmaps", kind: "ConfigMap", fields: config_map, change: config_map, ..DEFAULT_KIND },
+    Kind {
+        plural: "secrets",
+        kind: "Secret",
+        fields: secret,
+        change: secret,
+        selectable: &["type=Opaque"],
+        ..DEFAULT_KIND
+    },
+    Kind {
+        plural: "serviceaccounts",
+        kind: "ServiceAccount",
+        fields: service_account,
+        change: service_account,
+        ..DEFAULT_KIND
+    },
     Kind {
         plural: "namespaces",
         kind: "Namespace",
         namespaced: false,
         subresources: Cow::Borrowed(&["status", "finalize"]),
-        members: namespace,
+        fields: namespace,
         change: namespace,
         selectable: &["status.phase=Active"],
-        ..PLAIN
+        ..DEFAULT_KIND
     },
-    Kind { group: "coordination.k8s.io", plural: "leases", kind: "Lease", members: lease, change: lease, ..PLAIN },
+    Kind {
+        group: "coordination.k8s.io",
+        plural: "leases",
+        kind: "Lease",
+        fields: lease,
+        change: lease,
+        ..DEFAULT_KIND
+    },
     Kind {
         area: "events",
         plural: "events",
         kind: "Event",
-        members: core_event,
+        fields: core_event,
         change: core_event,
         selectable: &["involvedObject.name=a", "reason=Tried", "type!=Normal", "involvedObject.kind=Pod"],
-        ..PLAIN
+        ..DEFAULT_KIND
     },
     Kind {
         area: "events",
         group: "events.k8s.io",
         plural: "events",
         kind: "Event",
-        members: new_event,
+        fields: new_event,
         change: new_event,
         selectable: &["regarding.name=a", "reason=Tried", "type!=Normal"],
-        ..PLAIN
+        ..DEFAULT_KIND
     },
     Kind {
         area: "rbac",
         group: "rbac.authorization.k8s.io",
         plural: "roles",
         kind: "Role",
-        members: role,
+        fields: role,
         change: role,
-        ..PLAIN
+        ..DEFAULT_KIND
     },
     Kind {
         area: "rbac",
         group: "rbac.authorization.k8s.io",
         plural: "rolebindings",
         kind: "RoleBinding",
-        members: binding,
+        fields: binding,
         change: binding,
-        ..PLAIN
+        ..DEFAULT_KIND
     },
     Kind {
         area: "rbac",
@@ -123,9 +142,9 @@ const KINDS: &[Kind] = &[
         plural: "clusterroles",
         kind: "ClusterRole",
         namespaced: false,
-        members: role,
+        fields: role,
         change: role,
-        ..PLAIN
+        ..DEFAULT_KIND
     },
     Kind {
         area: "rbac",
@@ -133,49 +152,49 @@ const KINDS: &[Kind] = &[
         plural: "clusterrolebindings",
         kind: "ClusterRoleBinding",
         namespaced: false,
-        members: cluster_binding,
+        fields: cluster_binding,
         change: cluster_binding,
-        ..PLAIN
+        ..DEFAULT_KIND
     },
 ];
 
-/// An object of some of `members`, each with one of its values.
-pub(super) fn some(chance: &mut Chance, percent: usize, members: &[(&str, &[Value])]) -> Value {
+/// Returns an object that has each field with probability `percent`, set to one of its listed values.
+pub(super) fn random_fields(rng: &mut Rng, percent: usize, fields: &[(&str, &[Value])]) -> Value {
     let mut map = Map::new();
-    for (key, values) in members {
-        if chance.strikes(percent) {
-            map.insert(*key, chance.pick(values).clone());
+    for (key, values) in fields {
+        if rng.percent(percent) {
+            map.insert(*key, rng.pick(values).clone());
         }
     }
     Value::Object(map)
 }
 
-fn config_map(chance: &mut Chance) -> Value {
-    let mut object = some(
-        chance,
+fn config_map(rng: &mut Rng) -> Value {
+    let mut object = random_fields(
+        rng,
         50,
         &[
             ("data", &[json!({"k": "1"}), json!({"k": "2", "l": "x"}), json!({}), json!({"k": (Value::Null)})]),
             ("binaryData", &[json!({"b": "AAEC"}), json!({"k": "eA=="}), json!({"b": "not base64"})]),
         ],
     );
-    if chance.strikes(10) {
-        let odd = some(
-            chance,
+    if rng.percent(10) {
+        let unusual = random_fields(
+            rng,
             50,
             &[
                 ("immutable", &[json!(true), json!(false), json!("yes")]),
                 ("data", &[json!({"bad key": "1"}), json!({"": ""}), json!({"..": "1"}), json!({"k": 1}), json!([])]),
             ],
         );
-        merge(&mut object, odd);
+        merge(&mut object, unusual);
     }
     object
 }
 
-fn secret(chance: &mut Chance) -> Value {
-    some(
-        chance,
+fn secret(rng: &mut Rng) -> Value {
+    random_fields(
+        rng,
         50,
         &[
             (
@@ -199,9 +218,9 @@ fn secret(chance: &mut Chance) -> Value {
     )
 }
 
-fn account(chance: &mut Chance) -> Value {
-    some(
-        chance,
+fn service_account(rng: &mut Rng) -> Value {
+    random_fields(
+        rng,
         40,
         &[
             ("automountServiceAccountToken", &[json!(true), json!(false)]),
@@ -211,9 +230,9 @@ fn account(chance: &mut Chance) -> Value {
     )
 }
 
-fn namespace(chance: &mut Chance) -> Value {
-    some(
-        chance,
+fn namespace(rng: &mut Rng) -> Value {
+    random_fields(
+        rng,
         20,
         &[
             ("spec", &[json!({}), json!({"finalizers": ["example.com/f"]}), json!({"finalizers": ["bad"]})]),
@@ -222,9 +241,9 @@ fn namespace(chance: &mut Chance) -> Value {
     )
 }
 
-fn lease(chance: &mut Chance) -> Value {
-    let spec = some(
-        chance,
+fn lease(rng: &mut Rng) -> Value {
+    let spec = random_fields(
+        rng,
         50,
         &[
             ("holderIdentity", &[json!("me"), json!("")]),
@@ -239,13 +258,13 @@ fn lease(chance: &mut Chance) -> Value {
     json!({"spec": spec})
 }
 
-fn core_event(chance: &mut Chance) -> Value {
+fn core_event(rng: &mut Rng) -> Value {
     let mut event = json!({
         "involvedObject": {"kind": "ConfigMap", "namespace": "${ns}", "name": "a", "apiVersion": "v1"},
         "reason": "Tried", "message": "it was tried", "type": "Normal", "source": {"component": "live"}
     });
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         20,
         &[
             (
@@ -267,19 +286,19 @@ fn core_event(chance: &mut Chance) -> Value {
             ("related", &[json!({"kind": "Secret", "name": "s"})]),
         ],
     );
-    merge(&mut event, odd);
+    merge(&mut event, unusual);
     event
 }
 
-fn new_event(chance: &mut Chance) -> Value {
+fn new_event(rng: &mut Rng) -> Value {
     let mut event = json!({
         "regarding": {"kind": "ConfigMap", "namespace": "${ns}", "name": "a", "apiVersion": "v1"},
         "reason": "Tried", "note": "it was tried", "type": "Normal", "action": "Try",
         "eventTime": "2026-01-01T00:00:00.000001Z",
         "reportingController": "example.com/live", "reportingInstance": "one"
     });
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         15,
         &[
             ("regarding", &[json!({}), json!({"namespace": "other", "name": "a"})]),
@@ -295,15 +314,15 @@ fn new_event(chance: &mut Chance) -> Value {
             ("series", &[json!({"count": 2, "lastObservedTime": "2026-01-01T00:00:00.000001Z"}), json!({"count": 1})]),
         ],
     );
-    merge(&mut event, odd);
+    merge(&mut event, unusual);
     event
 }
 
-fn role(chance: &mut Chance) -> Value {
-    let rule = |chance: &mut Chance| {
+fn role(rng: &mut Rng) -> Value {
+    let rule = |rng: &mut Rng| {
         let mut rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]});
-        let odd = some(
-            chance,
+        let unusual = random_fields(
+            rng,
             20,
             &[
                 ("apiGroups", &[json!(["*"]), json!([]), json!(["", "apps"])]),
@@ -313,26 +332,26 @@ fn role(chance: &mut Chance) -> Value {
                 ("nonResourceURLs", &[json!(["/healthz"]), json!(["*"])]),
             ],
         );
-        merge(&mut rule, odd);
+        merge(&mut rule, unusual);
         rule
     };
-    let mut object = match chance.below(5) {
+    let mut object = match rng.below(5) {
         0 => json!({}),
         1 => json!({"rules": []}),
         2 => json!({"rules": (Value::Null)}),
-        3 => json!({"rules": [(rule(chance)), (rule(chance))]}),
-        _ => json!({"rules": [(rule(chance))]}),
+        3 => json!({"rules": [(rule(rng)), (rule(rng))]}),
+        _ => json!({"rules": [(rule(rng))]}),
     };
-    if chance.strikes(8) {
+    if rng.percent(8) {
         let labels = json!({"clusterRoleSelectors": [{"matchLabels": {"aggregate": "${r}"}}]});
         merge(&mut object, json!({"aggregationRule": (labels)}));
     }
     object
 }
 
-fn binding(chance: &mut Chance) -> Value {
-    let subject = |chance: &mut Chance| {
-        chance
+fn binding(rng: &mut Rng) -> Value {
+    let subject = |rng: &mut Rng| {
+        rng
             .pick(&[
                 json!({"kind": "User", "name": "jane", "apiGroup": "rbac.authorization.k8s.io"}),
                 json!({"kind": "User", "name": "jane"}),
@@ -345,7 +364,7 @@ fn binding(chance: &mut Chance) -> Value {
             ])
             .clone()
     };
-    let reference = chance
+    let reference = rng
         .pick(&[
             json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "a"}),
             json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"}),
@@ -355,40 +374,40 @@ fn binding(chance: &mut Chance) -> Value {
             json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "bad/name"}),
         ])
         .clone();
-    match chance.below(4) {
+    match rng.below(4) {
         0 => json!({"roleRef": reference}),
-        1 => json!({"roleRef": reference, "subjects": [(subject(chance)), (subject(chance))]}),
-        _ => json!({"roleRef": reference, "subjects": [(subject(chance))]}),
+        1 => json!({"roleRef": reference, "subjects": [(subject(rng)), (subject(rng))]}),
+        _ => json!({"roleRef": reference, "subjects": [(subject(rng))]}),
     }
 }
 
-fn cluster_binding(chance: &mut Chance) -> Value {
-    let mut object = binding(chance);
-    if chance.strikes(70) {
+fn cluster_binding(rng: &mut Rng) -> Value {
+    let mut object = binding(rng);
+    if rng.percent(70) {
         let reference = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"});
         merge(&mut object, json!({"roleRef": reference}));
     }
-    // Whom other sequences ask about is given nothing in the whole cluster.
+    // Do not grant cluster-wide permissions to users that other sequences check.
     for subject in object.get_mut("subjects").and_then(Value::as_array_mut).into_iter().flatten() {
         let Some(subject) = subject.as_object_mut() else { continue };
         if let Some(name) = subject.get("name").and_then(Value::as_str).filter(|name| ["jane", "team"].contains(name)) {
-            let own = format!("{name}-${{r}}");
-            subject.insert("name", own);
+            let unique = format!("{name}-${{r}}");
+            subject.insert("name", unique);
         }
     }
     object
 }
 
-/// One of the first `good` values in `percent` of 100 cases, else any.
-pub(super) fn mostly(chance: &mut Chance, percent: usize, good: usize, values: &[Value]) -> Value {
-    let among = if chance.strikes(percent) { good } else { values.len() };
-    chance.pick(&values[..among]).clone()
+/// With probability `percent`, picks one of the first `valid` values. Otherwise picks any value.
+pub(super) fn mostly_valid(rng: &mut Rng, percent: usize, valid: usize, values: &[Value]) -> Value {
+    let count = if rng.percent(percent) { valid } else { values.len() };
+    rng.pick(&values[..count]).clone()
 }
 
-/// Puts the members of `more` over those of `object`.
-pub(super) fn merge(object: &mut Value, more: Value) {
-    if let (Some(map), Value::Object(more)) = (object.as_object_mut(), more) {
-        for (key, value) in more.iter() {
+/// Copies the top-level fields of `extra` into `object`, replacing existing ones.
+pub(super) fn merge(object: &mut Value, extra: Value) {
+    if let (Some(map), Value::Object(extra)) = (object.as_object_mut(), extra) {
+        for (key, value) in extra.iter() {
             map.insert(key, value.clone());
         }
     }

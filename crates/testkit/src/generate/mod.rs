@@ -1,8 +1,8 @@
-//! Random sequences. Names, labels and fields come from small pools, so that requests meet the objects of
-//! earlier ones; a part of everything is wrong on purpose.
+//! Generates random request sequences, including invalid requests. Names, labels and fields come from small pools, so
+//! later requests often hit existing objects.
 //!
-//! What is left out is what kube-apiserver itself answers by chance: lists from its cache, garbage that is
-//! collected some time later, names whose order their random end decides.
+//! Sequences avoid behavior that is nondeterministic in kube-apiserver: lists served from its cache, garbage
+//! collection, and ordering by a random name suffix.
 
 mod access;
 mod apply;
@@ -19,17 +19,17 @@ mod requests;
 mod storage;
 mod workloads;
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::sequence::{Sequence, Step};
 
 use kinds::Kind;
 
-/// Most requests of a sequence.
-const LONGEST: usize = 14;
+/// Maximum target length of a sequence. Setup and multi-request flows can add steps.
+const MAX_STEPS: usize = 14;
 /// Names of objects.
 const NAMES: &[&str] = &["a", "b", "c"];
 
-/// The names of the areas that sequences are made of.
+/// The API areas that a sequence can cover.
 pub const AREAS: &[&str] = &[
     "core",
     "rbac",
@@ -46,76 +46,76 @@ pub const AREAS: &[&str] = &[
     "owners",
 ];
 
-/// A sequence that `seed` and `number` decide, of one of `areas`.
+/// Generates a sequence for one of `areas`. The same arguments always produce the same sequence.
 pub fn sequence(seed: u64, number: u64, areas: &[&str]) -> Sequence {
-    let mut chance = Chance::new(seed, number);
-    let area = *chance.pick(areas);
-    let mut maker = Maker { chance, steps: Vec::new(), kinds: Vec::new() };
+    let mut rng = Rng::new(seed, number);
+    let area = *rng.pick(areas);
+    let mut generator = Generator { rng, steps: Vec::new(), kinds: Vec::new() };
     match area {
-        "definitions" => maker.define(),
-        "discovery" => maker.discover(),
+        "definitions" => generator.create_crd(),
+        "discovery" => generator.discovery_requests(),
         "apply" => {
-            let length = 3 + maker.chance.below(LONGEST - 3);
-            maker.own(length);
+            let length = 3 + generator.rng.below(MAX_STEPS - 3);
+            generator.apply_requests(length);
         }
         "access" => {
-            let length = 2 + maker.chance.below(LONGEST - 4);
-            if maker.chance.strikes(30) {
-                maker.ask_as_others(length);
+            let length = 2 + generator.rng.below(MAX_STEPS - 4);
+            if generator.rng.percent(30) {
+                generator.impersonation_requests(length);
             } else {
-                maker.ask_for_access(length);
+                generator.access_requests(length);
             }
         }
         "tokens" => {
-            let length = 3 + maker.chance.below(LONGEST - 3);
-            maker.ask_for_tokens(length);
+            let length = 3 + generator.rng.below(MAX_STEPS - 3);
+            generator.token_requests(length);
         }
-        "owners" => maker.inherit(),
+        "owners" => generator.ownership_requests(),
         area => {
-            let all = kinds::of(area);
+            let all = kinds::in_area(area);
             if !all.is_empty() {
-                for _ in 0..=maker.chance.below(2) {
-                    let kind = *maker.chance.pick(&all);
-                    maker.kinds.push(kind.clone());
+                for _ in 0..=generator.rng.below(2) {
+                    let kind = *generator.rng.pick(&all);
+                    generator.kinds.push(kind.clone());
                 }
             }
         }
     }
-    let length = 2 + maker.chance.below(LONGEST - 1);
-    while maker.steps.len() < length && !maker.kinds.is_empty() {
-        let kind = maker.chance.pick(&maker.kinds).clone();
-        maker.request(&kind);
+    let length = 2 + generator.rng.below(MAX_STEPS - 1);
+    while generator.steps.len() < length && !generator.kinds.is_empty() {
+        let kind = generator.rng.pick(&generator.kinds).clone();
+        generator.request(&kind);
     }
-    if area == "definitions" && maker.chance.strikes(15) {
-        maker.redefine();
+    if area == "definitions" && generator.rng.percent(15) {
+        generator.update_crd();
     }
-    Sequence { steps: maker.steps }
+    Sequence { steps: generator.steps }
 }
 
-/// A sequence that is being made.
-struct Maker {
-    chance: Chance,
+/// A sequence under construction.
+struct Generator {
+    rng: Rng,
     steps: Vec<Step>,
-    /// The kinds that it is about.
+    /// The kinds that the sequence uses.
     kinds: Vec<Kind>,
 }
 
-impl Maker {
+impl Generator {
     /// Appends a step.
     fn push(&mut self, step: Step) {
         let id = self.steps.len() + 1;
         self.steps.push(Step { id, ..step });
     }
 
-    /// Something that the answer to an earlier step said, or nothing of the kind.
-    fn earlier(&mut self, what: &str) -> String {
-        if self.steps.is_empty() || self.chance.strikes(5) {
-            return self.chance.text(&["0", "x", "99999999"]);
+    /// Returns a reference to `variable` in an earlier response, or occasionally a bogus value.
+    fn earlier_value(&mut self, variable: &str) -> String {
+        if self.steps.is_empty() || self.rng.percent(5) {
+            return self.rng.pick_string(&["0", "x", "99999999"]);
         }
         let steps = self.steps.len();
-        // What happened last matters most.
-        let back = if self.chance.strikes(60) { 0 } else { self.chance.below(steps) };
-        format!("${{{what}{}}}", steps - back)
+        // Prefer the most recent step.
+        let back = if self.rng.percent(60) { 0 } else { self.rng.below(steps) };
+        format!("${{{variable}{}}}", steps - back)
     }
 }
 
@@ -124,27 +124,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_decides_a_sequence_and_numbers_differ() {
-        let made = |number| sequence(7, number, AREAS);
-        assert!((0..50).all(|number| made(number) == made(number)));
-        let different = (0..50).filter(|number| made(*number) != made(number + 1)).count();
+    fn sequences_are_deterministic_and_distinct() {
+        let generate = |number| sequence(7, number, AREAS);
+        assert!((0..50).all(|number| generate(number) == generate(number)));
+        let different = (0..50).filter(|number| generate(*number) != generate(number + 1)).count();
         assert_eq!(different, 50);
     }
 
     #[test]
-    fn sequences_are_never_empty_and_bounded() {
+    fn sequence_length_is_bounded() {
         for number in 0..2000 {
             let steps = sequence(1, number, AREAS).steps.len();
-            assert!((1..=LONGEST + 10).contains(&steps), "sequence {number} has {steps} steps");
+            assert!((1..=MAX_STEPS + 10).contains(&steps), "sequence {number} has {steps} steps");
         }
     }
 
     #[test]
-    fn nothing_reaches_beyond_its_own_run() {
+    fn deletes_are_scoped_to_the_run() {
         for number in 0..3000 {
             for step in sequence(3, number, AREAS).steps {
-                let of_all = !step.path.contains("${") && step.method == "DELETE";
-                assert!(!of_all, "{} {} deletes what is not its own", step.method, step.path);
+                let unscoped_delete = !step.path.contains("${") && step.method == "DELETE";
+                assert!(!unscoped_delete, "{} {} deletes objects of other runs", step.method, step.path);
             }
         }
     }

@@ -1,15 +1,15 @@
-//! The kinds of networks and storage that charts carry: a row each.
+//! Object generators for the networking kinds.
 
 use std::borrow::Cow;
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::kinds::{Kind, PLAIN, merge, mostly, some};
-use crate::rng::Chance;
+use super::kinds::{DEFAULT_KIND, Kind, merge, mostly_valid, random_fields};
+use crate::rng::Rng;
 
 const STATUS: Cow<'static, [&'static str]> = Cow::Borrowed(&["status"]);
-const NETWORK: Kind = Kind { area: "networks", ..PLAIN };
+const NETWORK: Kind = Kind { area: "networks", ..DEFAULT_KIND };
 const NETWORKING: Kind = Kind { group: "networking.k8s.io", ..NETWORK };
 
 pub(super) const KINDS: &[Kind] = &[
@@ -17,7 +17,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "services",
         kind: "Service",
         subresources: STATUS,
-        members: service,
+        fields: service,
         change: service,
         selectable: &["spec.clusterIP=None", "spec.clusterIP!=None", "spec.type=ClusterIP", "spec.type=ExternalName"],
         ..NETWORK
@@ -26,31 +26,24 @@ pub(super) const KINDS: &[Kind] = &[
         group: "discovery.k8s.io",
         plural: "endpointslices",
         kind: "EndpointSlice",
-        members: slice,
+        fields: slice,
         change: slice,
         ..NETWORK
     },
-    Kind {
-        plural: "ingresses",
-        kind: "Ingress",
-        subresources: STATUS,
-        members: ingress,
-        change: ingress,
-        ..NETWORKING
-    },
-    Kind { plural: "networkpolicies", kind: "NetworkPolicy", members: policy, change: policy, ..NETWORKING },
+    Kind { plural: "ingresses", kind: "Ingress", subresources: STATUS, fields: ingress, change: ingress, ..NETWORKING },
+    Kind { plural: "networkpolicies", kind: "NetworkPolicy", fields: policy, change: policy, ..NETWORKING },
     Kind {
         plural: "ingressclasses",
         kind: "IngressClass",
         namespaced: false,
-        members: ingress_class,
+        fields: ingress_class,
         change: ingress_class,
         ..NETWORKING
     },
-    Kind { plural: "endpoints", kind: "Endpoints", members: endpoints, change: endpoints, ..NETWORK },
+    Kind { plural: "endpoints", kind: "Endpoints", fields: endpoints, change: endpoints, ..NETWORK },
 ];
 
-fn service(chance: &mut Chance) -> Value {
+fn service(rng: &mut Rng) -> Value {
     let ports = [
         json!([{"port": 80}]),
         json!([{"name": "a", "port": 80}, {"name": "u", "port": 80, "protocol": "UDP"}]),
@@ -65,9 +58,9 @@ fn service(chance: &mut Chance) -> Value {
         json!([{"name": "a", "port": 80, "nodePort": 3}, {"name": "b", "port": 80, "nodePort": 3}]),
         json!([]),
     ];
-    let mut spec = json!({"ports": (mostly(chance, 80, 4, &ports))});
-    let odd = some(
-        chance,
+    let mut spec = json!({"ports": (mostly_valid(rng, 80, 4, &ports))});
+    let unusual = random_fields(
+        rng,
         15,
         &[
             (
@@ -112,9 +105,9 @@ fn service(chance: &mut Chance) -> Value {
             ("trafficDistribution", &[json!("PreferClose"), json!("Odd")]),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     let mut object = json!({"spec": spec});
-    if chance.strikes(20) {
+    if rng.percent(20) {
         let status = [
             json!({"loadBalancer": {"ingress": [{"ip": "1.2.3.4"}]}}),
             json!({"loadBalancer": {"ingress": [{"ip": "x", "hostname": "1.2.3.4"}]}}),
@@ -124,13 +117,13 @@ fn service(chance: &mut Chance) -> Value {
             json!({"conditions": [{"type": "A", "status": "True", "reason": "R", "message": "", "lastTransitionTime": "2026-01-02T03:04:05Z"}]}),
             json!({"conditions": [{"type": "A", "status": "Odd"}]}),
         ];
-        merge(&mut object, json!({"status": (chance.pick(&status).clone())}));
+        merge(&mut object, json!({"status": (rng.pick(&status).clone())}));
     }
     object
 }
 
-/// Annotations that stand for members, or go together with others.
-pub(super) fn annotations(kind: &str, chance: &mut Chance) -> Option<Value> {
+/// Sometimes returns annotations that replace a field of `kind` or interact with other annotations.
+pub(super) fn annotations(kind: &str, rng: &mut Rng) -> Option<Value> {
     let choices = match kind {
         "Ingress" => vec![json!({"kubernetes.io/ingress.class": "c"}), json!({"kubernetes.io/ingress.class": "d"})],
         "Service" => vec![
@@ -145,13 +138,13 @@ pub(super) fn annotations(kind: &str, chance: &mut Chance) -> Option<Value> {
         ],
         _ => return None,
     };
-    chance.strikes(15).then(|| chance.pick(&choices).clone())
+    rng.percent(15).then(|| rng.pick(&choices).clone())
 }
 
-fn slice(chance: &mut Chance) -> Value {
+fn slice(rng: &mut Rng) -> Value {
     let mut slice = json!({"addressType": "IPv4", "endpoints": [{"addresses": ["10.1.2.3"]}]});
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         25,
         &[
             ("addressType", &[json!("IPv6"), json!("FQDN"), json!("Odd"), json!("")]),
@@ -183,11 +176,11 @@ fn slice(chance: &mut Chance) -> Value {
             ),
         ],
     );
-    merge(&mut slice, odd);
+    merge(&mut slice, unusual);
     slice
 }
 
-fn ingress(chance: &mut Chance) -> Value {
+fn ingress(rng: &mut Rng) -> Value {
     let backend = json!({"service": {"name": "s", "port": {"number": 80}}});
     let path = |path: Value, kind: Value| json!({"path": path, "pathType": kind, "backend": (backend.clone())});
     let paths = [
@@ -203,11 +196,11 @@ fn ingress(chance: &mut Chance) -> Value {
         json!({"path": "/", "pathType": "Prefix", "backend": {"resource": {"kind": "K", "name": "n", "apiGroup": "example.com"}}}),
         json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "s", "port": {}}}}),
     ];
-    let path = mostly(chance, 70, 2, &paths);
+    let path = mostly_valid(rng, 70, 2, &paths);
     let hosts = [json!("example.com"), json!("*.example.com"), json!("1.2.3.4"), json!("Bad_"), json!("")];
-    let mut spec = json!({"rules": [{"host": (mostly(chance, 80, 2, &hosts)), "http": {"paths": [path]}}]});
-    let odd = some(
-        chance,
+    let mut spec = json!({"rules": [{"host": (mostly_valid(rng, 80, 2, &hosts)), "http": {"paths": [path]}}]});
+    let unusual = random_fields(
+        rng,
         15,
         &[
             ("rules", &[json!([]), json!([{}]), json!([{"host": "a.b", "http": {"paths": []}}])]),
@@ -219,20 +212,20 @@ fn ingress(chance: &mut Chance) -> Value {
             ("ingressClassName", &[json!("c"), json!("Bad_"), json!("")]),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     let mut object = json!({"spec": spec});
-    if chance.strikes(15) {
+    if rng.percent(15) {
         let status = [
             json!({"loadBalancer": {"ingress": [{"ip": "1.2.3.4"}]}}),
             json!({"loadBalancer": {"ingress": [{"ip": "x", "hostname": "1.2.3.4"}]}}),
         ];
-        merge(&mut object, json!({"status": (chance.pick(&status).clone())}));
+        merge(&mut object, json!({"status": (rng.pick(&status).clone())}));
     }
     object
 }
 
-fn policy(chance: &mut Chance) -> Value {
-    let mut spec = json!({"podSelector": (chance.pick(&[json!({}), json!({"matchLabels": {"a": "b"}})]).clone())});
+fn policy(rng: &mut Rng) -> Value {
+    let mut spec = json!({"podSelector": (rng.pick(&[json!({}), json!({"matchLabels": {"a": "b"}})]).clone())});
     let peers = [
         json!([{"podSelector": {"matchLabels": {"a": "b"}}}]),
         json!([{"namespaceSelector": {}}]),
@@ -254,15 +247,15 @@ fn policy(chance: &mut Chance) -> Value {
         json!([{"port": 0}]),
         json!([{}]),
     ];
-    let rule = |chance: &mut Chance, peer: &str| some(chance, 50, &[(peer, &peers), ("ports", &ports)]);
-    if chance.strikes(50) {
-        merge(&mut spec, json!({"ingress": [(rule(chance, "from"))]}));
+    let rule = |rng: &mut Rng, peer: &str| random_fields(rng, 50, &[(peer, &peers), ("ports", &ports)]);
+    if rng.percent(50) {
+        merge(&mut spec, json!({"ingress": [(rule(rng, "from"))]}));
     }
-    if chance.strikes(30) {
-        merge(&mut spec, json!({"egress": [(rule(chance, "to"))]}));
+    if rng.percent(30) {
+        merge(&mut spec, json!({"egress": [(rule(rng, "to"))]}));
     }
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         15,
         &[
             ("podSelector", &[json!({"matchLabels": {"bad key": "x"}}), Value::Null]),
@@ -278,14 +271,14 @@ fn policy(chance: &mut Chance) -> Value {
             ),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     json!({"spec": spec})
 }
 
-fn ingress_class(chance: &mut Chance) -> Value {
+fn ingress_class(rng: &mut Rng) -> Value {
     let mut spec = json!({"controller": "example.com/c"});
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         20,
         &[
             ("controller", &[json!("example.com/d"), json!("bad"), json!("")]),
@@ -301,11 +294,11 @@ fn ingress_class(chance: &mut Chance) -> Value {
             ),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     json!({"spec": spec})
 }
 
-fn endpoints(chance: &mut Chance) -> Value {
+fn endpoints(rng: &mut Rng) -> Value {
     let subsets = [
         json!([{"addresses": [{"ip": "10.1.2.3"}], "ports": [{"port": 80}]}]),
         json!([{"addresses": [{"ip": "10.1.2.3", "hostname": "h", "nodeName": "n"}], "notReadyAddresses": [{"ip": "10.1.2.4"}], "ports": [{"name": "a", "port": 80}, {"name": "b", "port": 81, "protocol": "UDP"}]}]),
@@ -317,5 +310,5 @@ fn endpoints(chance: &mut Chance) -> Value {
         json!([]),
         Value::Null,
     ];
-    json!({"subsets": (mostly(chance, 70, 2, &subsets))})
+    json!({"subsets": (mostly_valid(rng, 70, 2, &subsets))})
 }

@@ -1,16 +1,16 @@
-//! Owners, finalizers and what a delete leaves: as far as answers show it at once.
+//! Generates requests with owner references, finalizers and delete options.
 //!
-//! Both servers have a garbage collector, which does its part some time later. So what it takes an interest in
-//! is deleted last and not looked at again, and who is named as an owner is there.
+//! Garbage collection is asynchronous on both servers. Owners therefore always exist, and an object is never read after
+//! its deletion.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::Maker;
-use super::kinds::{merge, some};
+use super::Generator;
+use super::kinds::{merge, random_fields};
 use crate::sequence::{Body, Step};
 
-/// Kinds that take a part: collection, apiVersion, kind, and the rest of an object.
+/// The dependent kinds: collection path, apiVersion, kind and remaining fields.
 const KINDS: &[(&str, &str, &str, &str)] = &[
     ("/api/v1/namespaces/${ns}/configmaps", "v1", "ConfigMap", r#"{"data": {"k": "1"}}"#),
     ("/api/v1/namespaces/${ns}/secrets", "v1", "Secret", r#"{"stringData": {"k": "1"}}"#),
@@ -42,15 +42,15 @@ const KINDS: &[(&str, &str, &str, &str)] = &[
     ),
 ];
 
-impl Maker {
-    /// Appends owners and what they own, and how they are deleted.
-    pub(super) fn inherit(&mut self) {
-        // An owner that stays.
+impl Generator {
+    /// Appends requests that create an owner, and then create and delete its dependents.
+    pub(super) fn ownership_requests(&mut self) {
+        // The owner is never deleted.
         let body = json!({"metadata": {"name": "owner"}, "data": {}});
         self.send("POST", "/api/v1/namespaces/${ns}/configmaps", Vec::new(), body);
         let owner = self.steps.len();
-        for number in 0..=self.chance.below(3) {
-            self.owned(owner, &format!("o{number}"));
+        for number in 0..=self.rng.below(3) {
+            self.dependent(owner, &format!("o{number}"));
         }
     }
 
@@ -59,25 +59,25 @@ impl Maker {
         self.push(Step { method, path, query, body, ..Step::default() });
     }
 
-    /// The life of one object.
-    fn owned(&mut self, owner: usize, name: &str) {
-        let (collection, api_version, kind, rest) = *self.chance.pick(KINDS);
+    /// Appends requests that create, patch and delete one dependent.
+    fn dependent(&mut self, owner: usize, name: &str) {
+        let (collection, api_version, kind, rest) = *self.rng.pick(KINDS);
         let mut object = allotment_machinery::json::parse(rest.as_bytes()).unwrap_or_default();
         let mut meta = json!({"name": name});
-        merge(&mut meta, self.ties(owner));
+        merge(&mut meta, self.ownership(owner));
         merge(&mut object, json!({"apiVersion": api_version, "kind": kind, "metadata": meta}));
         self.send("POST", collection, Vec::new(), object);
         let item = format!("{collection}/{name}");
-        for _ in 0..self.chance.below(3) {
-            let ties = self.ties(owner);
+        for _ in 0..self.rng.below(3) {
+            let ownership = self.ownership(owner);
             let headers = vec![("Content-Type".to_owned(), "application/merge-patch+json".to_owned())];
-            let body = Body::Json(json!({"metadata": ties}));
+            let body = Body::Json(json!({"metadata": ownership}));
             let (method, path) = ("PATCH".to_owned(), item.clone());
             self.push(Step { method, path, headers, body, ..Step::default() });
         }
-        for _ in 0..self.chance.below(2) {
+        for _ in 0..self.rng.below(2) {
             let (mut query, mut body) = self.deletion();
-            // Options in a body are all that count.
+            // The server ignores query options if the request has a body.
             match &mut body {
                 Body::Json(options) => merge(options, json!({"dryRun": ["All"]})),
                 Body::None | Body::Raw(_) => query.push(("dryRun".to_owned(), "All".to_owned())),
@@ -88,12 +88,12 @@ impl Maker {
         self.push(Step { method: "DELETE".to_owned(), path: item, query, body, ..Step::default() });
     }
 
-    /// Owners and finalizers.
-    fn ties(&mut self, owner: usize) -> Value {
-        let reference = |more: Value| {
+    /// Returns metadata with random owner references and finalizers.
+    fn ownership(&mut self, owner: usize) -> Value {
+        let reference = |extra: Value| {
             let mut reference =
                 json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": (format!("${{uid{owner}}}"))});
-            merge(&mut reference, more);
+            merge(&mut reference, extra);
             reference
         };
         let owners = [
@@ -118,34 +118,34 @@ impl Maker {
             json!(["odd"]),
             json!([]),
         ];
-        some(&mut self.chance, 50, &[("ownerReferences", &owners), ("finalizers", &finalizers)])
+        random_fields(&mut self.rng, 50, &[("ownerReferences", &owners), ("finalizers", &finalizers)])
     }
 
-    /// How something is to be deleted.
+    /// Returns random delete options, split between the query and the body.
     fn deletion(&mut self) -> (Vec<(String, String)>, Body) {
         const POLICIES: [&str; 4] = ["Orphan", "Foreground", "Background", "Odd"];
         let mut query = Vec::new();
         let mut options = json!({});
-        if self.chance.strikes(50) {
+        if self.rng.percent(50) {
             let policy =
-                if self.chance.strikes(95) { self.chance.text(&POLICIES[..3]) } else { POLICIES[3].to_owned() };
-            if self.chance.strikes(50) {
+                if self.rng.percent(95) { self.rng.pick_string(&POLICIES[..3]) } else { POLICIES[3].to_owned() };
+            if self.rng.percent(50) {
                 query.push(("propagationPolicy".to_owned(), policy));
             } else {
                 merge(&mut options, json!({"propagationPolicy": policy}));
             }
         }
-        if self.chance.strikes(25) {
-            let seconds = self.chance.text(&["0", "5", "60", "-1"]);
-            if self.chance.strikes(50) {
+        if self.rng.percent(25) {
+            let seconds = self.rng.pick_string(&["0", "5", "60", "-1"]);
+            if self.rng.percent(50) {
                 query.push(("gracePeriodSeconds".to_owned(), seconds));
             } else {
                 merge(&mut options, json!({"gracePeriodSeconds": (seconds.parse::<i64>().unwrap_or_default())}));
             }
         }
-        if self.chance.strikes(10) {
-            let orphan = self.chance.strikes(50);
-            if self.chance.strikes(50) {
+        if self.rng.percent(10) {
+            let orphan = self.rng.percent(50);
+            if self.rng.percent(50) {
                 query.push(("orphanDependents".to_owned(), orphan.to_string()));
             } else {
                 merge(&mut options, json!({"orphanDependents": orphan}));

@@ -1,24 +1,32 @@
-//! Pods and their templates: valid ones, odd ones, and wrong ones.
+//! Generates valid, unusual and invalid Pods and Pod templates.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::Maker;
-use super::kinds::{merge, some};
-use crate::rng::Chance;
+use super::Generator;
+use super::kinds::{merge, random_fields};
+use crate::rng::Rng;
 use crate::sequence::{Body, Step};
 
-impl Maker {
-    /// A request to a part of a pod that is no object: its node, its eviction, what leads to its containers.
-    pub(super) fn part_of_pod(&mut self, name: &str, item: &str) {
+impl Generator {
+    /// Appends a request to a Pod's binding, eviction or streaming subresource.
+    pub(super) fn pod_subresource(&mut self, name: &str, item: &str) {
         let mut query = Vec::new();
-        let part =
-            self.chance.text(&["binding", "binding", "eviction", "eviction", "log", "exec", "attach", "portforward"]);
-        let streams = !matches!(part.as_str(), "binding" | "eviction");
-        let (version, uid) = (self.earlier("rv"), self.earlier("uid"));
-        let body = match part.as_str() {
+        let subresource = self.rng.pick_string(&[
+            "binding",
+            "binding",
+            "eviction",
+            "eviction",
+            "log",
+            "exec",
+            "attach",
+            "portforward",
+        ]);
+        let streams = !matches!(subresource.as_str(), "binding" | "eviction");
+        let (version, uid) = (self.earlier_value("rv"), self.earlier_value("uid"));
+        let body = match subresource.as_str() {
             "binding" => {
-                let odd = [
+                let choices = [
                     json!({"metadata": {"name": name}, "target": {"name": "n"}}),
                     json!({"metadata": {"name": name}, "target": {"kind": "Node", "name": "n"}}),
                     json!({"metadata": {"name": name, "labels": {"l": "1"}, "annotations": {"a": "1"}}, "target": {"name": "m"}}),
@@ -27,10 +35,10 @@ impl Maker {
                     json!({"metadata": {"name": name}, "target": {"kind": "Odd"}}),
                     json!({"target": {}}),
                 ];
-                self.chance.pick(&odd).clone()
+                self.rng.pick(&choices).clone()
             }
             "eviction" => {
-                let odd = [
+                let choices = [
                     json!({"metadata": {"name": name}}),
                     json!({"metadata": {"name": name}, "deleteOptions": {"gracePeriodSeconds": 0}}),
                     json!({"metadata": {"name": name}, "deleteOptions": {"dryRun": ["All"]}}),
@@ -38,43 +46,45 @@ impl Maker {
                     json!({"metadata": {"name": name}, "deleteOptions": {"preconditions": {"uid": uid}}}),
                     json!({"metadata": {"name": "other"}}),
                 ];
-                self.chance.pick(&odd).clone()
+                self.rng.pick(&choices).clone()
             }
             _ => Value::Null,
         };
-        if streams && self.chance.strikes(30) {
-            query.push(("container".to_owned(), self.chance.text(&["c", "side", "x"])));
+        if streams && self.rng.percent(30) {
+            query.push(("container".to_owned(), self.rng.pick_string(&["c", "side", "x"])));
         }
-        if part == "log" && self.chance.strikes(30) {
-            let (name, value) = *self.chance.pick(&[
-                ("tailLines", "-1"),
-                ("limitBytes", "0"),
-                ("sinceSeconds", "0"),
-                ("follow", "true"),
-            ]);
+        if subresource == "log" && self.rng.percent(30) {
+            let (name, value) =
+                *self.rng.pick(&[("tailLines", "-1"), ("limitBytes", "0"), ("sinceSeconds", "0"), ("follow", "true")]);
             query.push((name.to_owned(), value.to_owned()));
         }
-        if !streams && self.chance.strikes(10) {
+        if !streams && self.rng.percent(10) {
             query.push(("dryRun".to_owned(), "All".to_owned()));
         }
-        let (api, kind) = if part == "eviction" { ("policy/v1", "Eviction") } else { ("v1", "Binding") };
+        let (api, kind) = if subresource == "eviction" { ("policy/v1", "Eviction") } else { ("v1", "Binding") };
         let mut body = body;
-        if !streams && self.chance.strikes(90) {
+        if !streams && self.rng.percent(90) {
             merge(&mut body, json!({"apiVersion": api, "kind": kind}));
         }
-        let reads = part == "log" || streams && self.chance.strikes(50);
+        let reads = subresource == "log" || streams && self.rng.percent(50);
         let method = if reads { "GET" } else { "POST" };
         let body = if streams { Body::None } else { Body::Json(body) };
-        self.push(Step { method: method.to_owned(), path: format!("{item}/{part}"), query, body, ..Step::default() });
+        self.push(Step {
+            method: method.to_owned(),
+            path: format!("{item}/{subresource}"),
+            query,
+            body,
+            ..Step::default()
+        });
     }
 }
 
-/// A selector that fits the templates, or another one.
-pub(super) fn selector(chance: &mut Chance) -> Value {
-    if chance.strikes(80) {
+/// Returns a selector that usually matches the generated templates.
+pub(super) fn selector(rng: &mut Rng) -> Value {
+    if rng.percent(80) {
         return json!({"matchLabels": {"app": "a"}});
     }
-    let odd = [
+    let choices = [
         json!({"matchLabels": {"app": "b"}}),
         json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["a", "b"]}]}),
         json!({"matchExpressions": [{"key": "app", "operator": "Exists"}], "matchLabels": {"app": "a"}}),
@@ -84,29 +94,29 @@ pub(super) fn selector(chance: &mut Chance) -> Value {
         json!({}),
         Value::Null,
     ];
-    chance.pick(&odd).clone()
+    rng.pick(&choices).clone()
 }
 
-pub(super) fn template(chance: &mut Chance, restart: &str) -> Value {
+pub(super) fn template(rng: &mut Rng, restart: &str) -> Value {
     let labels = [json!({"app": "a"}), json!({"app": "a", "x": "y"}), json!({"app": "b"}), json!({"bad key": "1"})];
-    let labels = if chance.strikes(85) { labels[0].clone() } else { chance.pick(&labels).clone() };
-    json!({"metadata": {"labels": labels}, "spec": (pod_spec(chance, restart))})
+    let labels = if rng.percent(85) { labels[0].clone() } else { rng.pick(&labels).clone() };
+    json!({"metadata": {"labels": labels}, "spec": (pod_spec(rng, restart))})
 }
 
-pub(super) fn pod_spec(chance: &mut Chance, restart: &str) -> Value {
-    let mut containers = vec![container(chance, "c")];
-    if chance.strikes(15) {
-        containers.push(container(chance, "side"));
+pub(super) fn pod_spec(rng: &mut Rng, restart: &str) -> Value {
+    let mut containers = vec![container(rng, "c")];
+    if rng.percent(15) {
+        containers.push(container(rng, "side"));
     }
     let mut spec = json!({"containers": (Value::Array(containers))});
-    if chance.strikes(80) {
+    if rng.percent(80) {
         merge(&mut spec, json!({"automountServiceAccountToken": false}));
     }
     if restart != "Always" {
         merge(&mut spec, json!({"restartPolicy": restart}));
     }
-    let usual = some(
-        chance,
+    let usual = random_fields(
+        rng,
         8,
         &[
             (
@@ -196,18 +206,18 @@ pub(super) fn pod_spec(chance: &mut Chance, restart: &str) -> Value {
         ],
     );
     merge(&mut spec, usual);
-    let rare = rare(chance);
+    let rare = rare(rng);
     merge(&mut spec, rare);
-    if chance.strikes(2) {
-        merge(&mut spec, json!({"containers": (chance.pick(&[json!([]), Value::Null, json!([{}])]).clone())}));
+    if rng.percent(2) {
+        merge(&mut spec, json!({"containers": (rng.pick(&[json!([]), Value::Null, json!([{}])]).clone())}));
     }
     spec
 }
 
-/// Members that few pods have.
-fn rare(chance: &mut Chance) -> Value {
-    some(
-        chance,
+/// Returns rarely used Pod fields.
+fn rare(rng: &mut Rng) -> Value {
+    random_fields(
+        rng,
         3,
         &[
             (
@@ -288,10 +298,10 @@ fn rare(chance: &mut Chance) -> Value {
     )
 }
 
-fn container(chance: &mut Chance, name: &str) -> Value {
-    let mut container = json!({"name": name, "image": (chance.text(&["i", "j:1", "k:latest"]))});
-    let more = some(
-        chance,
+fn container(rng: &mut Rng, name: &str) -> Value {
+    let mut container = json!({"name": name, "image": (rng.pick_string(&["i", "j:1", "k:latest"]))});
+    let extra = random_fields(
+        rng,
         9,
         &[
             (
@@ -373,22 +383,22 @@ fn container(chance: &mut Chance, name: &str) -> Value {
             ("stdin", &[json!(true)]),
         ],
     );
-    merge(&mut container, more);
-    let rare = rare_in_container(chance);
+    merge(&mut container, extra);
+    let rare = rare_in_container(rng);
     merge(&mut container, rare);
-    if chance.strikes(2) {
+    if rng.percent(2) {
         merge(
             &mut container,
-            chance.pick(&[json!({"name": "Bad_"}), json!({"image": ""}), json!({"image": " x"})]).clone(),
+            rng.pick(&[json!({"name": "Bad_"}), json!({"image": ""}), json!({"image": " x"})]).clone(),
         );
     }
     container
 }
 
-/// Members that few containers have.
-fn rare_in_container(chance: &mut Chance) -> Value {
-    some(
-        chance,
+/// Returns rarely used container fields.
+fn rare_in_container(rng: &mut Rng) -> Value {
+    random_fields(
+        rng,
         2,
         &[
             (

@@ -1,15 +1,14 @@
-//! Requests about objects: every verb, its options, and what is wrong with some of them.
+//! Generates resource requests for every verb, with valid and invalid options.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::Maker;
-use super::kinds::{Kind, mostly};
+use super::Generator;
+use super::kinds::{Kind, mostly_valid};
 use crate::sequence::{Body, Step, StepKind};
 
-/// What is asked.
 #[derive(Clone, Copy)]
-enum Ask {
+enum Action {
     Create,
     Get,
     List,
@@ -20,67 +19,67 @@ enum Ask {
     DeleteCollection,
     Subresource,
     Watch,
-    Story,
-    Odd,
+    Flow,
+    Unsupported,
 }
 
-const WEIGHTS: &[(usize, Ask)] = &[
-    (30, Ask::Create),
-    (8, Ask::Get),
-    (14, Ask::List),
-    (12, Ask::Update),
-    (20, Ask::Patch),
-    (8, Ask::Apply),
-    (9, Ask::Delete),
-    (3, Ask::DeleteCollection),
-    (6, Ask::Subresource),
-    (5, Ask::Watch),
-    (5, Ask::Story),
-    (3, Ask::Odd),
+const WEIGHTS: &[(usize, Action)] = &[
+    (30, Action::Create),
+    (8, Action::Get),
+    (14, Action::List),
+    (12, Action::Update),
+    (20, Action::Patch),
+    (8, Action::Apply),
+    (9, Action::Delete),
+    (3, Action::DeleteCollection),
+    (6, Action::Subresource),
+    (5, Action::Watch),
+    (5, Action::Flow),
+    (3, Action::Unsupported),
 ];
 
 pub(super) const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
 const PARTIAL: &str = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io";
 pub(super) const PARTIAL_LIST: &str = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
-impl Maker {
-    /// Appends one request about `kind`.
+impl Generator {
+    /// Appends a random request or flow for `kind`.
     pub(super) fn request(&mut self, kind: &Kind) {
         let name = self.name(kind);
         let item = format!("{}/{name}", kind.collection());
-        match self.chance.weighted(WEIGHTS) {
-            Ask::Create => self.create(kind, &name),
-            Ask::Get => self.get(item),
-            Ask::List => self.list(kind, StepKind::Request),
-            Ask::Watch => self.list(kind, StepKind::Watch),
-            Ask::Update => self.update(kind, &name, item),
-            Ask::Patch => {
+        match self.rng.weighted(WEIGHTS) {
+            Action::Create => self.create(kind, &name),
+            Action::Get => self.get(item),
+            Action::List => self.list(kind, StepKind::Request),
+            Action::Watch => self.list(kind, StepKind::Watch),
+            Action::Update => self.update(kind, &name, item),
+            Action::Patch => {
                 let (content_type, body) = self.patch(kind, &name);
                 self.push_patch(item, content_type, body);
             }
-            Ask::Apply => self.apply_object(kind, &name, item),
-            Ask::Delete => self.delete(item),
-            Ask::DeleteCollection => self.delete_collection(kind),
-            Ask::Subresource => self.subresource(kind, &name, &item),
-            Ask::Story => self.story(kind),
-            Ask::Odd => self.odd(kind, item),
+            Action::Apply => self.apply_object(kind, &name, item),
+            Action::Delete => self.delete(item),
+            Action::DeleteCollection => self.delete_collection(kind),
+            Action::Subresource => self.subresource(kind, &name, &item),
+            Action::Flow => self.flow(kind),
+            Action::Unsupported => self.unsupported(kind, item),
         }
     }
 
     fn create(&mut self, kind: &Kind, name: &str) {
         let mut object = self.object(kind, name);
-        if self.chance.strikes(5)
+        if self.rng.percent(5)
             && let Some(meta) = object.get_mut("metadata").and_then(Value::as_object_mut)
         {
-            // A prefix of its own, so that the order of names is not that of their random ends.
+            // A unique prefix keeps the list order independent of the random suffix.
             let prefix = if kind.namespaced { "gen" } else { "${r}-gen" };
             meta.remove("name");
             meta.insert("generateName", format!("{prefix}{}-", self.steps.len() + 1));
         }
-        if self.chance.strikes(2)
+        if self.rng.percent(2)
             && let Some(meta) = object.get_mut("metadata").and_then(Value::as_object_mut)
         {
-            let version = self.earlier("rv");
+            let version = self.earlier_value("rv");
             meta.insert("resourceVersion", version);
         }
         let query = self.write_options();
@@ -89,9 +88,9 @@ impl Maker {
         self.push(Step { method: "POST".to_owned(), path: kind.collection(), query, headers, body, ..Step::default() });
     }
 
-    /// A body as JSON; seldom as text that is no good.
+    /// Returns the object as JSON, or occasionally a malformed body.
     fn maybe_raw(&mut self, object: Value) -> Body {
-        if !self.chance.strikes(3) {
+        if !self.rng.percent(3) {
             return Body::Json(object);
         }
         let text = object.to_string();
@@ -104,35 +103,35 @@ impl Maker {
             text.replacen('{', r#"{"metadata":{},"#, 1),
             text.replacen('{', r#"{"unknown":1,"unknown":2,"#, 1),
         ];
-        Body::Raw(self.chance.pick(&raw).clone())
+        Body::Raw(self.rng.pick(&raw).clone())
     }
 
     pub(super) fn write_options(&mut self) -> Vec<(String, String)> {
         let mut query = Vec::new();
         let mut add = |name: &str, value: &str| query.push((name.to_owned(), value.to_owned()));
-        if self.chance.strikes(8) {
-            add("dryRun", &self.chance.text(&["All", "All", "All", "Some", ""]));
+        if self.rng.percent(8) {
+            add("dryRun", &self.rng.pick_string(&["All", "All", "All", "Some", ""]));
         }
-        if self.chance.strikes(10) {
-            add("fieldValidation", &self.chance.text(&["Strict", "Strict", "Warn", "Ignore", "Odd"]));
+        if self.rng.percent(10) {
+            add("fieldValidation", &self.rng.pick_string(&["Strict", "Strict", "Warn", "Ignore", "Odd"]));
         }
-        if self.chance.strikes(8) {
-            add("fieldManager", &self.chance.text(&["one", "two", "bad\u{1}", &"m".repeat(129)]));
+        if self.rng.percent(8) {
+            add("fieldManager", &self.rng.pick_string(&["one", "two", "bad\u{1}", &"m".repeat(129)]));
         }
         query
     }
 
-    pub(super) fn accept(&mut self, percent: usize, forms: &[&str]) -> Vec<(String, String)> {
-        if !self.chance.strikes(percent) {
+    pub(super) fn accept(&mut self, percent: usize, media_types: &[&str]) -> Vec<(String, String)> {
+        if !self.rng.percent(percent) {
             return Vec::new();
         }
-        vec![("Accept".to_owned(), self.chance.text(forms))]
+        vec![("Accept".to_owned(), self.rng.pick_string(media_types))]
     }
 
     fn get(&mut self, path: String) {
         let mut query = Vec::new();
-        if self.chance.strikes(15) {
-            let version = self.earlier("rv");
+        if self.rng.percent(15) {
+            let version = self.earlier_value("rv");
             query.push(("resourceVersion".to_owned(), version));
         }
         let headers = self.accept(20, &[TABLE, PARTIAL, "application/yaml", "text/plain", "application/*"]);
@@ -143,14 +142,14 @@ impl Maker {
         let mut query = self.selectors(kind);
         let mut add = |name: &str, value: String| query.push((name.to_owned(), value));
         if step == StepKind::Watch {
-            add("watch", self.chance.text(&["true", "1"]));
-            match self.chance.below(4) {
+            add("watch", self.rng.pick_string(&["true", "1"]));
+            match self.rng.below(4) {
                 0 => {}
                 1 => {
                     add("sendInitialEvents", "true".to_owned());
                     add("resourceVersionMatch", "NotOlderThan".to_owned());
                     if kind.plural != "events" {
-                        // The end of those is told by etcd, some time later.
+                        // For Events, the final bookmark waits for a progress notification from etcd.
                         add("allowWatchBookmarks", "true".to_owned());
                     }
                 }
@@ -159,20 +158,20 @@ impl Maker {
                     add("resourceVersion", version);
                 }
             }
-            // A refused watch must not wait, one that is taken has to live as long as the sequence.
+            // An accepted watch must stay open until the sequence ends.
             add("timeoutSeconds", "30".to_owned());
         } else {
-            if self.chance.strikes(35) {
-                add("limit", self.chance.text(&["1", "1", "2", "3", "0", "-1", "x"]));
+            if self.rng.percent(35) {
+                add("limit", self.rng.pick_string(&["1", "1", "2", "3", "0", "-1", "x"]));
             }
-            if self.chance.strikes(15) {
-                let token = self.earlier("continue");
+            if self.rng.percent(15) {
+                let token = self.earlier_value("continue");
                 add("continue", token);
             }
-            if self.chance.strikes(10) {
+            if self.rng.percent(10) {
                 let version = self.version_to_read();
                 add("resourceVersion", version);
-                add("resourceVersionMatch", self.chance.text(&["Exact", "Exact", "Exact", "Odd", ""]));
+                add("resourceVersionMatch", self.rng.pick_string(&["Exact", "Exact", "Exact", "Odd", ""]));
             }
         }
         let headers = self.accept(20, &[TABLE, PARTIAL_LIST, PARTIAL, "application/yaml"]);
@@ -186,10 +185,10 @@ impl Maker {
         });
     }
 
-    /// A version that an earlier object or list had.
+    /// Returns a reference to the resource version of an earlier object or list.
     pub(super) fn version_to_read(&mut self) -> String {
-        let of = if self.chance.strikes(30) { "list" } else { "rv" };
-        self.earlier(of)
+        let variable = if self.rng.percent(30) { "list" } else { "rv" };
+        self.earlier_value(variable)
     }
 
     pub(super) fn selectors(&mut self, kind: &Kind) -> Vec<(String, String)> {
@@ -220,14 +219,14 @@ impl Maker {
         ];
         let mut query = Vec::new();
         if !kind.namespaced {
-            // Others write there too.
+            // Concurrent runs share cluster-scoped collections.
             query.push(("labelSelector".to_owned(), "run=${r}".to_owned()));
-        } else if self.chance.strikes(30) {
-            query.push(("labelSelector".to_owned(), self.chance.text(LABELS)));
+        } else if self.rng.percent(30) {
+            query.push(("labelSelector".to_owned(), self.rng.pick_string(LABELS)));
         }
-        if self.chance.strikes(20) {
+        if self.rng.percent(20) {
             let fields: Vec<&str> = FIELDS.iter().chain(kind.selectable).copied().collect();
-            query.push(("fieldSelector".to_owned(), self.chance.text(&fields)));
+            query.push(("fieldSelector".to_owned(), self.rng.pick_string(&fields)));
         }
         query
     }
@@ -235,18 +234,18 @@ impl Maker {
     fn update(&mut self, kind: &Kind, name: &str, path: String) {
         let mut object = self.object(kind, name);
         if let Some(meta) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-            if self.chance.strikes(45) {
-                let version = self.earlier("rv");
+            if self.rng.percent(45) {
+                let version = self.earlier_value("rv");
                 meta.insert("resourceVersion", version);
             }
-            if self.chance.strikes(8) {
-                let uid = self.earlier("uid");
+            if self.rng.percent(8) {
+                let uid = self.earlier_value("uid");
                 meta.insert("uid", uid);
             }
-            if self.chance.strikes(2) {
+            if self.rng.percent(2) {
                 meta.insert("name", "other");
             }
-            if self.chance.strikes(2) {
+            if self.rng.percent(2) {
                 meta.remove("name");
             }
         }
@@ -262,14 +261,15 @@ impl Maker {
         self.push(Step { method: "PATCH".to_owned(), path, query, headers, body, ..Step::default() });
     }
 
-    /// An apply, without what is put in at random: kube-apiserver tells of several type errors in any order.
+    /// Appends an apply request without random corruption, because kube-apiserver reports multiple type errors in
+    /// random order.
     fn apply_object(&mut self, kind: &Kind, name: &str, path: String) {
-        let object = self.sound_object(kind, name);
+        let object = self.well_formed_object(kind, name);
         let mut query = self.write_options();
         if !query.iter().any(|(name, _)| name == "fieldManager") {
-            query.push(("fieldManager".to_owned(), self.chance.text(&["one", "two", "three"])));
+            query.push(("fieldManager".to_owned(), self.rng.pick_string(&["one", "two", "three"])));
         }
-        if self.chance.strikes(50) {
+        if self.rng.percent(50) {
             query.push(("force".to_owned(), "true".to_owned()));
         }
         let headers = vec![("Content-Type".to_owned(), "application/apply-patch+yaml".to_owned())];
@@ -277,30 +277,30 @@ impl Maker {
         self.push(Step { method: "PATCH".to_owned(), path, query, headers, body, ..Step::default() });
     }
 
-    /// A `Scale` for those kinds that have one.
+    /// Returns a `Scale` object, which is usually valid.
     fn scale_body(&mut self, name: &str) -> Value {
         let replicas =
             [json!(0), json!(1), json!(2), json!(2), json!(-1), Value::Null, json!("x"), json!(3_000_000_000_i64)];
-        let replicas = mostly(&mut self.chance, 80, 4, &replicas);
+        let replicas = mostly_valid(&mut self.rng, 80, 4, &replicas);
         let mut meta = json!({"name": name});
-        if let Some(meta) = meta.as_object_mut().filter(|_| self.chance.strikes(30)) {
-            let version = self.earlier("rv");
+        if let Some(meta) = meta.as_object_mut().filter(|_| self.rng.percent(30)) {
+            let version = self.earlier_value("rv");
             meta.insert("resourceVersion", version);
         }
         let scale =
             json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": meta, "spec": {"replicas": replicas}});
-        let odd = [
+        let unusual = [
             json!({"metadata": {"name": name}, "spec": {}}),
             json!({"apiVersion": "autoscaling/v2", "kind": "Scale", "metadata": {"name": name}}),
             json!({"metadata": {"name": "other"}, "spec": {"replicas": 1}}),
             json!({}),
         ];
-        if self.chance.strikes(92) { scale } else { self.chance.pick(&odd).clone() }
+        if self.rng.percent(92) { scale } else { self.rng.pick(&unusual).clone() }
     }
 
-    fn scale_of(&mut self, name: &str, path: String) {
+    fn scale_request(&mut self, name: &str, path: String) {
         let body = self.scale_body(name);
-        match self.chance.below(4) {
+        match self.rng.below(4) {
             0 => self.get(path),
             1 => {
                 let query = self.write_options();
@@ -312,8 +312,8 @@ impl Maker {
             }
             _ => {
                 let query = vec![
-                    ("fieldManager".to_owned(), self.chance.text(&["one", "two"])),
-                    ("force".to_owned(), self.chance.text(&["true", "false"])),
+                    ("fieldManager".to_owned(), self.rng.pick_string(&["one", "two"])),
+                    ("force".to_owned(), self.rng.pick_string(&["true", "false"])),
                 ];
                 let headers = vec![("Content-Type".to_owned(), "application/apply-patch+yaml".to_owned())];
                 let body = Body::Json(body);
@@ -325,24 +325,24 @@ impl Maker {
     pub(super) fn delete(&mut self, path: String) {
         let mut query = Vec::new();
         let mut add = |name: &str, value: &str| query.push((name.to_owned(), value.to_owned()));
-        if self.chance.strikes(8) {
-            add("dryRun", &self.chance.text(&["All", "Some"]));
+        if self.rng.percent(8) {
+            add("dryRun", &self.rng.pick_string(&["All", "Some"]));
         }
-        if self.chance.strikes(10) {
-            add("propagationPolicy", &self.chance.text(&["Background", "Background", "Odd"]));
+        if self.rng.percent(10) {
+            add("propagationPolicy", &self.rng.pick_string(&["Background", "Background", "Odd"]));
         }
-        if self.chance.strikes(6) {
-            add("gracePeriodSeconds", &self.chance.text(&["0", "5", "-1", "x"]));
+        if self.rng.percent(6) {
+            add("gracePeriodSeconds", &self.rng.pick_string(&["0", "5", "-1", "x"]));
         }
         let body = self.delete_options();
         self.push(Step { method: "DELETE".to_owned(), path, query, body, ..Step::default() });
     }
 
     fn delete_options(&mut self) -> Body {
-        if !self.chance.strikes(25) {
+        if !self.rng.percent(25) {
             return Body::None;
         }
-        let (version, uid) = (self.earlier("rv"), self.earlier("uid"));
+        let (version, uid) = (self.earlier_value("rv"), self.earlier_value("uid"));
         let options = [
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"resourceVersion": version}}),
             json!({"preconditions": {"uid": uid}}),
@@ -356,29 +356,31 @@ impl Maker {
             json!({"unknown": 1}),
             json!([]),
         ];
-        Body::Json(self.chance.pick(&options).clone())
+        Body::Json(self.rng.pick(&options).clone())
     }
 
     fn delete_collection(&mut self, kind: &Kind) {
-        // Of the whole cluster's objects others' would be deleted too.
+        // This would also delete the cluster-scoped objects of other runs.
         if !kind.namespaced && kind.group != super::crds::GROUP {
             return;
         }
         let mut query = self.selectors(kind);
         if matches!(kind.plural, "configmaps" | "serviceaccounts") {
-            // What every namespace has comes back when it is deleted, sooner or later. It has no labels.
+            // Controllers recreate a namespace's default objects after a delay. Exclude them by requiring a label.
             query.retain(|(name, _)| name != "labelSelector");
-            query
-                .push(("labelSelector".to_owned(), self.chance.text(&["app", "app=web", "app in (web,db)", "tier>1"])));
+            query.push((
+                "labelSelector".to_owned(),
+                self.rng.pick_string(&["app", "app=web", "app in (web,db)", "tier>1"]),
+            ));
         }
-        if self.chance.strikes(15) {
+        if self.rng.percent(15) {
             query.push(("dryRun".to_owned(), "All".to_owned()));
         }
-        if self.chance.strikes(10) {
+        if self.rng.percent(10) {
             query.push(("limit".to_owned(), "1".to_owned()));
         }
-        if self.chance.strikes(10) {
-            query.push(("propagationPolicy".to_owned(), self.chance.text(&["Background", "Odd"])));
+        if self.rng.percent(10) {
+            query.push(("propagationPolicy".to_owned(), self.rng.pick_string(&["Background", "Odd"])));
         }
         let path = kind.collection();
         let body = self.delete_options();
@@ -387,18 +389,18 @@ impl Maker {
 
     fn subresource(&mut self, kind: &Kind, name: &str, item: &str) {
         let mut names: Vec<&str> = kind.subresources.to_vec();
-        if names.is_empty() || self.chance.strikes(20) {
+        if names.is_empty() || self.rng.percent(20) {
             names.extend(["status", "scale", "odd"]);
         }
-        if kind.plural == "pods" && self.chance.strikes(60) {
-            return self.part_of_pod(name, item);
+        if kind.plural == "pods" && self.rng.percent(60) {
+            return self.pod_subresource(name, item);
         }
-        let subresource = self.chance.text(&names);
+        let subresource = self.rng.pick_string(&names);
         let path = format!("{item}/{subresource}");
-        if subresource == "scale" && kind.subresources.contains(&"scale") && self.chance.strikes(90) {
-            return self.scale_of(name, path);
+        if subresource == "scale" && kind.subresources.contains(&"scale") && self.rng.percent(90) {
+            return self.scale_request(name, path);
         }
-        match self.chance.below(6) {
+        match self.rng.below(6) {
             0 => self.get(path),
             1..3 => self.update(kind, name, path),
             3 => self.delete(path),
@@ -409,11 +411,11 @@ impl Maker {
         }
     }
 
-    /// Requests that make no sense.
-    fn odd(&mut self, kind: &Kind, item: String) {
+    /// Appends a request with an unsupported method or path.
+    fn unsupported(&mut self, kind: &Kind, item: String) {
         let collection = kind.collection();
         let body = Body::Json(self.object(kind, "a"));
-        let (method, path) = match self.chance.below(7) {
+        let (method, path) = match self.rng.below(7) {
             0 => ("POST", item),
             1 => ("PUT", collection),
             2 => ("PATCH", collection),

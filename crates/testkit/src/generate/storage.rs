@@ -1,15 +1,15 @@
-//! Nodes and the kinds of storage: a row each. Nothing binds or provisions beside either server.
+//! Object generators for Nodes and the storage kinds. Neither server binds or provisions volumes.
 
 use std::borrow::Cow;
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::kinds::{Kind, PLAIN, merge, mostly, some};
-use crate::rng::Chance;
+use super::kinds::{DEFAULT_KIND, Kind, merge, mostly_valid, random_fields};
+use crate::rng::Rng;
 
 const STATUS: Cow<'static, [&'static str]> = Cow::Borrowed(&["status"]);
-const STORAGE: Kind = Kind { area: "storage", ..PLAIN };
+const STORAGE: Kind = Kind { area: "storage", ..DEFAULT_KIND };
 const CLUSTER: Kind = Kind { namespaced: false, ..STORAGE };
 
 pub(super) const KINDS: &[Kind] = &[
@@ -17,7 +17,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "persistentvolumes",
         kind: "PersistentVolume",
         subresources: STATUS,
-        members: volume,
+        fields: volume,
         change: volume,
         selectable: &["name=a"],
         ..CLUSTER
@@ -26,7 +26,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "persistentvolumeclaims",
         kind: "PersistentVolumeClaim",
         subresources: STATUS,
-        members: claim,
+        fields: claim,
         change: claim,
         selectable: &["name=a"],
         ..STORAGE
@@ -35,7 +35,7 @@ pub(super) const KINDS: &[Kind] = &[
         group: "storage.k8s.io",
         plural: "storageclasses",
         kind: "StorageClass",
-        members: class,
+        fields: class,
         change: class,
         ..CLUSTER
     },
@@ -43,7 +43,7 @@ pub(super) const KINDS: &[Kind] = &[
         group: "storage.k8s.io",
         plural: "csidrivers",
         kind: "CSIDriver",
-        members: driver,
+        fields: driver,
         change: driver,
         ..CLUSTER
     },
@@ -51,16 +51,16 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "nodes",
         kind: "Node",
         subresources: STATUS,
-        members: node,
+        fields: node,
         change: node,
         selectable: &["spec.unschedulable=true", "spec.unschedulable!=true"],
         ..CLUSTER
     },
 ];
 
-const MODES: usize = 2;
+const VALID_MODES: usize = 2;
 
-fn modes(chance: &mut Chance) -> Value {
+fn modes(rng: &mut Rng) -> Value {
     let modes = [
         json!(["ReadWriteOnce"]),
         json!(["ReadWriteMany", "ReadOnlyMany"]),
@@ -70,10 +70,10 @@ fn modes(chance: &mut Chance) -> Value {
         json!([]),
         Value::Null,
     ];
-    mostly(chance, 85, MODES, &modes)
+    mostly_valid(rng, 85, VALID_MODES, &modes)
 }
 
-fn volume(chance: &mut Chance) -> Value {
+fn volume(rng: &mut Rng) -> Value {
     let sizes = [
         json!({"storage": "1Gi"}),
         json!({"storage": "2Gi"}),
@@ -82,7 +82,7 @@ fn volume(chance: &mut Chance) -> Value {
         json!({"cpu": "1"}),
         json!({}),
     ];
-    let mut spec = json!({"accessModes": (modes(chance)), "capacity": (mostly(chance, 85, 2, &sizes))});
+    let mut spec = json!({"accessModes": (modes(rng)), "capacity": (mostly_valid(rng, 85, 2, &sizes))});
     let sources = [
         json!({"hostPath": {"path": "/a"}}),
         json!({"nfs": {"server": "s", "path": "/a"}}),
@@ -96,9 +96,9 @@ fn volume(chance: &mut Chance) -> Value {
         json!({"hostPath": {"path": "/"}, "csi": {"driver": "example.com", "volumeHandle": "h"}}),
         json!({}),
     ];
-    merge(&mut spec, mostly(chance, 75, 3, &sources));
-    let odd = some(
-        chance,
+    merge(&mut spec, mostly_valid(rng, 75, 3, &sources));
+    let unusual = random_fields(
+        rng,
         12,
         &[
             ("persistentVolumeReclaimPolicy", &[json!("Retain"), json!("Delete"), json!("Recycle"), json!("Odd")]),
@@ -109,17 +109,17 @@ fn volume(chance: &mut Chance) -> Value {
             ("volumeAttributesClassName", &[json!("v"), json!("")]),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     let mut object = json!({"spec": spec});
     status(
-        chance,
+        rng,
         &mut object,
         &[json!({"phase": "Bound"}), json!({"phase": "Odd", "message": "m", "reason": "r"}), json!({})],
     );
     object
 }
 
-fn claim(chance: &mut Chance) -> Value {
+fn claim(rng: &mut Rng) -> Value {
     let sizes = [
         json!({"requests": {"storage": "1Gi"}}),
         json!({"requests": {"storage": "2Gi"}}),
@@ -130,9 +130,9 @@ fn claim(chance: &mut Chance) -> Value {
         json!({"requests": {}}),
         json!({}),
     ];
-    let mut spec = json!({"accessModes": (modes(chance)), "resources": (mostly(chance, 85, 3, &sizes))});
-    let odd = some(
-        chance,
+    let mut spec = json!({"accessModes": (modes(rng)), "resources": (mostly_valid(rng, 85, 3, &sizes))});
+    let unusual = random_fields(
+        rng,
         12,
         &[
             ("storageClassName", &[json!("c"), json!("Bad_"), json!("")]),
@@ -158,10 +158,10 @@ fn claim(chance: &mut Chance) -> Value {
             ("volumeAttributesClassName", &[json!("v"), json!("Bad_"), json!("")]),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     let mut object = json!({"spec": spec});
     status(
-        chance,
+        rng,
         &mut object,
         &[
             json!({"phase": "Bound", "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}),
@@ -172,16 +172,16 @@ fn claim(chance: &mut Chance) -> Value {
     object
 }
 
-fn status(chance: &mut Chance, object: &mut Value, statuses: &[Value]) {
-    if chance.strikes(20) {
-        merge(object, json!({"status": (chance.pick(statuses).clone())}));
+fn status(rng: &mut Rng, object: &mut Value, statuses: &[Value]) {
+    if rng.percent(20) {
+        merge(object, json!({"status": (rng.pick(statuses).clone())}));
     }
 }
 
-fn class(chance: &mut Chance) -> Value {
+fn class(rng: &mut Rng) -> Value {
     let provisioners =
         [json!("example.com/p"), json!("example.com/q"), json!("Example.com/P"), json!("bad name"), json!("")];
-    let mut class = json!({"provisioner": (mostly(chance, 85, 1, &provisioners))});
+    let mut class = json!({"provisioner": (mostly_valid(rng, 85, 1, &provisioners))});
     let term = |values: Value| json!({"matchLabelExpressions": [{"key": "zone", "values": values}]});
     let topologies = [
         json!([(term(json!(["a", "b"])))]),
@@ -194,8 +194,8 @@ fn class(chance: &mut Chance) -> Value {
         json!([{}, {}]),
         json!([]),
     ];
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         25,
         &[
             ("parameters", &[json!({"a": "b"}), json!({"": "x"}), json!({})]),
@@ -206,13 +206,13 @@ fn class(chance: &mut Chance) -> Value {
             ("allowedTopologies", &topologies),
         ],
     );
-    merge(&mut class, odd);
+    merge(&mut class, unusual);
     class
 }
 
-fn driver(chance: &mut Chance) -> Value {
-    let spec = some(
-        chance,
+fn driver(rng: &mut Rng) -> Value {
+    let spec = random_fields(
+        rng,
         20,
         &[
             ("attachRequired", &[json!(true), json!(false)]),
@@ -241,9 +241,9 @@ fn driver(chance: &mut Chance) -> Value {
     json!({"spec": spec})
 }
 
-fn node(chance: &mut Chance) -> Value {
-    let spec = some(
-        chance,
+fn node(rng: &mut Rng) -> Value {
+    let spec = random_fields(
+        rng,
         20,
         &[
             ("unschedulable", &[json!(true), json!(false)]),
@@ -267,7 +267,7 @@ fn node(chance: &mut Chance) -> Value {
     );
     let mut node = json!({"spec": spec});
     status(
-        chance,
+        rng,
         &mut node,
         &[
             json!({"capacity": {"cpu": "2", "memory": "1Gi"}}),

@@ -1,44 +1,44 @@
-//! The kinds that charts carry and that run: a row each. Valid objects, odd ones, and wrong ones.
+//! Generates valid, unusual and invalid objects of the workload and quota kinds.
 
 use std::borrow::Cow;
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::kinds::{Kind, PLAIN, merge, some};
+use super::kinds::{DEFAULT_KIND, Kind, merge, random_fields};
 use super::pods::{pod_spec, selector, template};
-use crate::rng::Chance;
+use crate::rng::Rng;
 
 const STATUS: Cow<'static, [&'static str]> = Cow::Borrowed(&["status"]);
 const SCALED: Cow<'static, [&'static str]> = Cow::Borrowed(&["status", "scale", "scale"]);
 
-const WORKLOAD: Kind = Kind { area: "workloads", ..PLAIN };
+const WORKLOAD: Kind = Kind { area: "workloads", ..DEFAULT_KIND };
 const APPS: Kind = Kind { group: "apps", subresources: SCALED, ..WORKLOAD };
 
 pub(super) const KINDS: &[Kind] = &[
-    Kind { plural: "deployments", kind: "Deployment", members: deployment, change: deployment, ..APPS },
+    Kind { plural: "deployments", kind: "Deployment", fields: deployment, change: deployment, ..APPS },
     Kind {
         plural: "replicasets",
         kind: "ReplicaSet",
-        members: replica_set,
+        fields: replica_set,
         change: replica_set,
         selectable: &["status.replicas=0", "status.replicas!=0"],
         ..APPS
     },
-    Kind { plural: "statefulsets", kind: "StatefulSet", members: stateful_set, change: stateful_set, ..APPS },
+    Kind { plural: "statefulsets", kind: "StatefulSet", fields: stateful_set, change: stateful_set, ..APPS },
     Kind {
         plural: "daemonsets",
         kind: "DaemonSet",
         subresources: STATUS,
-        members: daemon_set,
+        fields: daemon_set,
         change: daemon_set,
         ..APPS
     },
     Kind {
         plural: "controllerrevisions",
         kind: "ControllerRevision",
-        subresources: PLAIN.subresources,
-        members: revision,
+        subresources: DEFAULT_KIND.subresources,
+        fields: revision,
         change: revision,
         ..APPS
     },
@@ -46,7 +46,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "replicationcontrollers",
         kind: "ReplicationController",
         subresources: SCALED,
-        members: replication_controller,
+        fields: replication_controller,
         change: replication_controller,
         selectable: &["status.replicas=0"],
         ..WORKLOAD
@@ -56,7 +56,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "jobs",
         kind: "Job",
         subresources: STATUS,
-        members: job,
+        fields: job,
         change: job,
         selectable: &["status.successful=0", "status.successful!=1"],
         ..WORKLOAD
@@ -66,7 +66,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "cronjobs",
         kind: "CronJob",
         subresources: STATUS,
-        members: cron_job,
+        fields: cron_job,
         change: cron_job,
         ..WORKLOAD
     },
@@ -74,7 +74,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "pods",
         kind: "Pod",
         subresources: Cow::Borrowed(&["status", "status", "ephemeralcontainers", "resize"]),
-        members: pod,
+        fields: pod,
         change: pod,
         selectable: &[
             "spec.nodeName=",
@@ -92,8 +92,8 @@ pub(super) const KINDS: &[Kind] = &[
     Kind {
         plural: "podtemplates",
         kind: "PodTemplate",
-        members: |chance| json!({"template": (template(chance, "Always"))}),
-        change: |chance| json!({"template": (template(chance, "Always"))}),
+        fields: |rng| json!({"template": (template(rng, "Always"))}),
+        change: |rng| json!({"template": (template(rng, "Always"))}),
         ..WORKLOAD
     },
     Kind {
@@ -101,7 +101,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "poddisruptionbudgets",
         kind: "PodDisruptionBudget",
         subresources: STATUS,
-        members: budget,
+        fields: budget,
         change: budget,
         ..WORKLOAD
     },
@@ -111,7 +111,7 @@ pub(super) const KINDS: &[Kind] = &[
         plural: "horizontalpodautoscalers",
         kind: "HorizontalPodAutoscaler",
         subresources: STATUS,
-        members: autoscaler,
+        fields: autoscaler,
         change: autoscaler,
         ..WORKLOAD
     },
@@ -119,53 +119,60 @@ pub(super) const KINDS: &[Kind] = &[
         area: "quotas",
         plural: "limitranges",
         kind: "LimitRange",
-        members: limit_range,
+        fields: limit_range,
         change: limit_range,
-        ..PLAIN
+        ..DEFAULT_KIND
     },
-    Kind { area: "quotas", plural: "resourcequotas", kind: "ResourceQuota", members: quota, change: quota, ..PLAIN },
+    Kind {
+        area: "quotas",
+        plural: "resourcequotas",
+        kind: "ResourceQuota",
+        fields: quota,
+        change: quota,
+        ..DEFAULT_KIND
+    },
 ];
 
-fn replicas(chance: &mut Chance) -> Value {
-    chance.pick(&[json!(0), json!(1), json!(3), json!(1), json!(3), json!(-1), Value::Null]).clone()
+fn replicas(rng: &mut Rng) -> Value {
+    rng.pick(&[json!(0), json!(1), json!(3), json!(1), json!(3), json!(-1), Value::Null]).clone()
 }
 
-/// Counts and conditions, some of which make no sense.
-fn status(chance: &mut Chance, names: &[&str]) -> Value {
+/// Returns a status with random, possibly inconsistent counts and conditions.
+fn status(rng: &mut Rng, names: &[&str]) -> Value {
     let mut status = json!({});
     for name in names {
-        if chance.strikes(30) {
-            let value = chance.pick(&[json!(0), json!(1), json!(2), json!(2), json!(5), json!(-1)]).clone();
+        if rng.percent(30) {
+            let value = rng.pick(&[json!(0), json!(1), json!(2), json!(2), json!(5), json!(-1)]).clone();
             merge(&mut status, Value::Object([((*name).to_owned(), value)].into_iter().collect()));
         }
     }
-    if chance.strikes(30) {
+    if rng.percent(30) {
         let conditions = [
             json!([{"type": "A", "status": "True"}]),
             json!([{"type": "Available", "status": "False", "reason": "R", "message": "m", "lastTransitionTime": "2026-01-02T03:04:05Z"}]),
             json!([]),
         ];
-        merge(&mut status, json!({"conditions": (chance.pick(&conditions).clone())}));
+        merge(&mut status, json!({"conditions": (rng.pick(&conditions).clone())}));
     }
     status
 }
 
-/// `spec`, and in some cases a status.
-fn with_status(chance: &mut Chance, spec: Value, names: &[&str]) -> Value {
+/// Wraps `spec` in an object and sometimes adds a status.
+fn with_status(rng: &mut Rng, spec: Value, names: &[&str]) -> Value {
     let mut object = json!({"spec": spec});
-    if chance.strikes(35) {
-        merge(&mut object, json!({"status": (status(chance, names))}));
+    if rng.percent(35) {
+        merge(&mut object, json!({"status": (status(rng, names))}));
     }
     object
 }
 
-fn deployment(chance: &mut Chance) -> Value {
-    let mut spec = json!({"selector": (selector(chance)), "template": (template(chance, "Always"))});
-    if chance.strikes(50) {
-        merge(&mut spec, json!({"replicas": (replicas(chance))}));
+fn deployment(rng: &mut Rng) -> Value {
+    let mut spec = json!({"selector": (selector(rng)), "template": (template(rng, "Always"))});
+    if rng.percent(50) {
+        merge(&mut spec, json!({"replicas": (replicas(rng))}));
     }
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         15,
         &[
             (
@@ -187,46 +194,42 @@ fn deployment(chance: &mut Chance) -> Value {
             ("paused", &[json!(true)]),
         ],
     );
-    merge(&mut spec, odd);
-    with_status(
-        chance,
-        spec,
-        &["replicas", "readyReplicas", "availableReplicas", "updatedReplicas", "observedGeneration"],
-    )
+    merge(&mut spec, unusual);
+    with_status(rng, spec, &["replicas", "readyReplicas", "availableReplicas", "updatedReplicas", "observedGeneration"])
 }
 
-fn replica_set(chance: &mut Chance) -> Value {
-    let mut spec = json!({"selector": (selector(chance)), "template": (template(chance, "Always"))});
-    let odd = some(
-        chance,
+fn replica_set(rng: &mut Rng) -> Value {
+    let mut spec = json!({"selector": (selector(rng)), "template": (template(rng, "Always"))});
+    let unusual = random_fields(
+        rng,
         30,
         &[("replicas", &[json!(0), json!(2), json!(-1)]), ("minReadySeconds", &[json!(1), json!(-1)])],
     );
-    merge(&mut spec, odd);
-    if chance.strikes(5) {
+    merge(&mut spec, unusual);
+    if rng.percent(5) {
         merge(&mut spec, json!({"template": (Value::Null)}));
     }
-    with_status(chance, spec, &["replicas", "readyReplicas", "availableReplicas", "fullyLabeledReplicas"])
+    with_status(rng, spec, &["replicas", "readyReplicas", "availableReplicas", "fullyLabeledReplicas"])
 }
 
-fn replication_controller(chance: &mut Chance) -> Value {
+fn replication_controller(rng: &mut Rng) -> Value {
     let selectors = [json!({"app": "a"}), json!({"app": "a"}), json!({"app": "b"}), json!({}), Value::Null];
-    let mut spec = json!({"selector": (chance.pick(&selectors).clone()), "template": (template(chance, "Always"))});
-    let odd = some(
-        chance,
+    let mut spec = json!({"selector": (rng.pick(&selectors).clone()), "template": (template(rng, "Always"))});
+    let unusual = random_fields(
+        rng,
         30,
         &[("replicas", &[json!(0), json!(2), json!(-1)]), ("minReadySeconds", &[json!(1), json!(-1)])],
     );
-    merge(&mut spec, odd);
-    with_status(chance, spec, &["replicas", "readyReplicas", "availableReplicas"])
+    merge(&mut spec, unusual);
+    with_status(rng, spec, &["replicas", "readyReplicas", "availableReplicas"])
 }
 
-fn stateful_set(chance: &mut Chance) -> Value {
+fn stateful_set(rng: &mut Rng) -> Value {
     let mut spec = json!({
-        "selector": (selector(chance)), "template": (template(chance, "Always")), "serviceName": "s"
+        "selector": (selector(rng)), "template": (template(rng, "Always")), "serviceName": "s"
     });
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         15,
         &[
             ("replicas", &[json!(0), json!(2), json!(-1)]),
@@ -258,14 +261,14 @@ fn stateful_set(chance: &mut Chance) -> Value {
             ("minReadySeconds", &[json!(3), json!(-1)]),
         ],
     );
-    merge(&mut spec, odd);
-    with_status(chance, spec, &["replicas", "readyReplicas", "availableReplicas", "currentReplicas", "collisionCount"])
+    merge(&mut spec, unusual);
+    with_status(rng, spec, &["replicas", "readyReplicas", "availableReplicas", "currentReplicas", "collisionCount"])
 }
 
-fn daemon_set(chance: &mut Chance) -> Value {
-    let mut spec = json!({"selector": (selector(chance)), "template": (template(chance, "Always"))});
-    let odd = some(
-        chance,
+fn daemon_set(rng: &mut Rng) -> Value {
+    let mut spec = json!({"selector": (selector(rng)), "template": (template(rng, "Always"))});
+    let unusual = random_fields(
+        rng,
         20,
         &[
             (
@@ -283,23 +286,19 @@ fn daemon_set(chance: &mut Chance) -> Value {
             ("revisionHistoryLimit", &[json!(3), json!(-1)]),
         ],
     );
-    merge(&mut spec, odd);
-    with_status(
-        chance,
-        spec,
-        &["currentNumberScheduled", "numberReady", "desiredNumberScheduled", "numberMisscheduled"],
-    )
+    merge(&mut spec, unusual);
+    with_status(rng, spec, &["currentNumberScheduled", "numberReady", "desiredNumberScheduled", "numberMisscheduled"])
 }
 
-fn revision(chance: &mut Chance) -> Value {
+fn revision(rng: &mut Rng) -> Value {
     let data = [json!({"spec": {"a": 1}}), json!({"spec": {"a": 1}}), json!({}), Value::Null, json!("x"), json!([1])];
-    json!({"revision": (chance.pick(&[json!(1), json!(1), json!(2), json!(-1)]).clone()), "data": (chance.pick(&data).clone())})
+    json!({"revision": (rng.pick(&[json!(1), json!(1), json!(2), json!(-1)]).clone()), "data": (rng.pick(&data).clone())})
 }
 
-fn job_spec(chance: &mut Chance) -> Value {
-    let mut spec = json!({"template": (template(chance, "Never"))});
-    let odd = some(
-        chance,
+fn job_spec(rng: &mut Rng) -> Value {
+    let mut spec = json!({"template": (template(rng, "Never"))});
+    let unusual = random_fields(
+        rng,
         12,
         &[
             ("parallelism", &[json!(1), json!(2), json!(0), json!(-1)]),
@@ -337,17 +336,17 @@ fn job_spec(chance: &mut Chance) -> Value {
             ),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     spec
 }
 
-fn job(chance: &mut Chance) -> Value {
-    let spec = job_spec(chance);
+fn job(rng: &mut Rng) -> Value {
+    let spec = job_spec(rng);
     let mut job = json!({"spec": spec});
-    if chance.strikes(35) {
-        let mut status = status(chance, &["active", "succeeded", "failed", "ready"]);
-        let more = some(
-            chance,
+    if rng.percent(35) {
+        let mut status = status(rng, &["active", "succeeded", "failed", "ready"]);
+        let extra = random_fields(
+            rng,
             20,
             &[
                 ("startTime", &[json!("2026-01-02T03:04:05Z")]),
@@ -362,19 +361,19 @@ fn job(chance: &mut Chance) -> Value {
                 ("uncountedTerminatedPods", &[json!({}), json!({"succeeded": ["u"]})]),
             ],
         );
-        merge(&mut status, more);
+        merge(&mut status, extra);
         merge(&mut job, json!({"status": status}));
     }
     job
 }
 
-fn cron_job(chance: &mut Chance) -> Value {
+fn cron_job(rng: &mut Rng) -> Value {
     let mut spec =
-        json!({"schedule": "*/5 * * * *", "jobTemplate": {"spec": {"template": (template(chance, "OnFailure"))}}});
-    let forever = json!({"spec": {"template": (template(chance, "Always"))}});
-    let other = json!({"metadata": {"labels": {"x": "y"}}, "spec": (job_spec(chance))});
-    let odd = some(
-        chance,
+        json!({"schedule": "*/5 * * * *", "jobTemplate": {"spec": {"template": (template(rng, "OnFailure"))}}});
+    let always_restarts = json!({"spec": {"template": (template(rng, "Always"))}});
+    let other = json!({"metadata": {"labels": {"x": "y"}}, "spec": (job_spec(rng))});
+    let unusual = random_fields(
+        rng,
         15,
         &[
             (
@@ -397,43 +396,43 @@ fn cron_job(chance: &mut Chance) -> Value {
             ("failedJobsHistoryLimit", &[json!(2), json!(-1)]),
             ("suspend", &[json!(true)]),
             ("timeZone", &[json!("Etc/UTC"), json!("Europe/Berlin"), json!("Local"), json!("Odd/Place"), json!("")]),
-            ("jobTemplate", &[forever, other]),
+            ("jobTemplate", &[always_restarts, other]),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     let mut object = json!({"spec": spec});
-    if chance.strikes(20) {
+    if rng.percent(20) {
         let status = [
             json!({"lastScheduleTime": "2026-01-02T03:04:05Z"}),
             json!({"active": [{"kind": "Job", "name": "j", "namespace": "${ns}"}]}),
             json!({}),
         ];
-        merge(&mut object, json!({"status": (chance.pick(&status).clone())}));
+        merge(&mut object, json!({"status": (rng.pick(&status).clone())}));
     }
     object
 }
 
-fn pod(chance: &mut Chance) -> Value {
-    let mut object = json!({"spec": (pod_spec(chance, "Always"))});
-    if chance.strikes(8) {
-        let put_in = [
+fn pod(rng: &mut Rng) -> Value {
+    let mut object = json!({"spec": (pod_spec(rng, "Always"))});
+    if rng.percent(8) {
+        let ephemeral = [
             json!([{"name": "e", "image": "i"}]),
             json!([{"name": "e", "image": "j:1"}, {"name": "f", "image": "i"}]),
             json!([{"name": "c", "image": "i", "targetContainerName": "c"}]),
             json!([{"name": "e", "image": "i", "volumeMounts": [{"name": "v", "mountPath": "/v", "subPath": "x"}]}]),
         ];
-        let put_in = chance.pick(&put_in).clone();
+        let ephemeral = rng.pick(&ephemeral).clone();
         if let Some(spec) = object.get_mut("spec") {
-            merge(spec, json!({"ephemeralContainers": put_in}));
+            merge(spec, json!({"ephemeralContainers": ephemeral}));
         }
     }
-    if chance.strikes(10) {
+    if rng.percent(10) {
         merge(
             &mut object,
             json!({"spec": {"containers": [{"name": "c", "image": "i"}], "automountServiceAccountToken": false, "nodeName": "n"}}),
         );
     }
-    if chance.strikes(30) {
+    if rng.percent(30) {
         let status = [
             json!({"phase": "Running", "podIP": "10.1.2.3", "podIPs": [{"ip": "10.1.2.3"}]}),
             json!({"phase": "Running", "podIP": "10.1.2.3"}),
@@ -443,15 +442,15 @@ fn pod(chance: &mut Chance) -> Value {
             json!({"qosClass": "Odd"}),
             json!({}),
         ];
-        merge(&mut object, json!({"status": (chance.pick(&status).clone())}));
+        merge(&mut object, json!({"status": (rng.pick(&status).clone())}));
     }
     object
 }
 
-fn budget(chance: &mut Chance) -> Value {
-    let mut spec = json!({"selector": (selector(chance))});
-    let odd = some(
-        chance,
+fn budget(rng: &mut Rng) -> Value {
+    let mut spec = json!({"selector": (selector(rng))});
+    let unusual = random_fields(
+        rng,
         40,
         &[
             ("minAvailable", &[json!(1), json!("50%"), json!("101%"), json!("x"), json!(-1)]),
@@ -459,20 +458,20 @@ fn budget(chance: &mut Chance) -> Value {
             ("unhealthyPodEvictionPolicy", &[json!("AlwaysAllow"), json!("Odd")]),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     let mut object =
-        with_status(chance, spec, &["currentHealthy", "desiredHealthy", "disruptionsAllowed", "expectedPods"]);
-    if chance.strikes(10) {
+        with_status(rng, spec, &["currentHealthy", "desiredHealthy", "disruptionsAllowed", "expectedPods"]);
+    if rng.percent(10) {
         merge(&mut object, json!({"spec": (Value::Null)}));
     }
     object
 }
 
-fn autoscaler(chance: &mut Chance) -> Value {
+fn autoscaler(rng: &mut Rng) -> Value {
     let mut spec =
         json!({"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "a"}, "maxReplicas": 3});
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         20,
         &[
             (
@@ -507,11 +506,11 @@ fn autoscaler(chance: &mut Chance) -> Value {
             ),
         ],
     );
-    merge(&mut spec, odd);
-    with_status(chance, spec, &["currentReplicas", "desiredReplicas", "observedGeneration"])
+    merge(&mut spec, unusual);
+    with_status(rng, spec, &["currentReplicas", "desiredReplicas", "observedGeneration"])
 }
 
-fn limit_range(chance: &mut Chance) -> Value {
+fn limit_range(rng: &mut Rng) -> Value {
     let items = [
         json!({"type": "Container", "default": {"cpu": "500m"}, "defaultRequest": {"cpu": "100m"}}),
         json!({"type": "Container", "max": {"cpu": "1"}, "min": {"cpu": "100m"}}),
@@ -526,19 +525,19 @@ fn limit_range(chance: &mut Chance) -> Value {
         json!({"type": "example.com/own", "max": {"cpu": "1"}}),
         json!({"max": {"cpu": "x"}}),
     ];
-    let mut limits = vec![chance.pick(&items).clone()];
-    if chance.strikes(30) {
-        limits.push(chance.pick(&items).clone());
+    let mut limits = vec![rng.pick(&items).clone()];
+    if rng.percent(30) {
+        limits.push(rng.pick(&items).clone());
     }
     json!({"spec": {"limits": (Value::Array(limits))}})
 }
 
-/// Only objects of which sequences make none are counted, and none that the quota's own controller finds: it
-/// writes when it likes. What a quota does is not compared.
-fn quota(chance: &mut Chance) -> Value {
+/// Returns a ResourceQuota for resources that these sequences never create. Enforcement is not compared, because the
+/// quota controller updates usage asynchronously.
+fn quota(rng: &mut Rng) -> Value {
     let mut spec = json!({});
-    let odd = some(
-        chance,
+    let unusual = random_fields(
+        rng,
         50,
         &[
             (
@@ -576,6 +575,6 @@ fn quota(chance: &mut Chance) -> Value {
             ),
         ],
     );
-    merge(&mut spec, odd);
+    merge(&mut spec, unusual);
     json!({"spec": spec})
 }
