@@ -120,9 +120,9 @@ struct Outcome {
 }
 
 fn outcome(assets: &Assets, server: &Server, target: &Target<'_>, areas: &[&str]) -> Result<Outcome> {
-    let report = server.dir.join("report.json");
+    let report = server.dir.path().join("report.json");
     let areas: Vec<String> = areas.iter().map(|area| (*area).to_owned()).collect();
-    let log = std::fs::File::create(server.dir.join("replay.log"))?;
+    let log = std::fs::File::create(server.dir.path().join("replay.log"))?;
     let mut command = replay(assets, server, target, &areas)?;
     let status = command.arg("--json").arg(&report).stdout(log).status()?;
     let text = std::fs::read_to_string(&report).with_context(|| {
@@ -134,7 +134,7 @@ fn outcome(assets: &Assets, server: &Server, target: &Target<'_>, areas: &[&str]
         let scenarios = report.scenarios.iter().filter(|scenario| scenario.passed == passed);
         scenarios.map(|scenario| format!("{}/{}", scenario.area, scenario.name)).collect()
     };
-    let log = std::fs::read_to_string(server.dir.join("replay.log")).unwrap_or_default();
+    let log = std::fs::read_to_string(server.dir.path().join("replay.log")).unwrap_or_default();
     let outcome = Outcome { passed: names(true), failed: names(false), log };
     if outcome.passed.len() + outcome.failed.len() == 0 {
         bail!("the replay ran no scenario");

@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
+use tempfile::TempDir;
 
 use crate::assets;
-use crate::run::{cargo, root, run, target_dir};
+use crate::run::{cargo, root, run, server_dir, target_dir};
 use crate::server::build;
 
 /// Seed and number of sequences for the soak test.
@@ -28,18 +28,18 @@ pub(crate) fn check_guides() -> Result<()> {
     if !ready.starts_with("serving") {
         bail!("kube-apiserver failed to start: {ready}");
     }
-    let work_dir = server.dir.join("document");
+    let work_dir = server.dir.path().join("document");
     std::fs::create_dir_all(&work_dir)?;
     let mut command = Command::new(&assets.python);
     command.arg(root().join("tests/clients/documents.py")).arg(root()).arg("beside").current_dir(&work_dir);
     command.env("ALLOT", binary).env("KUBECTL", kubectl).env("HOME", &work_dir);
-    run(command.env("KUBECONFIG", server.dir.join("kubeconfig")))
+    run(command.env("KUBECONFIG", server.dir.path().join("kubeconfig")))
 }
 
 /// A running `live serve`. Dropping it stops the process and its children.
 struct LiveServer {
     child: Child,
-    dir: PathBuf,
+    dir: TempDir,
 }
 
 impl Drop for LiveServer {
@@ -47,7 +47,6 @@ impl Drop for LiveServer {
         // Send SIGTERM, so that the process can stop its children.
         let _ = Command::new("kill").arg(self.child.id().to_string()).status();
         let _ = self.child.wait();
-        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
@@ -58,18 +57,16 @@ pub(crate) fn soak() -> Result<()> {
 
 /// Runs `live` with these arguments.
 pub(crate) fn run_live<A: Into<OsString>>(arguments: impl IntoIterator<Item = A>) -> Result<()> {
-    let (mut command, dir) = live("live")?;
-    let result = run(command.args(arguments.into_iter().map(Into::into)).current_dir(root()));
-    let _ = std::fs::remove_dir_all(&dir);
-    result
+    let (mut command, _dir) = live("live")?;
+    run(command.args(arguments.into_iter().map(Into::into)).current_dir(root()))
 }
 
 /// Builds `live` and returns its command and temporary directory.
-fn live(name: &str) -> Result<(Command, PathBuf)> {
+fn live(name: &str) -> Result<(Command, TempDir)> {
     let programs = assets::kubernetes()?;
     run(cargo().args(["build", "--quiet", "--locked", "-p", "allotment-testkit"]))?;
-    let dir = target_dir().join("test-servers").join(format!("{name}-{}", std::process::id()));
+    let dir = server_dir(name)?;
     let mut command = Command::new(target_dir().join("debug/live"));
-    command.arg("--programs").arg(programs).arg("--dir").arg(&dir);
+    command.arg("--programs").arg(programs).arg("--dir").arg(dir.path());
     Ok((command, dir))
 }

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
+use tempfile::TempDir;
 
 /// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
@@ -15,6 +16,13 @@ pub(crate) fn root() -> PathBuf {
 /// Returns Cargo's target directory.
 pub(crate) fn target_dir() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
+}
+
+/// Creates a temporary directory for a test server under the target directory.
+pub(crate) fn server_dir(name: &str) -> Result<TempDir> {
+    let parent = target_dir().join("test-servers");
+    std::fs::create_dir_all(&parent).with_context(|| format!("cannot create {}", parent.display()))?;
+    Ok(TempDir::with_prefix_in(format!("{name}-"), parent)?)
 }
 
 /// Returns a command that runs the current `cargo` in the workspace root.

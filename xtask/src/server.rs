@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use base64::Engine as _;
+use tempfile::TempDir;
 
-use crate::run::{cargo, output, root, run, target_dir};
+use crate::run::{cargo, output, root, run, server_dir, target_dir};
 
 /// Time allowed for the server to write its kubeconfig, generous enough for slow machines.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -16,7 +17,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Server {
     child: Child,
     /// Directory for the server's data, log and credentials.
-    pub(crate) dir: PathBuf,
+    pub(crate) dir: TempDir,
     /// The administrator's kubeconfig.
     pub(crate) kubeconfig: PathBuf,
 }
@@ -50,14 +51,12 @@ pub(crate) fn build() -> Result<PathBuf> {
 impl Server {
     /// Starts `allot up` in a temporary directory.
     pub(crate) fn start(binary: &Path, name: &str) -> Result<Server> {
-        let dir = target_dir().join("test-servers").join(format!("{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&dir);
-        std::fs::create_dir_all(&dir)?;
-        let kubeconfig = dir.join("kubeconfig");
-        let log = std::fs::File::create(dir.join("log"))?;
+        let dir = server_dir(name)?;
+        let kubeconfig = dir.path().join("kubeconfig");
+        let log = std::fs::File::create(dir.path().join("log"))?;
         let child = Command::new(binary)
             .args(["up", "--listen", "127.0.0.1:0", "--data-dir"])
-            .arg(dir.join("data"))
+            .arg(dir.path().join("data"))
             .arg("--kubeconfig")
             .arg(&kubeconfig)
             .stdin(Stdio::null())
@@ -86,7 +85,7 @@ impl Server {
 
     /// Returns the server's output so far.
     pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.dir.join("log")).unwrap_or_default()
+        std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
     }
 
     /// Requests a logical cluster and issues a `system:masters` client certificate for it, matching the platform's
@@ -105,7 +104,7 @@ impl Server {
             let text = data[name].as_str().with_context(|| format!("the control plane's Secret has no key {name}"))?;
             Ok(base64::engine::general_purpose::STANDARD.decode(text)?)
         };
-        let dir = self.dir.join("tenant");
+        let dir = self.dir.path().join("tenant");
         std::fs::create_dir_all(&dir)?;
         for name in ["ca.crt", "ca.key"] {
             std::fs::write(dir.join(name), entry(name)?)?;
@@ -132,7 +131,7 @@ impl Server {
             if data.is_empty() {
                 return Ok(None);
             }
-            let path = self.dir.join(name);
+            let path = self.dir.path().join(name);
             std::fs::write(&path, base64::engine::general_purpose::STANDARD.decode(data)?)?;
             Ok(Some(path))
         };
@@ -142,7 +141,7 @@ impl Server {
         let token = if token.is_empty() {
             None
         } else {
-            let path = self.dir.join("token");
+            let path = self.dir.path().join("token");
             std::fs::write(&path, token)?;
             Some(path)
         };
@@ -160,6 +159,5 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
