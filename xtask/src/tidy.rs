@@ -1,5 +1,7 @@
 //! Repository checks that lints do not cover: module comments, file length, forbidden strings and broken links.
 
+mod links;
+
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
@@ -12,7 +14,7 @@ const MAX_FILE_LINES: usize = 600;
 /// Files that may be longer, each with its reason.
 const LONG_FILES: &[(&str, &str)] = &[];
 
-/// Path prefixes of data and generated files.
+/// Path prefixes of data and generated files. Only their links are checked.
 const NOT_CODE: &[&str] = &["tests/golden/", "Cargo.lock", "LICENSE", "deploy/crds/"];
 
 /// Forbidden strings, each with its reason.
@@ -34,7 +36,7 @@ const FORBIDDEN: &[(&str, &str)] = &[
 pub(crate) fn check() -> Result<()> {
     let files = output(std::process::Command::new("git").current_dir(root()).args(["ls-files"]))?;
     let mut violations = Vec::new();
-    for file in files.lines().filter(|file| !NOT_CODE.iter().any(|prefix| file.starts_with(prefix))) {
+    for file in files.lines() {
         check_file(file, &mut violations)?;
     }
     if !violations.is_empty() {
@@ -45,11 +47,15 @@ pub(crate) fn check() -> Result<()> {
 
 fn check_file(file: &str, violations: &mut Vec<String>) -> Result<()> {
     let path = root().join(file);
-    if !path.is_file() || file == "xtask/src/tidy.rs" {
+    if !path.is_file() {
         return Ok(());
     }
     let bytes = std::fs::read(&path).with_context(|| format!("cannot read {file}"))?;
     let Ok(text) = String::from_utf8(bytes) else { return Ok(()) };
+    violations.extend(links::check(&root(), file, &text));
+    if file == "xtask/src/tidy.rs" || NOT_CODE.iter().any(|prefix| file.starts_with(prefix)) {
+        return Ok(());
+    }
     for (number, line) in text.lines().enumerate() {
         for (word, reason) in FORBIDDEN.iter().filter(|(word, _)| line.contains(word)) {
             violations.push(format!("{file}:{}: {word}: {reason}", number + 1));
