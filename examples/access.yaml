@@ -1,5 +1,5 @@
-# Asks for a kubeconfig with exactly these permissions on the cluster of ClusterRequest `build`. The
-# Secret that answers it is named in status.access.secretRef; `allot access build -n team-a` prints it.
+# Requests a kubeconfig with exactly these permissions on the cluster of ClusterRequest `build`. status.access.secretRef
+# names the resulting Secret, and `allot access build -n team-a` prints the kubeconfig.
 apiVersion: cluster.openmcp.cloud/v1
 kind: AccessRequest
 metadata:

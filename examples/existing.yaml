@@ -1,12 +1,12 @@
-# A cluster that is there already, taken into the landscape: its kubeconfig, a provider, and what stands for it.
+# Registers an existing cluster with a kubeconfig Secret, a ClusterProvider and a ProviderConfig.
 apiVersion: v1
 kind: Secret
 metadata:
   name: production
   namespace: allot-planes
 stringData:
-  # An administrator's kubeconfig in which everything stands: certificate-authority-data, and a token or
-  # client-certificate-data with client-key-data. Programs, files and proxies that it names are not followed.
+  # A self-contained admin kubeconfig: certificate-authority-data, and either a token or client-certificate-data with
+  # client-key-data. Exec plugins, file references and proxies are not supported.
   kubeconfig: ""
 ---
 apiVersion: cluster.openmcp.cloud/v1alpha1
@@ -26,7 +26,7 @@ spec:
     name: production
   traits: [infrastructure/vendor/example]
 ---
-# Requests for this purpose share it.
+# Requests for this Purpose share the cluster.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:

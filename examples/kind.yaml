@@ -1,4 +1,4 @@
-# Clusters in containers of this machine, made by kind (https://kind.sigs.k8s.io), which needs Docker or Podman.
+# Creates clusters in local containers with kind (https://kind.sigs.k8s.io). Requires Docker or Podman.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: ClusterProvider
 metadata:
@@ -19,7 +19,7 @@ spec:
   - version: 1.34.0
     image: kindest/node:v1.34.0
 ---
-# Requests for this purpose get a cluster of their own that runs Pods.
+# Each request for this Purpose gets a dedicated cluster that can run Pods.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:

@@ -1,4 +1,4 @@
-# The provider of a landscape on one machine: a cluster is a logical control plane in the same process.
+# The default provider, which serves logical clusters from the Allotment process.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: ClusterProvider
 metadata:

@@ -1,4 +1,4 @@
-# The four Purposes that a landscape begins with. `allot up` makes them once, on a new data folder.
+# The four default Purposes. `allot up` creates them once, when the data directory is new.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
@@ -25,7 +25,7 @@ metadata:
 spec:
   dedicated: false
   maxTenants: 20
-  # Namespaces of one's own: everything. Beyond them: namespaces and definitions, guarded by the prefix.
+  # Tenants have full access in their own namespaces, and can manage namespaces and CRDs within their prefix.
   permissionCeiling:
   - apiGroups: ["*"]
     resources: ["*"]

@@ -1,4 +1,4 @@
-# Asks for a cluster for one team, with a proposed prefix for names of cluster-scoped objects.
+# Requests a cluster for one team and proposes a prefix for cluster-scoped names.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,5 @@
-# `allot controllers` in the API server's own cluster, after rbac.yaml. Put your image in; there is none to be pulled.
+# Runs `allot controllers` in the cluster whose API server it uses. Apply rbac.yaml first. No image is published, so
+# build your own and set `image` below.
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,7 +35,7 @@ metadata:
   name: allot-controllers
   namespace: allot-system
 spec:
-  # The store of logical clusters has one user at a time.
+  # Only one process at a time can open the logical clusters' store.
   replicas: 1
   strategy: {type: Recreate}
   selector:
@@ -66,7 +67,7 @@ spec:
           httpGet: {path: /readyz, port: webhooks, scheme: HTTPS}
         livenessProbe:
           httpGet: {path: /livez, port: webhooks, scheme: HTTPS}
-          # Webhooks are served once there is an authority to issue their certificate.
+          # The webhook server starts only after its CA is available.
           initialDelaySeconds: 30
         securityContext:
           allowPrivilegeEscalation: false

@@ -1,4 +1,4 @@
-# What `allot controllers` needs on the API server that it stands beside: an identity and its rights.
+# The ServiceAccount and permissions that `allot controllers` needs on an external API server.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -15,40 +15,39 @@ kind: ClusterRole
 metadata:
   name: allot-controllers
 rules:
-# The platform's own kinds, whole.
+# Manage Allotment's own kinds.
 - apiGroups: [cluster.openmcp.cloud, existing.cluster.openmcp.cloud, kind.cluster.openmcp.cloud, local.cluster.openmcp.cloud]
   resources: ["*"]
   verbs: ["*"]
-# The catalog's, unless --without-catalog says that they are somebody else's. Who holds the verbs that guard dates and images of
-# private profiles is asked for whoever writes one.
+# Manage the catalog, unless --without-catalog is set. SubjectAccessReviews check whether a user may change the
+# expiration dates and images in a private profile.
 - apiGroups: [core.gardener.cloud]
   resources: ["*"]
   verbs: ["*"]
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-# Its namespaces are made; of others the labels are read, which policies and Purposes select by.
+# Create the platform's namespaces, and read the namespace labels that AccessPolicies and Purposes select.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch, create]
-# AccessRequests are answered by Secrets beside them; control planes are recorded in allot-planes.
+# Store credentials for AccessRequests in their namespaces, and control plane records in allot-planes.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, patch, delete]
-# That the landscape was made is noted in allot-system; how providers find the API server, too.
+# Store the initialization marker and the providers' connection details in allot-system.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [events]
   verbs: [get, create, patch]
-# Who acts, and which providers live.
+# Run leader election and watch provider heartbeats.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update, patch, delete]
-# Providers that are images run as Deployments in allot-system, each with an identity and with rights that the platform does not
-# have itself: all of the provider's own API group, the status of its Clusters. Hence bind and escalate. The roles of the catalog
-# are made too.
+# Run provider images as Deployments in allot-system, and create the provider and catalog roles. Providers get
+# permissions that the platform lacks, such as full access to their API group, which requires bind and escalate.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, create, patch, delete]
@@ -58,18 +57,19 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings, clusterroles, clusterrolebindings]
   verbs: [get, create, patch, delete, bind, escalate]
-# Which Secrets the ProviderConfigs of these groups name; which of these are labelled for their provider, the rule on Secrets tells.
+# Find the Secrets that external providers' ProviderConfigs reference.
 - apiGroups: ["*"]
   resources: [providerconfigs]
   verbs: [get, list, watch]
-# Definitions of its kinds, and webhooks for them.
+# Install the CRDs.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [get, list, watch, create, patch]
-# Whether another server is to serve these kinds.
+# Detect aggregated API servers that serve the same kinds.
 - apiGroups: [apiregistration.k8s.io]
   resources: [apiservices]
   verbs: [list]
+# Register the admission webhooks.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   verbs: [get, list, watch, create, patch]

@@ -1,4 +1,4 @@
-# What everybody is offered, looked after by operators.
+# A CloudProfile that operators maintain for all teams.
 apiVersion: core.gardener.cloud/v1beta1
 kind: CloudProfile
 metadata:

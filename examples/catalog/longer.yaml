@@ -1,4 +1,4 @@
-# The same with a longer date, which takes the verb modify-spec-kubernetes.
+# The profile from team.yaml with a later expiration date, which requires the modify-spec-kubernetes verb.
 apiVersion: core.gardener.cloud/v1beta1
 kind: PrivateCloudProfile
 metadata:

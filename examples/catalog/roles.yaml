@@ -1,5 +1,5 @@
-# ada is of the team: with role edit she writes Shoots and private profiles of its namespace, but not what the special verbs
-# guard. otto, an operator, holds these verbs everywhere.
+# ada is a team member. The edit role lets her write Shoots and private profiles in the team's namespace, except for
+# fields that need special verbs. otto is an operator and has those verbs in all namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

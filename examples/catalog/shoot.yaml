@@ -1,4 +1,4 @@
-# A cluster that is to be, of what everybody is offered.
+# A Shoot that uses the central CloudProfile.
 apiVersion: core.gardener.cloud/v1beta1
 kind: Shoot
 metadata:

@@ -1,4 +1,4 @@
-# What a team adds by itself: a machine type and a region of its own.
+# A private profile that adds a machine type and a region for one team.
 apiVersion: core.gardener.cloud/v1beta1
 kind: PrivateCloudProfile
 metadata:

@@ -1,4 +1,4 @@
-# Access from another namespace: as much as the policy there allows.
+# Requests access from another namespace, within the limits of the AccessPolicy in policy.yaml.
 apiVersion: cluster.openmcp.cloud/v1
 kind: AccessRequest
 metadata:

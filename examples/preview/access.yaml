@@ -1,4 +1,4 @@
-# Rights in one namespace, which is made, and leave to look at namespaces.
+# Requests permissions in one namespace, which is created if necessary, and read access to namespaces.
 apiVersion: cluster.openmcp.cloud/v1
 kind: AccessRequest
 metadata:

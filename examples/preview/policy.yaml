@@ -1,4 +1,4 @@
-# Namespace team-blue may have read access to what lies behind request shop.
+# Allows namespace team-blue to request read access to the cluster of ClusterRequest `shop`.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: AccessPolicy
 metadata:

@@ -1,14 +1,14 @@
-# What a team of operators offers: small shared clusters for previews, to namespaces that carry a label.
+# Offers small shared clusters for previews to namespaces with a matching label.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
   name: preview
 spec:
   dedicated: false
-  # Three requests a Cluster, and two Clusters; the seventh request waits.
+  # Two Clusters with three requests each. A seventh request stays pending.
   maxTenants: 3
   maxClusters: 2
-  # One Cluster is always there already.
+  # Keep one spare Cluster ready.
   warm: 1
   idleGrace: 10m
   allowedNamespaces:
@@ -16,11 +16,11 @@ spec:
       previews: "true"
   traits:
   - trait: cluster.openmcp.cloud/workerless
-  # Rather where our own machines are; a Cluster elsewhere will do.
+  # Prefer local Clusters, but accept others.
   - trait: infrastructure/vendor/local
     optional: true
     weight: 10
-  # Nobody is granted more than this, whatever is asked for: everything in namespaces of one's own, and making these.
+  # Maximum permissions: tenants can create namespaces with their prefix and have full access inside them.
   permissionCeiling:
   - apiGroups: ["*"]
     resources: ["*"]

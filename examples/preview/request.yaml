@@ -5,7 +5,7 @@ metadata:
   namespace: team-red
 spec:
   purposes: [preview]
-  # Names outside namespaces begin with this; shared clusters keep their tenants apart by it.
+  # Prefix for cluster-scoped names. It separates the tenants of a shared cluster.
   prefix: shop-
   kubernetes:
     version: "1.36"
