@@ -8,6 +8,7 @@
 #![warn(missing_docs)]
 
 pub mod catalog;
+pub mod controlplanes;
 mod crds;
 mod deprecated;
 pub mod names;

@@ -13,6 +13,7 @@ const KUBERNETES_TYPES: &[(&str, &[&str])] = &[
     ("Condition", &["lastTransitionTime", "message", "observedGeneration", "reason", "status", "type"]),
     ("LabelSelector", &["matchExpressions", "matchLabels"]),
     ("LabelSelectorRequirement", &["key", "operator", "values"]),
+    ("ObjectReference", &["apiVersion", "fieldPath", "kind", "name", "namespace", "resourceVersion", "uid"]),
     ("PolicyRule", &["apiGroups", "nonResourceURLs", "resourceNames", "resources", "verbs"]),
 ];
 

@@ -121,6 +121,7 @@ fn only_grants_and_access_requests_serve_v1() {
         let expect: &[_] = match crd["spec"]["group"].as_str() {
             _ if serves_v1 => &[("v1alpha1", true, true), ("v1", true, false)],
             Some(allotment_api::catalog::GROUP) => &[("v1beta1", true, true)],
+            Some(allotment_api::controlplanes::names::GROUP) => &[("v1alpha4", true, true)],
             _ => &[("v1alpha1", true, true)],
         };
         assert_eq!(versions, expect, "{}", crd["metadata"]["name"]);

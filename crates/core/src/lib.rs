@@ -8,6 +8,7 @@
 pub mod access;
 pub mod catalog;
 pub mod conditions;
+pub mod controlplanes;
 pub mod metadata;
 pub mod providers;
 pub mod requests;

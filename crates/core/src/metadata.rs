@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
@@ -17,6 +17,11 @@ pub fn is_forced(metadata: &ObjectMeta) -> bool {
 /// Returns whether the object has the finalizer.
 pub fn has_finalizer(metadata: &ObjectMeta, finalizer: &str) -> bool {
     metadata.finalizers.iter().flatten().any(|existing| existing == finalizer)
+}
+
+/// Returns the owner reference of the object's controller.
+pub fn controller_of(metadata: &ObjectMeta) -> Option<&OwnerReference> {
+    metadata.owner_references.iter().flatten().find(|owner| owner.controller == Some(true))
 }
 
 /// Returns a write that adds the finalizer, or `None` if the object already has it.

@@ -1,0 +1,40 @@
+//! The settings of the control plane area.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
+
+use super::Runtime;
+
+const DEFAULT_LEAF_LIFETIME: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+
+/// The settings of the control plane controller.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ControlPlaneOptions {
+    /// The runtime of control planes that do not select one.
+    pub default_runtime: RuntimeKind,
+    /// The component kinds that are left to external controllers.
+    pub disabled: BTreeSet<ComponentKind>,
+    /// The lifetime of leaf certificates, including the admin kubeconfig.
+    pub leaf_lifetime: Duration,
+    /// A registry that replaces the one in the templates' images.
+    pub image_registry: Option<String>,
+    /// The runtimes that need more than an API client. The kubernetes runtime is built in.
+    pub runtimes: Vec<Arc<dyn Runtime>>,
+}
+
+impl ControlPlaneOptions {
+    /// Returns the default settings.
+    pub fn new(default_runtime: RuntimeKind) -> Self {
+        ControlPlaneOptions {
+            default_runtime,
+            disabled: BTreeSet::new(),
+            leaf_lifetime: DEFAULT_LEAF_LIFETIME,
+            image_registry: None,
+            runtimes: Vec::new(),
+        }
+    }
+}

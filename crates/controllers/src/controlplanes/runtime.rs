@@ -1,0 +1,106 @@
+//! The interface between the control plane controller and a runtime.
+
+use std::error::Error;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use allotment_api::controlplanes::{Component, ComponentKind, RuntimeKind};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, Secrets, Workload, WorkloadState};
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Service;
+
+use crate::framework::{ObjectKey, Queue};
+
+/// A way to run the workloads of control planes.
+///
+/// The controller calls the runtime on every reconcile, and never concurrently for one control plane. Calls must be
+/// idempotent, write nothing when nothing has changed, and return without waiting for a workload to start or stop.
+#[async_trait]
+pub trait Runtime: Debug + Send + Sync + 'static {
+    /// Returns the name under which control planes select this runtime.
+    fn kind(&self) -> RuntimeKind;
+
+    /// Returns whether the runtime can run this version of a component.
+    fn has_program(&self, _kind: ComponentKind, _version: &str) -> bool {
+        true
+    }
+
+    /// Does background work and reports state changes. Each start of the controllers calls it, possibly after other
+    /// methods, and drops the future when they stop.
+    async fn run(&self, _notifier: Notifier) {}
+
+    /// Reserves the API server's addresses, so that certificates can be issued before anything starts.
+    ///
+    /// `service` is the API server's rendered Service, if there is one.
+    async fn prepare(&self, plane: &ControlPlane, service: Option<&Service>) -> Result<Network, RuntimeError>;
+
+    /// Starts, updates or scales a workload, and returns its current state.
+    async fn ensure(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState, RuntimeError>;
+
+    /// Returns the state of a workload without changing it.
+    async fn observe(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<WorkloadState, RuntimeError>;
+
+    /// Stops and removes a workload, but keeps its data.
+    async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError>;
+
+    /// Removes everything that is left of a control plane, including its data.
+    async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;
+}
+
+/// Everything that a runtime needs to run one component. It holds keys, so it does not implement `Debug`.
+#[derive(Clone, Copy)]
+pub struct DesiredWorkload<'a> {
+    /// The control plane.
+    pub plane: &'a ControlPlane,
+    /// The component, with the spec from which `workload` was rendered.
+    pub component: &'a Component,
+    /// The rendered objects.
+    pub workload: &'a Workload,
+    /// The control plane's Secrets. If one is missing, the workload keeps the content that it has.
+    pub secrets: &'a Secrets,
+    /// A hash that changes when the workload must restart to load its Secrets.
+    pub secrets_revision: &'a str,
+    /// Whether an external controller provides etcd. The API server must then use the rendered `--etcd-servers`.
+    pub external_etcd: bool,
+}
+
+/// The progress of a removal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// Nothing is left.
+    Done,
+    /// The removal has begun. The controller calls again.
+    Pending,
+}
+
+/// The reason why a runtime call failed. The controller reports it in a condition and retries.
+#[derive(Debug, thiserror::Error)]
+pub enum RuntimeError {
+    /// An expected problem with its own condition reason.
+    #[error(transparent)]
+    Blocked(#[from] Problem),
+    /// A request to the hosting API server failed.
+    #[error("API request failed")]
+    Api(#[from] kube::Error),
+    /// Any other failure. Its text must not contain secrets.
+    #[error(transparent)]
+    Other(Box<dyn Error + Send + Sync>),
+}
+
+/// A handle with which a runtime requests a reconcile. The default handle is not connected to a controller.
+#[derive(Clone, Debug, Default)]
+pub struct Notifier(pub(super) Arc<Queue<ObjectKey>>);
+
+impl RuntimeError {
+    /// Wraps any error or message.
+    pub fn other(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        RuntimeError::Other(error.into())
+    }
+}
+
+impl Notifier {
+    /// Enqueues the NestedControlPlane with this key. It does not block.
+    pub fn notify(&self, control_plane: &ObjectKey) {
+        self.0.add(control_plane.clone());
+    }
+}
