@@ -1,11 +1,10 @@
 //! AccessRequests: carries out what `allotment_core::access` decides, on the platform's API and inside
 //! the Clusters.
 
-mod given;
-pub(crate) mod inside;
+mod kubeconfig;
 mod request;
 mod secret;
 
-pub use given::kubeconfig_fault;
-pub(crate) use request::AccessRequests;
+pub use kubeconfig::kubeconfig_fault;
+pub(crate) use request::{AccessRequests, MANAGER};
 pub(crate) use secret::AccessSecret;

@@ -21,18 +21,19 @@ use kube::{Api, Client, ResourceExt};
 use tracing::debug;
 
 use super::secret::Answer;
-use super::{AccessSecret, inside, secret};
-use crate::clusters::{Bearer, Guards, bearer};
-use crate::frame::{
+use super::{AccessSecret, secret};
+use crate::cache::{State, World};
+use crate::framework::{
     Lane, Next, ObjectKey, Reconcile, ReconcileError, Seams, Writer, chain, execute, is_conflict, is_gone, told,
     warn_of,
 };
-use crate::providers::outside::objects;
+use crate::providers::external::objects;
 use crate::providers::{AdminAccess, Directory, ProviderError};
-use crate::world::{State, World};
+use crate::remote::rbac;
+use crate::remote::{Bearer, Guards, bearer};
 
 /// The field manager of all that this controller writes, inside Clusters too.
-pub(super) const MANAGER: &str = "allot-access";
+pub(crate) const MANAGER: &str = "allot-access";
 /// Steps of one pass. A grant takes six, a revocation as many; more means that something flaps, and
 /// others are let in between.
 const MOST_STEPS: usize = 16;
@@ -187,7 +188,7 @@ impl AccessRequests {
         let look = async {
             let Some(admin) = self.admin(target).await? else { return Ok(Seen::Gone) };
             Ok::<_, ReconcileError>(Seen::Read(
-                inside::read(&admin.client, &uid, namespaces, secret::digest(&admin.endpoint)).await?,
+                rbac::read(&admin.client, &uid, namespaces, secret::digest(&admin.endpoint)).await?,
             ))
         };
         match tokio::time::timeout(PATIENCE, look).await {
@@ -298,7 +299,7 @@ impl AccessRequests {
         access_uid: &str,
         (takes, gives): (&[Change], &[Change]),
     ) -> Result<Seen, ReconcileError> {
-        let Ok(taken) = tokio::time::timeout(PATIENCE, inside::change(&admin.client, takes)).await else {
+        let Ok(taken) = tokio::time::timeout(PATIENCE, rbac::change(&admin.client, takes)).await else {
             return Ok(Seen::Unreachable(None));
         };
         taken?;
@@ -309,7 +310,7 @@ impl AccessRequests {
         if let Err(without) = self.guard(target, admin, access_uid).await {
             return Ok(without);
         }
-        let Ok(given) = tokio::time::timeout(PATIENCE, inside::change(&admin.client, gives)).await else {
+        let Ok(given) = tokio::time::timeout(PATIENCE, rbac::change(&admin.client, gives)).await else {
             return Ok(Seen::Unreachable(None));
         };
         given?;
@@ -335,7 +336,7 @@ impl AccessRequests {
         let made = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
             let lifetime_secs = lifetime_secs.max(admin.shortest_token_secs);
-            let token = inside::mint(&admin.client, account, lifetime_secs).await?;
+            let token = rbac::mint(&admin.client, account, lifetime_secs).await?;
             Ok::<_, ReconcileError>(Some((admin, token)))
         };
         let made = tokio::time::timeout(PATIENCE, made).await;
@@ -550,7 +551,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::clusters::GuardError;
+    use crate::remote::GuardError;
 
     fn answer(code: u16, reason: &str) -> kube::Error {
         let message = "spec.variables[0].expression: Invalid value: {'their/name'}";

@@ -16,8 +16,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
-use super::given::kubeconfig_fault;
-use crate::frame::ObjectKey;
+use super::kubeconfig::kubeconfig_fault;
+use crate::framework::ObjectKey;
 use crate::providers::Endpoint;
 
 /// Type of a Secret whose content means nothing to the server.

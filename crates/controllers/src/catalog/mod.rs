@@ -3,19 +3,19 @@
 //!
 //! It has a world and queues of its own, so that neither waits for the other's locks nor its lists.
 
-mod confirm;
-mod dates;
-mod followed;
+mod cache;
+mod cached;
+mod expiry_timer;
 mod profiles;
-mod unread;
-mod world;
+mod refresh;
+mod undecodable;
 
-pub(crate) use confirm::hear_of_users;
-pub(crate) use dates::keep_dates;
-pub(crate) use followed::{follow_private, follow_profiles, follow_shoots};
+pub(crate) use cache::CatalogWorld;
+pub(crate) use cached::{follow_private, follow_profiles, follow_shoots};
+pub(crate) use expiry_timer::keep_dates;
 pub(crate) use profiles::Profiles;
-pub(crate) use unread::UnreadShoots;
-pub(crate) use world::CatalogWorld;
+pub(crate) use refresh::hear_of_users;
+pub(crate) use undecodable::UnreadShoots;
 
 /// Kinds that are followed for the catalog.
 pub(crate) const KINDS: usize = 3;

@@ -17,10 +17,10 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::confirm::catch_up;
-use super::followed::{Followed, ReadFrom};
-use super::world::{CatalogWorld, Mirrored, key_of, profile_of};
-use crate::frame::{Next, ObjectKey, Reconcile, ReconcileError, Seams, warn_of};
+use super::cache::{CatalogWorld, Mirrored, key_of, profile_of};
+use super::cached::{Followed, ReadFrom};
+use super::refresh::catch_up;
+use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, warn_of};
 
 const MANAGER: &str = "allot-catalog";
 /// Writes of one pass; more means that somebody undoes them.
@@ -287,7 +287,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::frame::still;
+    use crate::framework::still;
 
     type Written = Arc<Mutex<Vec<(Method, String)>>>;
 

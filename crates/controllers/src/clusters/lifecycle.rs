@@ -11,8 +11,8 @@ use allotment_core::write::Write;
 use async_trait::async_trait;
 use kube::{Api, Client, ResourceExt};
 
-use crate::frame::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute, warn_of};
-use crate::world::World;
+use crate::cache::World;
+use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute, warn_of};
 
 const MANAGER: &str = "allot-clusters";
 /// Writes of one pass; more means that something flaps, and others are let in between.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::Directory;
-use crate::frame::{Lane, Next, ObjectKey, Reconcile, ReconcileError};
-use crate::world::World;
+use crate::cache::World;
+use crate::framework::{Lane, Next, ObjectKey, Reconcile, ReconcileError};
 
 /// The controller of ProviderConfigs. Its keys are packages, as namespaces, and names.
 pub(crate) struct Configs {

@@ -1,17 +1,17 @@
 //! Who makes clusters: one small trait, and the providers in this process.
 
+mod circuit_breaker;
 mod config;
 mod configs;
-mod directory;
+mod connection;
 pub mod existing;
-mod gate;
+pub(crate) mod external;
 pub mod kind;
 mod kubeconfig;
 pub mod local;
-pub(crate) mod outside;
-mod place;
-mod reach;
 pub(crate) mod recorded;
+mod registry;
+mod secret_ref;
 mod status;
 
 use std::fmt::Debug;
@@ -25,10 +25,10 @@ use kube::{Resource, ResourceExt};
 
 pub use config::{AsConfig, Config, ConfigSettings};
 pub(crate) use configs::Configs;
-pub use directory::Directory;
+pub(crate) use external::provider_of_lease;
+pub use external::{Deployments, Nowhere, Outside, RunOrder, Runner, RunnerError, Told};
 pub use kubeconfig::KubeconfigFault;
-pub(crate) use outside::provider_of_lease;
-pub use outside::{Deployments, Nowhere, Outside, RunOrder, Runner, RunnerError, Told};
+pub use registry::Directory;
 pub use status::Providers;
 
 /// The package of provider `local`.

@@ -7,7 +7,7 @@ use kube::api::{DeleteParams, ObjectMeta, Preconditions};
 use kube::{Api, ResourceExt};
 
 use super::{Order, ProviderError};
-use crate::frame::is_gone;
+use crate::framework::is_gone;
 
 const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
 

@@ -13,8 +13,8 @@ use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 
 use super::{Config, Directory, OfferedProfile};
-use crate::frame::{Lane, Next, ObjectKey, Reconcile, ReconcileError, Seams, execute, warn_of};
-use crate::world::World;
+use crate::cache::World;
+use crate::framework::{Lane, Next, ObjectKey, Reconcile, ReconcileError, Seams, execute, warn_of};
 
 const MANAGER: &str = "allot-providers";
 /// Steps of one pass: a new ClusterProvider takes two.

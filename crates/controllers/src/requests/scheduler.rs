@@ -5,7 +5,7 @@
 //! behind, and those that only join others are carried out together; all other writes run side by side. Another instance
 //! at the same time is met by compare-and-swap. Whose write is refused holds nobody else up.
 
-mod line;
+mod batch;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use kube::Client;
 
-use crate::frame::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute};
-use crate::world::World;
-use line::Line;
+use crate::cache::World;
+use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute};
+use batch::Line;
 
 const MANAGER: &str = "allot-scheduler";
 /// Writes of one pass. A request that makes its own Cluster takes seven; more means that something

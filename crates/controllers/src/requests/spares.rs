@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use kube::Client;
 
 use super::Choosing;
-use crate::frame::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute};
-use crate::world::World;
+use crate::cache::World;
+use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute};
 
 const MANAGER: &str = "allot-spares";
 /// Writes of one pass, two a spare; requests that wait are let in between.

@@ -14,7 +14,7 @@
 //! # Caveats
 //! Of a Cluster without its ProviderConfig the cluster is looked at when the Cluster changes, not by the clock.
 
-mod inside;
+mod claim;
 
 mod record;
 
@@ -35,14 +35,14 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 use tokio::time::timeout;
 
-use super::place::Place;
-use super::reach::Reach;
+use super::connection::Reach;
+use super::secret_ref::Place;
 use super::{
     AdminAccess, Config, ConfigSettings, EXISTING, Health, Looked, OfferedProfile, OfferedVersion, Offers, Order,
     Provider, ProviderError, Removal,
 };
-use crate::frame::{Seams, chain, warn_of};
-use inside::OfTenants;
+use crate::framework::{Seams, chain, warn_of};
+use claim::OfTenants;
 use record::{Record, Records};
 
 /// Steps of one pass: taking a cluster takes five.
@@ -257,7 +257,7 @@ impl Provider for Existing {
                     }
                     return Ok(health);
                 }
-                ExistingPlan::ReadClaim => match inside::read_claim(client, order).await {
+                ExistingPlan::ReadClaim => match claim::read_claim(client, order).await {
                     Ok(read) => claim = read,
                     Err(error) => return Ok(unreachable(&error)),
                 },
@@ -273,7 +273,7 @@ impl Provider for Existing {
                     }
                     record = Some(taken);
                 }
-                ExistingPlan::Claim => match inside::write_claim(client, order).await {
+                ExistingPlan::Claim => match claim::write_claim(client, order).await {
                     Ok(()) => claim = Claim::NotRead,
                     Err(error) => return Ok(unreachable(&error)),
                 },
@@ -288,7 +288,7 @@ impl Provider for Existing {
         let (sight, client) = reach.view();
         let taken = record.as_ref().map(|record| record.identity.as_str());
         let claim = match (&sight, client) {
-            (Sight::Seen(_), Some((client, _))) => match inside::read_claim(&client, order).await {
+            (Sight::Seen(_), Some((client, _))) => match claim::read_claim(&client, order).await {
                 Ok(claim) => claim,
                 Err(error) => return Ok(unreachable(&error)),
             },
@@ -321,7 +321,7 @@ impl Provider for Existing {
                 ExistingRemoval::TakeOut => {
                     let Some((client, _)) = &client else { return Ok(Removal::Going) };
                     let prefixes = self.cluster(order).await?.as_ref().map(kept_prefixes).unwrap_or_default();
-                    match timeout(REMOVAL_LIMIT, inside::leave(client, order, &prefixes)).await {
+                    match timeout(REMOVAL_LIMIT, claim::leave(client, order, &prefixes)).await {
                         Ok(Ok(of_tenants)) => {
                             self.tell_of_tenants(order, &of_tenants).await?;
                             self.records.delete(order).await?;

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 
-use crate::providers::place::Place;
+use crate::providers::secret_ref::Place;
 use crate::providers::{Order, ProviderError, recorded};
 
 const MANAGER: &str = "allot-existing";

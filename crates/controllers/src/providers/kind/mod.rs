@@ -35,12 +35,12 @@ use kube::{Api, Client, ResourceExt};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::reach::Reach;
+use super::connection::Reach;
 use super::{
     AdminAccess, Config, ConfigSettings, Health, KIND, Looked, OfferedProfile, OfferedVersion, Offers, Order, Provider,
     ProviderError, Readiness, Removal,
 };
-use crate::frame::{Seams, chain, warn_of};
+use crate::framework::{Seams, chain, warn_of};
 use command::{Command, CommandError};
 use jobs::Jobs;
 pub use programs::{MOST_OUTPUT, NoPrograms, ProgramError, Programs, Ran};

@@ -8,8 +8,8 @@ use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 
-use crate::frame::is_conflict;
-use crate::providers::place::Place;
+use crate::framework::is_conflict;
+use crate::providers::secret_ref::Place;
 use crate::providers::{Order, ProviderError, recorded};
 
 const MANAGER: &str = "allot-kind";

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::world::Mirrored;
+use crate::cache::Mirrored;
 
 #[derive(Debug, Default)]
 struct Still(Mutex<u8>);

@@ -26,7 +26,7 @@ use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 
-use crate::frame::{Seams, Writer, is_conflict};
+use crate::framework::{Seams, Writer, is_conflict};
 use crate::providers::{AdminAccess, Health, Order, ProviderError, Removal, recorded};
 
 pub use record::PLANES_NAMESPACE;

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 
 use super::Tenant;
-use crate::frame::{ObjectKey, Seams};
+use crate::framework::{ObjectKey, Seams};
 use crate::providers::{Order, ProviderError, recorded};
 
 /// Where all lies that is or can mint admin rights.

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use allotment_pki::{CertificateAuthority, PrivateKey};
 use async_trait::async_trait;
 
-use crate::frame::ObjectKey;
+use crate::framework::ObjectKey;
 use crate::providers::Endpoint;
 
 /// What a logical control plane is made with.
