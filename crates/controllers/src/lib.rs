@@ -1,10 +1,13 @@
-//! The controllers: observe → decide (in `allotment-core`) → apply, over any Kubernetes API. One folder
-//! per area, one file per kind inside. They hold no state but copies of the API's objects.
+//! Allotment's controllers. They work against any Kubernetes API server.
+//!
+//! Each controller reads a cache, calls a pure decision function in `allotment-core` and applies the resulting plan.
+//! All durable state is in the API.
 
 mod access;
 mod cache;
 mod catalog;
 mod clusters;
+mod deprecated;
 pub mod framework;
 pub mod providers;
 mod remote;
@@ -13,7 +16,9 @@ pub mod runtimes;
 mod setup;
 
 pub use access::kubeconfig_fault;
+#[expect(deprecated, reason = "keeps the former name available")]
+pub use deprecated::take_prefixes_out;
 #[doc(hidden)]
 pub use framework as frame;
-pub use remote::take_out as take_prefixes_out;
+pub use remote::remove_prefix_policy;
 pub use setup::{Controllers, Settings, observe, start};

@@ -20,16 +20,17 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::access::{AccessRequests, AccessSecret};
-use crate::cache::{Mirrored, World};
+use crate::access::{AccessController, AccessSecret};
+use crate::cache::{Mirrored, RequestsCache};
 use crate::catalog::{
-    self, CatalogWorld, Profiles, UnreadShoots, follow_private, follow_profiles, follow_shoots, keep_dates,
+    self, CatalogCache, ProfileController, UndecodableShootController, follow_private, follow_profiles, follow_shoots,
+    run_expiry_timer,
 };
-use crate::clusters::{Insides, Lifecycle, Planes};
-use crate::framework::{AT_ONCE, ObjectKey, Queue, Reconcile, Seams, Synced, Tasks, follow, work};
-use crate::providers::{Configs, Directory, Outside, Providers};
-use crate::remote::Guards;
-use crate::requests::{Choosing, Scheduler, Spares};
+use crate::clusters::{CleanupController, LifecycleController, ProvisioningController};
+use crate::framework::{Env, MAX_CONCURRENCY, ObjectKey, Queue, Reconcile, Synced, Tasks, run_controller, run_watch};
+use crate::providers::{ConfigController, ExternalProviders, ProviderController, ProviderRegistry};
+use crate::remote::PrefixPolicies;
+use crate::requests::{Scheduler, SchedulingLock, SparesController};
 
 /// Kinds that are followed.
 const KINDS: usize = 14;
@@ -51,7 +52,7 @@ pub struct Settings {
 #[derive(Debug)]
 pub struct Controllers {
     synced: Synced,
-    world: Arc<World>,
+    cache: Arc<RequestsCache>,
     catalog: Option<Followed>,
 }
 
@@ -59,7 +60,7 @@ pub struct Controllers {
 #[derive(Clone, Debug)]
 struct Followed {
     synced: Synced,
-    world: Arc<CatalogWorld>,
+    cache: Arc<CatalogCache>,
 }
 
 impl Controllers {
@@ -80,7 +81,7 @@ impl Controllers {
     /// would be told that the other half is not there.
     pub fn with_catalog<T>(&self, look: impl FnOnce(&Catalog) -> T) -> Option<T> {
         let catalog = self.catalog.as_ref().filter(|catalog| catalog.synced.reached(catalog::KINDS))?;
-        Some(catalog.world.with(look))
+        Some(catalog.cache.with(look))
     }
 
     /// Brings what [`Controllers::with_catalog`] shows of a profile's users up to what the API says now, as far as that can be
@@ -95,7 +96,9 @@ impl Controllers {
     ) {
         if let Some(catalog) = self.catalog.as_ref().filter(|catalog| catalog.synced.reached(catalog::KINDS)) {
             let hears = async {
-                while !catalog::hear_of_users(client, &catalog.world, profile, &catalog.world.with(&doubted)).await? {
+                while !catalog::refresh_for_admission(client, &catalog.cache, profile, &catalog.cache.with(&doubted))
+                    .await?
+                {
                     sleep(HEAR_AGAIN).await;
                 }
                 Ok::<_, kube::Error>(())
@@ -113,117 +116,137 @@ impl Controllers {
     /// Whether no provider waits to say what it offers, and no Cluster for its provider's turn. One whose turn failed, and
     /// that waits for its next try, is not among them.
     pub fn first_turns_are_done(&self) -> bool {
-        let queues = &self.world.queues;
-        queues.providers.is_empty() && queues.planes.is_empty()
+        let queues = &self.cache.queues;
+        queues.providers.is_empty() && queues.provisioning.is_empty()
     }
 
     /// Looks at what decisions read, as of now.
     pub fn with_snapshot<T>(&self, look: impl FnOnce(&Snapshot) -> T) -> T {
-        look(&self.world.read().snapshot)
+        look(&self.cache.read().snapshot)
     }
 
     /// The same; nothing where a change of it broke off half-way.
     pub fn with_whole_snapshot<T>(&self, look: impl FnOnce(&Snapshot) -> T) -> Option<T> {
-        self.world.whole().map(|state| look(&state.snapshot))
+        self.cache.whole().map(|state| look(&state.snapshot))
     }
 
     /// Whether no controller has anything to do now. Deadlines may still lie ahead.
     pub fn is_idle(&self) -> bool {
-        self.world.queues.requests.is_empty() && self.queues().all(|queue| queue.is_empty())
+        self.cache.queues.requests.is_empty() && self.queues().all(|queue| queue.is_empty())
     }
 
     /// How often work on an object panicked.
     pub fn panics(&self) -> u64 {
-        self.world.queues.requests.panics() + self.queues().map(|queue| queue.panics()).sum::<u64>()
+        self.cache.queues.requests.panics() + self.queues().map(|queue| queue.panics()).sum::<u64>()
     }
 
     /// All queues but that of the requests.
     fn queues(&self) -> impl Iterator<Item = &Arc<Queue<ObjectKey>>> {
-        let queues = &self.world.queues;
+        let queues = &self.cache.queues;
         let reading = [&queues.clusters, &queues.access, &queues.purposes];
-        let doing = [&queues.planes, &queues.insides, &queues.providers, &queues.configs];
-        let catalog = self.catalog.iter().flat_map(|catalog| [&catalog.world.queue, &catalog.world.unread_shoots]);
+        let doing = [&queues.provisioning, &queues.cleanup, &queues.providers, &queues.configs];
+        let catalog = self.catalog.iter().flat_map(|catalog| [&catalog.cache.queue, &catalog.cache.undecodable_shoots]);
         reading.into_iter().chain(doing).chain(catalog)
     }
 }
 
 /// Follows every kind in `tasks`, and acts on nothing: for those who have to know what decisions would be.
 pub fn observe(tasks: &Tasks, client: &Client, settings: &Settings) -> Controllers {
-    let world = Arc::new(World::ringing(settings.provisioning_deadline, tasks.alarm().clone()));
+    let cache = Arc::new(RequestsCache::ringing(settings.provisioning_deadline, tasks.failure_signal().clone()));
     let synced = Synced::default();
-    watch::<ClusterProvider>(tasks, client, &synced, &world);
-    watch::<ProviderConfig>(tasks, client, &synced, &world);
-    watch::<ExistingConfig>(tasks, client, &synced, &world);
-    watch::<KindConfig>(tasks, client, &synced, &world);
-    watch::<Purpose>(tasks, client, &synced, &world);
-    watch::<TraitEquivalence>(tasks, client, &synced, &world);
-    watch::<Namespace>(tasks, client, &synced, &world);
-    watch::<Cluster>(tasks, client, &synced, &world);
-    watch::<ClusterRequest>(tasks, client, &synced, &world);
-    watch::<ClusterRequestGrant>(tasks, client, &synced, &world);
-    watch::<AccessPolicy>(tasks, client, &synced, &world);
-    watch::<AccessRequest>(tasks, client, &synced, &world);
-    watch_secrets(tasks, client, &synced, &world);
-    watch_heartbeats(tasks, client, &synced, &world);
-    let catalog = (!settings.without_catalog)
-        .then(|| Followed { synced: Synced::default(), world: Arc::new(CatalogWorld::ringing(tasks.alarm().clone())) });
-    if let Some(Followed { synced, world }) = &catalog {
-        follow_profiles(tasks, client, synced, world);
-        follow_private(tasks, client, synced, world);
-        follow_shoots(tasks, client, synced, world);
+    watch::<ClusterProvider>(tasks, client, &synced, &cache);
+    watch::<ProviderConfig>(tasks, client, &synced, &cache);
+    watch::<ExistingConfig>(tasks, client, &synced, &cache);
+    watch::<KindConfig>(tasks, client, &synced, &cache);
+    watch::<Purpose>(tasks, client, &synced, &cache);
+    watch::<TraitEquivalence>(tasks, client, &synced, &cache);
+    watch::<Namespace>(tasks, client, &synced, &cache);
+    watch::<Cluster>(tasks, client, &synced, &cache);
+    watch::<ClusterRequest>(tasks, client, &synced, &cache);
+    watch::<ClusterRequestGrant>(tasks, client, &synced, &cache);
+    watch::<AccessPolicy>(tasks, client, &synced, &cache);
+    watch::<AccessRequest>(tasks, client, &synced, &cache);
+    watch_secrets(tasks, client, &synced, &cache);
+    watch_heartbeats(tasks, client, &synced, &cache);
+    let catalog = (!settings.without_catalog).then(|| Followed {
+        synced: Synced::default(),
+        cache: Arc::new(CatalogCache::ringing(tasks.failure_signal().clone())),
+    });
+    if let Some(Followed { synced, cache }) = &catalog {
+        follow_profiles(tasks, client, synced, cache);
+        follow_private(tasks, client, synced, cache);
+        follow_shoots(tasks, client, synced, cache);
     }
-    Controllers { synced, world, catalog }
+    Controllers { synced, cache, catalog }
 }
 
 /// Starts all controllers in `tasks`. They end with it. Instances beside it, in this process or another,
 /// do no harm.
-pub fn start(tasks: &Tasks, client: &Client, directory: Directory, seams: &Seams, settings: &Settings) -> Controllers {
-    let Controllers { synced, world, catalog } = observe(tasks, client, settings);
-    let outside = Outside::new(tasks, client.clone(), world.clone(), seams.clone(), directory.runner());
-    let directory = Arc::new(directory.with_outside(outside));
+pub fn start(
+    tasks: &Tasks,
+    client: &Client,
+    providers: ProviderRegistry,
+    env: &Env,
+    settings: &Settings,
+) -> Controllers {
+    let Controllers { synced, cache, catalog } = observe(tasks, client, settings);
+    let external = ExternalProviders::new(tasks, client.clone(), cache.clone(), env.clone(), providers.runner());
+    let providers = Arc::new(providers.with_external(external));
 
     let lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
     type Controller<'a> = (Arc<dyn Reconcile>, &'a Arc<Queue<ObjectKey>>);
-    let choosing = Choosing::default();
-    let scheduler = Scheduler::new(client.clone(), world.clone(), seams.clone(), choosing.clone());
-    run(tasks, &synced, Arc::new(scheduler), &world.queues.requests);
-    let guards = Arc::new(Guards::new(tasks.clone(), client.clone(), world.clone(), seams.clone()));
+    let scheduling_lock = SchedulingLock::default();
+    let scheduler = Scheduler::new(client.clone(), cache.clone(), env.clone(), scheduling_lock.clone());
+    run(tasks, &synced, Arc::new(scheduler), &cache.queues.requests);
+    let prefix_policies = Arc::new(PrefixPolicies::new(tasks.clone(), client.clone(), cache.clone(), env.clone()));
     let controllers: [Controller<'_>; 7] = [
-        (Arc::new(Configs::new(world.clone(), directory.clone())), &world.queues.configs),
+        (Arc::new(ConfigController::new(cache.clone(), providers.clone())), &cache.queues.configs),
         (
-            Arc::new(Providers::new(client.clone(), world.clone(), directory.clone(), seams.clone())),
-            &world.queues.providers,
-        ),
-        (Arc::new(Spares::new(client.clone(), world.clone(), seams.clone(), choosing)), &world.queues.purposes),
-        (Arc::new(Lifecycle::new(client.clone(), world.clone(), seams.clone())), &world.queues.clusters),
-        (Arc::new(Planes::new(client.clone(), world.clone(), directory.clone(), seams.clone())), &world.queues.planes),
-        (
-            Arc::new(Insides::new(client.clone(), world.clone(), directory.clone(), guards.clone(), seams.clone())),
-            &world.queues.insides,
+            Arc::new(ProviderController::new(client.clone(), cache.clone(), providers.clone(), env.clone())),
+            &cache.queues.providers,
         ),
         (
-            Arc::new(AccessRequests::new(
+            Arc::new(SparesController::new(client.clone(), cache.clone(), env.clone(), scheduling_lock)),
+            &cache.queues.purposes,
+        ),
+        (Arc::new(LifecycleController::new(client.clone(), cache.clone(), env.clone())), &cache.queues.clusters),
+        (
+            Arc::new(ProvisioningController::new(client.clone(), cache.clone(), providers.clone(), env.clone())),
+            &cache.queues.provisioning,
+        ),
+        (
+            Arc::new(CleanupController::new(
                 client.clone(),
-                world.clone(),
-                directory.clone(),
-                guards,
-                seams.clone(),
+                cache.clone(),
+                providers.clone(),
+                prefix_policies.clone(),
+                env.clone(),
+            )),
+            &cache.queues.cleanup,
+        ),
+        (
+            Arc::new(AccessController::new(
+                client.clone(),
+                cache.clone(),
+                providers.clone(),
+                prefix_policies,
+                env.clone(),
                 lifetime_secs,
             )),
-            &world.queues.access,
+            &cache.queues.access,
         ),
     ];
     for (controller, queue) in controllers {
         run(tasks, &synced, controller, queue);
     }
-    if let Some(Followed { synced, world }) = &catalog {
-        tasks.spawn(keep_dates(world.clone(), seams.clone()));
-        let profiles = Profiles::new(client.clone(), world.clone(), seams.clone());
-        run_after(tasks, synced, catalog::KINDS, Arc::new(profiles), &world.queue);
-        let unread = UnreadShoots::new(client.clone(), world.clone(), seams.clone());
-        run_after(tasks, synced, catalog::KINDS, Arc::new(unread), &world.unread_shoots);
+    if let Some(Followed { synced, cache }) = &catalog {
+        tasks.spawn(run_expiry_timer(cache.clone(), env.clone()));
+        let profiles = ProfileController::new(client.clone(), cache.clone(), env.clone());
+        run_after(tasks, synced, catalog::KINDS, Arc::new(profiles), &cache.queue);
+        let unread = UndecodableShootController::new(client.clone(), cache.clone(), env.clone());
+        run_after(tasks, synced, catalog::KINDS, Arc::new(unread), &cache.undecodable_shoots);
     }
-    Controllers { synced, world, catalog }
+    Controllers { synced, cache, catalog }
 }
 
 fn run<R>(tasks: &Tasks, synced: &Synced, controller: Arc<dyn Reconcile>, queue: &Arc<Queue<ObjectKey, R>>)
@@ -246,29 +269,29 @@ fn run_after<R>(
     tasks.spawn(async move {
         // Decisions on half of what there is would deny what the other half allows.
         synced.wait(kinds).await;
-        work(controller, queue, AT_ONCE).await;
+        run_controller(controller, queue, MAX_CONCURRENCY).await;
     });
 }
 
-fn watch<K>(tasks: &Tasks, client: &Client, synced: &Synced, world: &Arc<World>)
+fn watch<K>(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<RequestsCache>)
 where
     K: Mirrored + kube::Resource<DynamicType = ()> + Debug + DeserializeOwned,
 {
-    let (api, synced, world) = (Api::<K>::all(client.clone()), synced.clone(), world.clone());
-    tasks.spawn(follow(api, "", synced, move |event| world.watched(event)));
+    let (api, synced, cache) = (Api::<K>::all(client.clone()), synced.clone(), cache.clone());
+    tasks.spawn(run_watch(api, "", synced, move |event| cache.watched(event)));
 }
 
-fn watch_heartbeats(tasks: &Tasks, client: &Client, synced: &Synced, world: &Arc<World>) {
+fn watch_heartbeats(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<RequestsCache>) {
     let api = Api::<Lease>::namespaced(client.clone(), SYSTEM_NAMESPACE);
-    let (synced, world) = (synced.clone(), world.clone());
-    tasks.spawn(async move { follow(api, HEARTBEAT, synced, move |event| world.watched(event)).await });
+    let (synced, cache) = (synced.clone(), cache.clone());
+    tasks.spawn(async move { run_watch(api, HEARTBEAT, synced, move |event| cache.watched(event)).await });
 }
 
-fn watch_secrets(tasks: &Tasks, client: &Client, synced: &Synced, world: &Arc<World>) {
-    let (api, synced, world) = (Api::<Secret>::all(client.clone()), synced.clone(), world.clone());
+fn watch_secrets(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<RequestsCache>) {
+    let (api, synced, cache) = (Api::<Secret>::all(client.clone()), synced.clone(), cache.clone());
     tasks.spawn(async move {
-        follow(api, ACCESS_REQUEST, synced, move |event| {
-            world.watched(match event {
+        run_watch(api, ACCESS_REQUEST, synced, move |event| {
+            cache.watched(match event {
                 Event::Apply(secret) => Event::Apply(AccessSecret::read(&secret)),
                 Event::Delete(secret) => Event::Delete(AccessSecret::read(&secret)),
                 Event::InitApply(secret) => Event::InitApply(AccessSecret::read(&secret)),

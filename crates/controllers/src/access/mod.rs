@@ -1,10 +1,9 @@
-//! AccessRequests: carries out what `allotment_core::access` decides, on the platform's API and inside
-//! the Clusters.
+//! The AccessRequest controller. It applies the plans of `allotment_core::access` to the platform and target clusters.
 
 mod kubeconfig;
 mod request;
 mod secret;
 
 pub use kubeconfig::kubeconfig_fault;
-pub(crate) use request::{AccessRequests, MANAGER};
+pub(crate) use request::{AccessController, MANAGER};
 pub(crate) use secret::AccessSecret;

@@ -1,4 +1,4 @@
-//! One AccessRequest: observe, decide, do the next thing, until nothing is left to do.
+//! Reconciles an AccessRequest: observes the target cluster, decides, and applies one step at a time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,88 +20,84 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use tracing::debug;
 
-use super::secret::Answer;
+use super::secret::Credential;
 use super::{AccessSecret, secret};
-use crate::cache::{State, World};
+use crate::cache::{RequestsCache, State};
 use crate::framework::{
-    Lane, Next, ObjectKey, Reconcile, ReconcileError, Seams, Writer, chain, execute, is_conflict, is_gone, told,
-    warn_of,
+    ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, Writer, emit_warning, error_chain, execute,
+    is_conflict, is_not_found, redacted_error,
 };
 use crate::providers::external::objects;
-use crate::providers::{AdminAccess, Directory, ProviderError};
+use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
 use crate::remote::rbac;
-use crate::remote::{Bearer, Guards, bearer};
+use crate::remote::{PrefixConflict, PrefixPolicies, find_prefix_conflict};
 
-/// The field manager of all that this controller writes, inside Clusters too.
+/// The field manager for access, on the platform and in target clusters.
 pub(crate) const MANAGER: &str = "allot-access";
-/// Steps of one pass. A grant takes six, a revocation as many; more means that something flaps, and
-/// others are let in between.
-const MOST_STEPS: usize = 16;
-/// How long a Cluster may take to give admin access, to be read or to be changed.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How long the names of a Cluster may take to be read: a page for each 500 of its own objects.
-const LOOK_PATIENCE: Duration = Duration::from_secs(30);
-/// How long it is believed that an object bears a prefix, or that names cannot be read.
-const KEEP_OBSTACLES: Duration = Duration::from_secs(30);
-/// When to look again at a Cluster that did not answer.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+/// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
+const MAX_STEPS: usize = 16;
+/// Timeout for obtaining admin access to a cluster, reading it or changing it.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a prefix scan, which needs one request per 500 cluster-scoped objects.
+const PREFIX_SCAN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a prefix conflict or a failed scan is cached.
+const OBSTACLE_TTL: Duration = Duration::from_secs(30);
+/// Requeue delay for an unreachable cluster.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The controller of AccessRequests.
-pub(crate) struct AccessRequests {
+pub(crate) struct AccessController {
     client: Client,
-    world: Arc<World>,
-    providers: Arc<Directory>,
-    guards: Arc<Guards>,
-    seams: Seams,
+    cache: Arc<RequestsCache>,
+    providers: Arc<ProviderRegistry>,
+    prefix_policies: Arc<PrefixPolicies>,
+    env: Env,
     token_lifetime_secs: i64,
-    /// By UID of the AccessRequest: the last look that found the inside of its Cluster in order.
-    looks: Mutex<BTreeMap<String, Looked>>,
-    /// By UID of the Cluster and prefix: what a look found in the way, and until when that is believed. So requests that wait
-    /// for its going cost a look together, not each at every change.
+    /// The last successful check of the target cluster, by AccessRequest UID.
+    last_checks: Mutex<BTreeMap<String, Looked>>,
+    /// Recent prefix obstacles and their expiry, by Cluster UID and prefix. Waiting requests share one scan this way.
     obstacles: Mutex<BTreeMap<(String, String), (Timestamp, Obstacle)>>,
 }
 
-/// What is in the way of a first access by a prefix.
+/// The reason why the first access under a prefix cannot be granted.
 #[derive(Clone)]
 enum Obstacle {
-    /// An object of that kind bears it.
-    Borne(String),
-    /// The names cannot be read, for that reason.
-    NotKnown(String),
+    /// An object of this kind already uses the prefix.
+    InUse(String),
+    /// The scan failed for this reason.
+    ScanFailed(String),
 }
 
-/// What was seen inside the Cluster in this pass.
-enum Seen {
+/// The state of the target cluster as observed in this reconcile.
+enum Observation {
     NotRead,
-    /// Why, for people, where something is known of it.
+    /// The cluster is unreachable, with the cause if it is known.
     Unreachable(Option<String>),
-    Unguarded(AccessReason, String),
+    NotEnforced(AccessReason, String),
     Gone,
     Read(InsideState),
 }
 
-impl Seen {
-    /// The Secret was written for a Cluster that is reached there. A provider that names another address each time has
-    /// it written once a look, and not for ever.
-    fn now_at(&mut self, endpoint: Option<String>) {
-        if let (Seen::Read(state), Some(endpoint)) = (self, endpoint) {
+impl Observation {
+    /// Records the endpoint that was written to the Secret. Without this, a provider that returns a different address
+    /// on every call would cause endless rewrites.
+    fn set_endpoint(&mut self, endpoint: Option<String>) {
+        if let (Observation::Read(state), Some(endpoint)) = (self, endpoint) {
             state.endpoint = endpoint;
         }
     }
 }
 
-/// Why a Cluster cannot be worked in, for whoever wants access to it. What its server answered is not repeated: that may be
-/// anybody's text, and say back what it was asked with.
-fn why(error: &ReconcileError) -> String {
+/// Describes an error for the requester. The server's message is omitted: it is untrusted and can echo credentials.
+fn status_message(error: &ReconcileError) -> String {
     match error {
-        ReconcileError::Api(error) | ReconcileError::Provider(ProviderError::Api(error)) => told(error),
-        ReconcileError::Provider(error) => chain(error),
-        other => chain(other),
+        ReconcileError::Api(error) | ReconcileError::Provider(ProviderError::Api(error)) => redacted_error(error),
+        ReconcileError::Provider(error) => error_chain(error),
+        other => error_chain(other),
     }
 }
 
-/// What is known of the Secret that answers a request: the one that was made for its provider, if it is the request's
-/// own, else the one that says itself whose it is.
+/// Returns the facts about a request's Secret. Prefers the Secret created for its provider, if the request owns it, and
+/// otherwise searches by owner reference.
 fn secret_facts(state: &State, key: &ObjectKey, request: &AccessRequest, uid: &str) -> Option<SecretFacts> {
     let named = request.annotations().get(ACCESS_SECRET);
     let named = named.map(|name| ObjectKey::new(key.namespace.clone(), name.clone()));
@@ -110,37 +106,37 @@ fn secret_facts(state: &State, key: &ObjectKey, request: &AccessRequest, uid: &s
     named.filter(|named| named.owned).or_else(own)
 }
 
-impl AccessRequests {
-    /// A controller that asks for tokens of that lifetime.
+impl AccessController {
+    /// Creates a controller that requests tokens with the given lifetime.
     pub(crate) fn new(
         client: Client,
-        world: Arc<World>,
-        providers: Arc<Directory>,
-        guards: Arc<Guards>,
-        seams: Seams,
+        cache: Arc<RequestsCache>,
+        providers: Arc<ProviderRegistry>,
+        prefix_policies: Arc<PrefixPolicies>,
+        env: Env,
         token_lifetime_secs: i64,
     ) -> Self {
-        let (looks, obstacles) = (Mutex::default(), Mutex::default());
-        AccessRequests { client, world, providers, guards, seams, token_lifetime_secs, looks, obstacles }
+        let (last_checks, obstacles) = (Mutex::default(), Mutex::default());
+        AccessController { client, cache, providers, prefix_policies, env, token_lifetime_secs, last_checks, obstacles }
     }
 
-    fn decide(&self, key: &ObjectKey, seen: &Seen) -> Option<(Arc<AccessRequest>, AccessPlan)> {
-        let state = self.world.read();
+    fn decide(&self, key: &ObjectKey, observation: &Observation) -> Option<(Arc<AccessRequest>, AccessPlan)> {
+        let state = self.cache.read();
         let request = state.access.get(key)?.clone();
         let uid = request.uid().unwrap_or_default();
         let facts = secret_facts(&state, key, &request, &uid);
         let observed = AccessObserved {
             request: &request,
-            inside: match seen {
-                Seen::NotRead => Inside::NotRead,
-                Seen::Unreachable(why) => Inside::Unreachable(why.as_deref()),
-                Seen::Unguarded(reason, why) => Inside::Unguarded(*reason, why),
-                Seen::Gone => Inside::Gone,
-                Seen::Read(read) => Inside::Read(read),
+            inside: match observation {
+                Observation::NotRead => Inside::NotRead,
+                Observation::Unreachable(message) => Inside::Unreachable(message.as_deref()),
+                Observation::NotEnforced(reason, message) => Inside::Unguarded(*reason, message),
+                Observation::Gone => Inside::Gone,
+                Observation::Read(read) => Inside::Read(read),
             },
             secret: facts.as_ref(),
-            looked: self.looks().get(&uid).copied(),
-            now: self.seams.now(),
+            looked: self.last_checks().get(&uid).copied(),
+            now: self.env.now(),
             token_lifetime_secs: self.token_lifetime_secs,
         };
         let plan = decide_access(&state.snapshot, &observed);
@@ -148,34 +144,34 @@ impl AccessRequests {
         Some((request, plan))
     }
 
-    fn looks(&self) -> MutexGuard<'_, BTreeMap<String, Looked>> {
-        self.looks.lock().unwrap_or_else(PoisonError::into_inner)
+    fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, Looked>> {
+        self.last_checks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn obstacles(&self) -> MutexGuard<'_, BTreeMap<(String, String), (Timestamp, Obstacle)>> {
         self.obstacles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps what a pass found that came to its end: the inside in order, or nothing to look at.
-    fn keep_look(&self, request: &AccessRequest, seen: &Seen) {
+    /// Records the result of a completed reconcile: the target cluster is in sync or no longer exists.
+    fn record_check(&self, request: &AccessRequest, observation: &Observation) {
         let uid = request.uid().unwrap_or_default();
-        match seen {
-            Seen::Read(_) => {
-                let looked = Looked { generation: request.metadata.generation, at: self.seams.now() };
-                self.looks().insert(uid, looked);
+        match observation {
+            Observation::Read(_) => {
+                let check = Looked { generation: request.metadata.generation, at: self.env.now() };
+                self.last_checks().insert(uid, check);
             }
-            Seen::Gone => _ = self.looks().remove(&uid),
-            Seen::NotRead | Seen::Unreachable(_) | Seen::Unguarded(..) => {}
+            Observation::Gone => _ = self.last_checks().remove(&uid),
+            Observation::NotRead | Observation::Unreachable(_) | Observation::NotEnforced(..) => {}
         }
     }
 
-    /// Admin access to the Cluster; absent where there is no such Cluster any more.
+    /// Returns admin access to the Cluster, or `None` if it no longer exists.
     async fn admin(&self, target: &TargetCluster) -> Result<Option<AdminAccess>, ReconcileError> {
-        let cluster = self.world.read().clusters.get(&target.key).cloned();
+        let cluster = self.cache.read().clusters.get(&target.key).cloned();
         let Some(cluster) = cluster.filter(|found| found.uid().as_deref() == Some(&target.uid)) else {
             return Ok(None);
         };
-        Ok(Some(self.providers.admin_access(&self.world, &cluster).await?))
+        Ok(Some(self.providers.admin_access(&self.cache, &cluster).await?))
     }
 
     async fn observe(
@@ -183,149 +179,157 @@ impl AccessRequests {
         request: &AccessRequest,
         target: &TargetCluster,
         namespaces: &std::collections::BTreeSet<String>,
-    ) -> Seen {
+    ) -> Observation {
         let uid = request.uid().unwrap_or_default();
-        let look = async {
-            let Some(admin) = self.admin(target).await? else { return Ok(Seen::Gone) };
-            Ok::<_, ReconcileError>(Seen::Read(
+        let attempt = async {
+            let Some(admin) = self.admin(target).await? else { return Ok(Observation::Gone) };
+            Ok::<_, ReconcileError>(Observation::Read(
                 rbac::read(&admin.client, &uid, namespaces, secret::digest(&admin.endpoint)).await?,
             ))
         };
-        match tokio::time::timeout(PATIENCE, look).await {
-            Ok(Ok(seen)) => seen,
+        match tokio::time::timeout(CLUSTER_TIMEOUT, attempt).await {
+            Ok(Ok(observation)) => observation,
             Ok(Err(error)) => {
-                debug!(cluster = %target.key, error = %chain(&error), "the Cluster cannot be read");
-                Seen::Unreachable(Some(why(&error)))
+                debug!(cluster = %target.key, error = %error_chain(&error), "failed to read the target cluster");
+                Observation::Unreachable(Some(status_message(&error)))
             }
-            Err(_) => Seen::Unreachable(None),
+            Err(_) => Observation::Unreachable(None),
         }
     }
 
-    /// Has tenants of a shared Cluster kept to their prefixes before anybody is given rights there.
-    async fn guard(&self, target: &TargetCluster, admin: &AdminAccess, access_uid: &str) -> Result<(), Seen> {
-        let cluster = self.world.read().clusters.get(&target.key).cloned();
-        // Another one of that name may be of a provider that keeps the rule by itself.
+    /// Ensures that a shared Cluster enforces name prefixes before any permissions are granted in it.
+    async fn enforce_prefixes(
+        &self,
+        target: &TargetCluster,
+        admin: &AdminAccess,
+        access_uid: &str,
+    ) -> Result<(), Observation> {
+        let cluster = self.cache.read().clusters.get(&target.key).cloned();
+        // A recreated Cluster with the same name could have a provider that enforces prefixes itself.
         let Some(cluster) = cluster.filter(|found| found.uid().as_deref() == Some(&target.uid)) else {
-            return Err(Seen::Gone);
+            return Err(Observation::Gone);
         };
-        if self.providers.keeps_prefixes(&self.world, &cluster) {
+        if self.providers.keeps_prefixes(&self.cache, &cluster) {
             return Ok(());
         }
-        let put = self.guards.admit(&target.key, &target.uid, &admin.client, access_uid);
-        match tokio::time::timeout(PATIENCE, put).await {
+        let enforce = self.prefix_policies.admit(&target.key, &target.uid, &admin.client, access_uid);
+        match tokio::time::timeout(CLUSTER_TIMEOUT, enforce).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => {
-                debug!(cluster = %target.key, error = %chain(&error), "nobody is given rights in the Cluster");
-                Err(Seen::Unguarded(error.reason(), error.told()))
+                debug!(cluster = %target.key, error = %error_chain(&error), "not granting permissions: name prefixes are not enforced");
+                Err(Observation::NotEnforced(error.reason(), error.redacted()))
             }
-            Err(_) => Err(Seen::Unreachable(None)),
+            Err(_) => Err(Observation::Unreachable(None)),
         }
     }
 
-    /// Looks whether names of the Cluster's own objects begin with a tenant's prefix.
-    async fn look_for_names(
+    /// Checks whether existing cluster-scoped objects use a tenant's prefix.
+    async fn check_prefix(
         &self,
-        seen: Seen,
+        observation: Observation,
         target: &TargetCluster,
         prefix: &str,
         tenant: &str,
-    ) -> Result<Seen, ReconcileError> {
-        let Seen::Read(mut state) = seen else { return Ok(Seen::NotRead) };
-        let place = (target.uid.clone(), prefix.to_owned());
-        let recent = self.obstacles().get(&place).cloned().filter(|(until, _)| self.seams.now() < *until);
+    ) -> Result<Observation, ReconcileError> {
+        let Observation::Read(mut state) = observation else { return Ok(Observation::NotRead) };
+        let cache_key = (target.uid.clone(), prefix.to_owned());
+        let recent = self.obstacles().get(&cache_key).cloned().filter(|(until, _)| self.env.now() < *until);
         let obstacle = match recent {
             Some((_, obstacle)) => obstacle,
-            None => match self.look_for_obstacle(target, prefix, tenant).await? {
+            None => match self.scan_prefix(target, prefix, tenant).await? {
                 Some(obstacle) => {
-                    let until = self.seams.now().saturating_add(KEEP_OBSTACLES).unwrap_or(Timestamp::MAX);
+                    let until = self.env.now().saturating_add(OBSTACLE_TTL).unwrap_or(Timestamp::MAX);
                     let mut obstacles = self.obstacles();
-                    obstacles.retain(|_, (until, _)| self.seams.now() < *until);
-                    obstacles.insert(place, (until, obstacle.clone()));
+                    obstacles.retain(|_, (until, _)| self.env.now() < *until);
+                    obstacles.insert(cache_key, (until, obstacle.clone()));
                     obstacle
                 }
                 None => {
                     state.prefix = PrefixSeen::Free;
-                    return Ok(Seen::Read(state));
+                    return Ok(Observation::Read(state));
                 }
             },
         };
         Ok(match obstacle {
-            Obstacle::Borne(kind) => {
+            Obstacle::InUse(kind) => {
                 state.prefix = PrefixSeen::Borne(kind);
-                Seen::Read(state)
+                Observation::Read(state)
             }
-            Obstacle::NotKnown(why) => Seen::Unguarded(AccessReason::PrefixNotKnown, why),
+            Obstacle::ScanFailed(message) => Observation::NotEnforced(AccessReason::PrefixNotKnown, message),
         })
     }
 
-    async fn look_for_obstacle(
+    async fn scan_prefix(
         &self,
         target: &TargetCluster,
         prefix: &str,
         tenant: &str,
     ) -> Result<Option<Obstacle>, ReconcileError> {
-        let look = async {
+        let attempt = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
-            Ok::<_, ReconcileError>(bearer(&admin.client, prefix, tenant).await?)
+            Ok::<_, ReconcileError>(find_prefix_conflict(&admin.client, prefix, tenant).await?)
         };
-        match tokio::time::timeout(LOOK_PATIENCE, look).await {
+        match tokio::time::timeout(PREFIX_SCAN_TIMEOUT, attempt).await {
             Ok(Ok(None)) => Ok(None),
-            Ok(Ok(Some(Bearer { kind, name }))) => {
-                // Which one it is those may know who may see the Cluster: names may be other customers'.
-                let cluster = self.world.read().clusters.get(&target.key).cloned();
+            Ok(Ok(Some(PrefixConflict { kind, name }))) => {
+                // The name may belong to another customer, so report it only in an Event on the Cluster.
+                let cluster = self.cache.read().clusters.get(&target.key).cloned();
                 if let Some(cluster) = cluster {
                     let message =
-                        format!("{kind} {name} begins with prefix {prefix:?} of a tenant, and is not the tenant's");
-                    warn_of(&self.client, &self.seams, cluster.as_ref(), EventReason::PrefixTaken, &message).await?;
+                        format!("{kind} {name} uses tenant prefix {prefix:?} but does not belong to that tenant");
+                    emit_warning(&self.client, &self.env, cluster.as_ref(), EventReason::PrefixTaken, &message).await?;
                 }
-                Ok(Some(Obstacle::Borne(kind)))
+                Ok(Some(Obstacle::InUse(kind)))
             }
             Ok(Err(error)) => {
-                debug!(cluster = %target.key, error = %chain(&error), "the Cluster's names cannot be read");
-                Ok(Some(Obstacle::NotKnown(format!("its names cannot be read: {}", why(&error)))))
+                debug!(cluster = %target.key, error = %error_chain(&error), "prefix scan failed");
+                Ok(Some(Obstacle::ScanFailed(format!(
+                    "failed to list cluster-scoped objects: {}",
+                    status_message(&error)
+                ))))
             }
             Err(_) => {
-                let limit = LOOK_PATIENCE.as_secs();
-                Ok(Some(Obstacle::NotKnown(format!("its names cannot be read within {limit} s"))))
+                let limit = PREFIX_SCAN_TIMEOUT.as_secs();
+                Ok(Some(Obstacle::ScanFailed(format!("timed out listing cluster-scoped objects after {limit} s"))))
             }
         }
     }
 
-    /// Changes the inside of the Cluster. What is inside then has to be read again, whether it worked or not.
+    /// Applies revocations, then grants. The cluster must be read again afterwards, whatever the outcome.
     async fn change(
         &self,
         target: &TargetCluster,
         admin: &AdminAccess,
         access_uid: &str,
-        (takes, gives): (&[Change], &[Change]),
-    ) -> Result<Seen, ReconcileError> {
-        let Ok(taken) = tokio::time::timeout(PATIENCE, rbac::change(&admin.client, takes)).await else {
-            return Ok(Seen::Unreachable(None));
+        (revocations, grants): (&[Change], &[Change]),
+    ) -> Result<Observation, ReconcileError> {
+        let Ok(revoked) = tokio::time::timeout(CLUSTER_TIMEOUT, rbac::change(&admin.client, revocations)).await else {
+            return Ok(Observation::Unreachable(None));
         };
-        taken?;
-        if gives.is_empty() {
-            return Ok(Seen::NotRead);
+        revoked?;
+        if grants.is_empty() {
+            return Ok(Observation::NotRead);
         }
-        // Not before: rights are taken whether or not anybody is kept to prefixes.
-        if let Err(without) = self.guard(target, admin, access_uid).await {
-            return Ok(without);
+        // Only grants need the prefix policy. Revocations must work without it.
+        if let Err(blocked) = self.enforce_prefixes(target, admin, access_uid).await {
+            return Ok(blocked);
         }
-        let Ok(given) = tokio::time::timeout(PATIENCE, rbac::change(&admin.client, gives)).await else {
-            return Ok(Seen::Unreachable(None));
+        let Ok(granted) = tokio::time::timeout(CLUSTER_TIMEOUT, rbac::change(&admin.client, grants)).await else {
+            return Ok(Observation::Unreachable(None));
         };
-        given?;
-        Ok(Seen::NotRead)
+        granted?;
+        Ok(Observation::NotRead)
     }
 
     async fn write(&self, write: &Write) -> Result<(), ReconcileError> {
         if let Some(written) = execute(&self.client, MANAGER, write).await? {
-            self.world.took(written);
+            self.cache.took(written);
         }
         Ok(())
     }
 
-    /// Mints a token and puts it into the Secret, which is made or replaced. Gives where that says the Cluster is reached.
-    async fn mint(
+    /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret.
+    async fn write_token(
         &self,
         request: &AccessRequest,
         target: &TargetCluster,
@@ -333,96 +337,94 @@ impl AccessRequests {
         lifetime_secs: i64,
         name: &str,
     ) -> Result<Option<String>, ReconcileError> {
-        let made = async {
+        let issued = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
             let lifetime_secs = lifetime_secs.max(admin.shortest_token_secs);
-            let token = rbac::mint(&admin.client, account, lifetime_secs).await?;
+            let token = rbac::issue_token(&admin.client, account, lifetime_secs).await?;
             Ok::<_, ReconcileError>(Some((admin, token)))
         };
-        let made = tokio::time::timeout(PATIENCE, made).await;
-        let made = made.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
-        let Some((admin, token)) = made else { return Ok(None) };
-        let answer = Answer::Token(&token.token, token.expires);
-        self.answer(request, secret::render(request, name, target, &admin.endpoint, &answer)).await?;
+        let issued = tokio::time::timeout(CLUSTER_TIMEOUT, issued).await;
+        let issued = issued.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
+        let Some((admin, token)) = issued else { return Ok(None) };
+        let credential = Credential::Token(&token.token, token.expires);
+        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
         Ok(Some(secret::digest(&admin.endpoint)))
     }
 
-    /// Names the issuer in the Secret, which is made or replaced. Gives where that says the Cluster is reached.
-    async fn describe(
+    /// Writes the OIDC issuer to the Secret. Returns the digest of the endpoint in the Secret.
+    async fn write_issuer(
         &self,
         request: &AccessRequest,
         target: &TargetCluster,
         issuer: &OidcIssuer,
         name: &str,
     ) -> Result<Option<String>, ReconcileError> {
-        let admin = tokio::time::timeout(PATIENCE, self.admin(target)).await;
+        let admin = tokio::time::timeout(CLUSTER_TIMEOUT, self.admin(target)).await;
         let admin = admin.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
         let Some(admin) = admin else { return Ok(None) };
-        let answer = Answer::Issuer(issuer);
-        self.answer(request, secret::render(request, name, target, &admin.endpoint, &answer)).await?;
+        let credential = Credential::Issuer(issuer);
+        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
         Ok(Some(secret::digest(&admin.endpoint)))
     }
 
-    /// Makes or replaces the Secret, under another name if that is somebody else's.
-    async fn answer(&self, request: &AccessRequest, mut wanted: Secret) -> Result<(), ReconcileError> {
-        let written = match self.put(request, &wanted).await? {
+    /// Creates or replaces the Secret. Uses the fallback name if an unrelated Secret has the preferred one.
+    async fn write_secret(&self, request: &AccessRequest, mut desired: Secret) -> Result<(), ReconcileError> {
+        let written = match self.upsert_secret(request, &desired).await? {
             Some(written) => written,
             None => {
-                // A Secret of that name was there before, and is somebody else's.
-                wanted.metadata.name = Some(other_secret_name(&request.uid().unwrap_or_default()));
-                let secret = ObjectKey::of(&wanted.metadata);
-                self.put(request, &wanted).await?.ok_or(ReconcileError::Taken { secret })?
+                desired.metadata.name = Some(other_secret_name(&request.uid().unwrap_or_default()));
+                let secret = ObjectKey::of(&desired.metadata);
+                self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
             }
         };
-        self.world.written(AccessSecret::read(&written));
+        self.cache.written(AccessSecret::read(&written));
         Ok(())
     }
 
-    /// Makes the Secret, or renews it; nothing where one of its name is not the request's own.
-    async fn put(&self, request: &AccessRequest, wanted: &Secret) -> Result<Option<Secret>, ReconcileError> {
+    /// Creates or updates the Secret. Returns `None` if an unrelated Secret has its name.
+    async fn upsert_secret(&self, request: &AccessRequest, desired: &Secret) -> Result<Option<Secret>, ReconcileError> {
         let secrets = Api::<Secret>::namespaced(self.client.clone(), &request.namespace().unwrap_or_default());
-        match Writer::new(MANAGER).create(&secrets, wanted).await {
+        match Writer::new(MANAGER).create(&secrets, desired).await {
             Err(error) if is_conflict(&error) => {
-                let there = secrets.get(&wanted.name_any()).await?;
-                let own = there.owner_references().iter().any(|owner| Some(&owner.uid) == request.uid().as_ref());
-                // The type of a Secret cannot be changed, and others write into those of some types.
-                if !own || !secret::is_opaque(&there) {
+                let existing = secrets.get(&desired.name_any()).await?;
+                let own = existing.owner_references().iter().any(|owner| Some(&owner.uid) == request.uid().as_ref());
+                // A Secret's type is immutable, and other controllers write to Secrets of some types.
+                if !own || !secret::is_opaque(&existing) {
                     return Ok(None);
                 }
-                let mut wanted = wanted.clone();
-                wanted.metadata.resource_version = there.resource_version();
-                wanted.metadata.uid = there.uid();
+                let mut desired = desired.clone();
+                desired.metadata.resource_version = existing.resource_version();
+                desired.metadata.uid = existing.uid();
                 let applying = PatchParams::apply(MANAGER).force();
-                Ok(Some(secrets.patch(&there.name_any(), &applying, &Patch::Apply(&wanted)).await?))
+                Ok(Some(secrets.patch(&existing.name_any(), &applying, &Patch::Apply(&desired)).await?))
             }
-            answer => Ok(Some(answer?)),
+            credential => Ok(Some(credential?)),
         }
     }
 
     async fn delete_secret(&self, key: &ObjectKey, uid: &str) -> Result<(), ReconcileError> {
         let secrets = Api::<Secret>::namespaced(self.client.clone(), &key.namespace);
-        let this_one = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
-        match secrets.delete(&key.name, &DeleteParams::default().preconditions(this_one)).await {
-            Err(error) if !is_gone(&error) => Err(error.into()),
+        let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
+        match secrets.delete(&key.name, &DeleteParams::default().preconditions(preconditions)).await {
+            Err(error) if !is_not_found(&error) => Err(error.into()),
             _ => Ok(()),
         }
     }
 
-    /// Takes away what let a provider write the Secret.
-    async fn withdraw(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
+    /// Revokes the provider's permission to write the Secret.
+    async fn revoke_provider_access(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
         let Some(provider) = request.labels().get(ACCESS_BY) else { return Ok(()) };
-        // The binding first: without it the role gives nothing.
-        // They go by their names, whatever Secret they are of.
-        for right in secret_rights(request, provider, "").iter().rev() {
-            objects::delete(&self.client, right).await?;
+        // Delete the binding first, which disables the role. Their names do not depend on the Secret's name.
+        for object in secret_rights(request, provider, "").iter().rev() {
+            objects::delete(&self.client, object).await?;
         }
         Ok(())
     }
 
-    /// Lists what could not be removed in an Event, and in the status of its Cluster if that is there.
-    async fn leave_behind(&self, request: &AccessRequest, left: &LeftBehind) -> Result<(), ReconcileError> {
-        warn_of(&self.client, &self.seams, request, EventReason::LeftBehind, &left.to_string()).await?;
-        let before = self.world.read().clusters.get(&left.cluster.key).cloned();
+    /// Reports objects that could not be removed, in an Event and in the Cluster's status.
+    async fn report_leftovers(&self, request: &AccessRequest, left: &LeftBehind) -> Result<(), ReconcileError> {
+        emit_warning(&self.client, &self.env, request, EventReason::LeftBehind, &left.to_string()).await?;
+        let before = self.cache.read().clusters.get(&left.cluster.key).cloned();
         let Some(before) = before.filter(|found| found.uid().as_deref() == Some(&left.cluster.uid)) else {
             return Ok(());
         };
@@ -438,104 +440,106 @@ impl AccessRequests {
         }
         let clusters = Api::<Cluster>::namespaced(self.client.clone(), &left.cluster.key.namespace);
         if let Some(written) = Writer::new(MANAGER).update_status(&clusters, &before, &after).await? {
-            self.world.written(written);
+            self.cache.written(written);
         }
         Ok(())
     }
 }
 
 #[async_trait]
-impl Reconcile for AccessRequests {
+impl Reconcile for AccessController {
     fn name(&self) -> &'static str {
         "accessrequests"
     }
 
-    fn lane(&self, key: &ObjectKey) -> Option<Lane> {
-        let cluster = self.world.read().home_of_access(key)?;
-        self.providers.lane(&self.world, &cluster)
+    fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        let cluster = self.cache.read().cluster_of_access(key)?;
+        self.providers.concurrency_key(&self.cache, &cluster)
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let mut changed = BTreeMap::new();
-        let done = self.pass(key, &mut changed).await;
-        // What was made inside on an old view may belong to nobody by now; who lives elsewhere, or not at
-        // all, is seen by now or will be told by the watch.
+        let result = self.converge(key, &mut changed).await;
+        // Objects created from a stale cache may already be orphaned. If the request has moved or been deleted, either
+        // the cache shows that now or a later watch event triggers the sweep.
         for (uid, (request, cluster)) in changed {
-            self.world.suspect(key, &request, &cluster, &uid);
+            self.cache.sweep_if_vacated(key, &request, &cluster, &uid);
         }
-        done
+        result
     }
 }
 
-impl AccessRequests {
-    /// Does one thing after the other until nothing is left to do. What was changed inside goes into
-    /// `changed`: by UID of the Cluster, the UID of the AccessRequest and the Cluster's key.
-    async fn pass(
+impl AccessController {
+    /// Applies plans until the request converges. Records each modified cluster in `changed`, which maps the Cluster's
+    /// UID to the AccessRequest's UID and the Cluster's key.
+    async fn converge(
         &self,
         key: &ObjectKey,
         changed: &mut BTreeMap<String, (String, ObjectKey)>,
     ) -> Result<Next, ReconcileError> {
-        let mut seen = Seen::NotRead;
-        for _ in 0..MOST_STEPS {
-            let Some((request, plan)) = self.decide(key, &seen) else { return Ok(Next::Change) };
+        let mut observation = Observation::NotRead;
+        for _ in 0..MAX_STEPS {
+            let Some((request, plan)) = self.decide(key, &observation) else { return Ok(Next::Change) };
             match plan {
                 AccessPlan::Done { again } => {
-                    self.keep_look(&request, &seen);
-                    let unreachable = matches!(seen, Seen::Unreachable(_) | Seen::Unguarded(..)).then_some(LOOK_AGAIN);
-                    let again = again.map(|at| self.seams.until(at)).into_iter().chain(unreachable).min();
+                    self.record_check(&request, &observation);
+                    let unreachable = matches!(observation, Observation::Unreachable(_) | Observation::NotEnforced(..))
+                        .then_some(RETRY_INTERVAL);
+                    let again = again.map(|at| self.env.until(at)).into_iter().chain(unreachable).min();
                     return Ok(again.map_or(Next::Change, Next::After));
                 }
                 AccessPlan::Observe { cluster, namespaces } => {
-                    seen = self.observe(&request, &cluster, &namespaces).await;
+                    observation = self.observe(&request, &cluster, &namespaces).await;
                 }
                 AccessPlan::LookForNames { cluster, prefix, tenant } => {
-                    seen = self.look_for_names(seen, &cluster, &prefix, &tenant).await?;
+                    observation = self.check_prefix(observation, &cluster, &prefix, &tenant).await?;
                 }
                 AccessPlan::Change { cluster, takes, gives } => {
                     let Some(admin) = self.admin(&cluster).await? else { continue };
-                    let whose = request.uid().unwrap_or_default();
-                    changed.insert(cluster.uid.clone(), (whose.clone(), cluster.key.clone()));
-                    seen = self.change(&cluster, &admin, &whose, (&takes, &gives)).await?;
+                    let access_uid = request.uid().unwrap_or_default();
+                    changed.insert(cluster.uid.clone(), (access_uid.clone(), cluster.key.clone()));
+                    observation = self.change(&cluster, &admin, &access_uid, (&takes, &gives)).await?;
                 }
                 AccessPlan::Mint { cluster, service_account, lifetime_secs, secret } => {
-                    let written = self.mint(&request, &cluster, &service_account, lifetime_secs, &secret).await?;
-                    seen.now_at(written);
+                    let written =
+                        self.write_token(&request, &cluster, &service_account, lifetime_secs, &secret).await?;
+                    observation.set_endpoint(written);
                 }
                 AccessPlan::Describe { cluster, issuer, secret } => {
-                    let written = self.describe(&request, &cluster, &issuer, &secret).await?;
-                    seen.now_at(written);
+                    let written = self.write_issuer(&request, &cluster, &issuer, &secret).await?;
+                    observation.set_endpoint(written);
                 }
                 AccessPlan::MakeSecret { cluster, secret } => {
-                    self.answer(&request, secret::empty(&request, &secret, &cluster)).await?;
+                    self.write_secret(&request, secret::empty(&request, &secret, &cluster)).await?;
                 }
                 AccessPlan::DeleteSecret { key: secret, uid } => {
-                    // What somebody else makes under its name then is none of the provider's.
-                    self.withdraw(&request).await?;
+                    // Revoke first, so that the provider cannot access a later Secret with the same name.
+                    self.revoke_provider_access(&request).await?;
                     self.delete_secret(&secret, &uid).await?;
-                    self.world.forget_secret(&secret, &uid);
+                    self.cache.forget_secret(&secret, &uid);
                 }
                 AccessPlan::Approve { rights, write } => {
-                    for right in &rights {
-                        objects::apply(&self.client, right).await?;
+                    for object in &rights {
+                        objects::apply(&self.client, object).await?;
                     }
                     self.write(&write).await?;
                 }
                 AccessPlan::LeaveBehind { left, write } => {
-                    self.leave_behind(&request, &left).await?;
-                    self.withdraw(&request).await?;
+                    self.report_leftovers(&request, &left).await?;
+                    self.revoke_provider_access(&request).await?;
                     self.write(&write).await?;
-                    seen = Seen::NotRead;
+                    observation = Observation::NotRead;
                 }
                 AccessPlan::RemoveFinalizer(write) => {
                     self.write(&write).await?;
-                    self.looks().remove(&request.uid().unwrap_or_default());
+                    self.last_checks().remove(&request.uid().unwrap_or_default());
                     return Ok(Next::Change);
                 }
                 AccessPlan::Forget(write) => {
-                    self.withdraw(&request).await?;
+                    self.revoke_provider_access(&request).await?;
                     self.write(&write).await?;
-                    // Where it lives next may be another Cluster.
-                    seen = Seen::NotRead;
+                    // The request may move to a different Cluster next.
+                    observation = Observation::NotRead;
                 }
                 AccessPlan::Record(write) | AccessPlan::WriteStatus(write) => {
                     self.write(&write).await?;
@@ -551,34 +555,37 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::remote::GuardError;
+    use crate::remote::PolicyError;
 
-    fn answer(code: u16, reason: &str) -> kube::Error {
+    fn api_error(code: u16, reason: &str) -> kube::Error {
         let message = "spec.variables[0].expression: Invalid value: {'their/name'}";
         let status = json!({"code": code, "reason": reason, "message": message, "status": "Failure"});
         kube::Error::Api(Box::new(serde_json::from_value(status).expect("a status")))
     }
 
     #[test]
-    fn what_a_server_wrote_comes_into_no_status() {
-        for (text, expect) in [
+    fn status_omits_server_messages() {
+        for (text, expected) in [
             (
-                why(&ReconcileError::Api(answer(503, "ServiceUnavailable"))),
-                "an API server answers 503 ServiceUnavailable",
+                status_message(&ReconcileError::Api(api_error(503, "ServiceUnavailable"))),
+                "the API server returned 503 ServiceUnavailable",
             ),
-            (why(&ReconcileError::Api(answer(500, "their/name"))), "an API server answers 500"),
+            (status_message(&ReconcileError::Api(api_error(500, "their/name"))), "the API server returned 500"),
             (
-                why(&ReconcileError::Provider(ProviderError::Api(answer(403, "Forbidden")))),
-                "an API server answers 403 Forbidden",
+                status_message(&ReconcileError::Provider(ProviderError::Api(api_error(403, "Forbidden")))),
+                "the API server returned 403 Forbidden",
             ),
             (
-                GuardError::Api(answer(422, "Invalid")).told(),
-                "what keeps its tenants to their prefixes cannot be put in force: an API server answers 422 Invalid",
+                PolicyError::Api(api_error(422, "Invalid")).redacted(),
+                "failed to install the name prefix policy: the API server returned 422 Invalid",
             ),
         ] {
-            assert_eq!(text, expect);
+            assert_eq!(text, expected);
         }
-        let no_term = GuardError::NoTerm(answer(403, "Forbidden")).told();
-        assert!(no_term.starts_with("this process may not write") && !no_term.contains("their/name"), "{no_term}");
+        let not_leader = PolicyError::NotLeader(api_error(403, "Forbidden")).redacted();
+        assert!(
+            not_leader.starts_with("this process cannot confirm") && !not_leader.contains("their/name"),
+            "{not_leader}"
+        );
     }
 }

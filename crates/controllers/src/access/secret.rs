@@ -1,5 +1,4 @@
-//! The Secret that answers an AccessRequest: how it is written, and what is remembered of it. Tokens are
-//! read, never kept.
+//! Renders the Secret that delivers an AccessRequest's credentials.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,10 +19,9 @@ use super::kubeconfig::kubeconfig_fault;
 use crate::framework::ObjectKey;
 use crate::providers::Endpoint;
 
-/// Type of a Secret whose content means nothing to the server.
 const OPAQUE: &str = "Opaque";
 
-/// What is known of the Secret of an AccessRequest.
+/// The cached summary of an AccessRequest's Secret.
 #[derive(Clone, Debug)]
 pub struct AccessSecret {
     metadata: ObjectMeta,
@@ -44,7 +42,7 @@ struct TokenFacts {
 }
 
 impl AccessSecret {
-    /// What there is to know of `secret`.
+    /// Summarizes `secret`.
     pub fn read(secret: &Secret) -> Self {
         let owner = secret.owner_references().iter().find(|owner| owner.kind == "AccessRequest");
         let text = |key: &str| {
@@ -75,13 +73,13 @@ impl AccessSecret {
         }
     }
 
-    /// The AccessRequest that it says it answers.
+    /// Returns the AccessRequest in the Secret's owner reference.
     pub fn request(&self) -> ObjectKey {
         self.request.clone()
     }
 
-    /// The same as decisions read it, for the AccessRequest of that UID. A token that cannot be read is
-    /// as good as one that has ended.
+    /// Returns the facts that decisions need for the AccessRequest with this UID. An undecodable token counts as
+    /// expired.
     pub fn facts(&self, request_uid: &str) -> SecretFacts {
         let claims = self.claims.clone().unwrap_or_else(|| TokenFacts {
             service_account_uid: String::new(),
@@ -153,28 +151,28 @@ impl Resource for AccessSecret {
     }
 }
 
-/// A digest of where a Cluster is reached, and by what it is checked.
+/// Returns a digest of an endpoint's address and TLS settings.
 pub(super) fn digest(endpoint: &Endpoint) -> String {
     let Endpoint { server, certificate_authority, tls_server_name } = endpoint;
     let parts = [server.as_str(), certificate_authority, tls_server_name.as_deref().unwrap_or_default()];
-    // No part has a NUL in it, so that none passes for the end of another.
+    // No part contains NUL, so the joined string is unambiguous.
     URL_SAFE_NO_PAD.encode(sha256(parts.join("\0").as_bytes()))
 }
 
-/// Whether only who has rights on a Secret writes into it.
+/// Returns whether the Secret is `Opaque`, which means that no built-in controller writes to it.
 pub(super) fn is_opaque(secret: &Secret) -> bool {
     secret.type_.as_deref().is_none_or(|type_| type_ == OPAQUE)
 }
 
-/// What an AccessRequest is answered with.
-pub(super) enum Answer<'a> {
-    /// A token, and when it ends.
+/// The credential that an AccessRequest receives.
+pub(super) enum Credential<'a> {
+    /// A token and its expiration time.
     Token(&'a str, Timestamp),
-    /// The issuer at which its user logs in.
+    /// The OIDC issuer at which the user logs in.
     Issuer(&'a OidcIssuer),
 }
 
-/// A Secret of `request` that holds nothing yet.
+/// Returns an empty Secret owned by `request`.
 pub(super) fn empty(request: &AccessRequest, name: &str, cluster: &TargetCluster) -> Secret {
     Secret {
         metadata: ObjectMeta {
@@ -190,13 +188,13 @@ pub(super) fn empty(request: &AccessRequest, name: &str, cluster: &TargetCluster
     }
 }
 
-/// The Secret that answers `request`.
+/// Returns the complete Secret for `request`.
 pub(super) fn render(
     request: &AccessRequest,
     name: &str,
     cluster: &TargetCluster,
     endpoint: &Endpoint,
-    answer: &Answer<'_>,
+    credential: &Credential<'_>,
 ) -> Secret {
     let kubeconfig = Kubeconfig {
         name: format!("{}-{}", request.namespace().unwrap_or_default(), request.name_any()),
@@ -204,9 +202,9 @@ pub(super) fn render(
         ca_pem: Some(endpoint.certificate_authority.clone()),
         tls_server_name: endpoint.tls_server_name.clone(),
         namespace: sole_namespace(request),
-        user: match answer {
-            Answer::Token(token, _) => KubeconfigUser::Token((*token).to_owned().into()),
-            Answer::Issuer(issuer) => KubeconfigUser::oidc(&issuer.issuer, &issuer.client_id, &issuer.extra_scopes),
+        user: match credential {
+            Credential::Token(token, _) => KubeconfigUser::Token((*token).to_owned().into()),
+            Credential::Issuer(issuer) => KubeconfigUser::oidc(&issuer.issuer, &issuer.client_id, &issuer.extra_scopes),
         },
     };
     let kubeconfig = kubeconfig.to_yaml();
@@ -215,13 +213,13 @@ pub(super) fn render(
         (access_secret::HOST, &endpoint.server),
         (access_secret::CA_CRT, &endpoint.certificate_authority),
     ];
-    let ends;
-    match answer {
-        Answer::Token(token, expires) => {
-            ends = expires.to_string();
-            entries.extend([(access_secret::TOKEN, *token), (access_secret::EXPIRATION, &ends)]);
+    let expiration;
+    match credential {
+        Credential::Token(token, expires) => {
+            expiration = expires.to_string();
+            entries.extend([(access_secret::TOKEN, *token), (access_secret::EXPIRATION, &expiration)]);
         }
-        Answer::Issuer(issuer) => {
+        Credential::Issuer(issuer) => {
             let OidcIssuer { issuer, client_id, .. } = issuer;
             entries.extend([(access_secret::ISSUER, issuer.as_str()), (access_secret::CLIENT_ID, client_id)]);
         }
@@ -229,14 +227,14 @@ pub(super) fn render(
     let data = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     let mut secret = Secret { data: Some(data.collect()), ..empty(request, name, cluster) };
     secret.annotations_mut().insert(ENDPOINT.to_owned(), digest(endpoint));
-    if let Answer::Issuer(issuer) = answer {
-        // Though there are none: what was noted before is replaced.
+    if let Credential::Issuer(issuer) = credential {
+        // Set the annotation even without scopes, to replace an earlier value.
         secret.annotations_mut().insert(OIDC_SCOPES.to_owned(), issuer.extra_scopes.join(" "));
     }
     secret
 }
 
-/// Where all permissions are in one namespace, it is that of the kubeconfig's context.
+/// Returns the kubeconfig's default namespace, if all permissions are in one namespace.
 fn sole_namespace(request: &AccessRequest) -> Option<String> {
     let (first, rest) = request.spec.permissions.split_first()?;
     let same = rest.iter().all(|permission| permission.namespace == first.namespace);

@@ -1,5 +1,6 @@
-//! The kinds that are mirrored: where each is kept, how decisions see it, and whom it wakes beyond what
-//! the snapshot says.
+//! The cached kinds of the requests area, with their indexes and the reconciles that they trigger.
+//!
+//! The snapshot tracks most dependencies itself. The `enqueue` hooks cover the controllers that it does not know.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use kube::{Resource, ResourceExt};
 
 use super::{Queues, State};
 use crate::access::AccessSecret;
-use crate::framework::{Change, Mirror, ObjectKey};
+use crate::framework::{Change, ObjectCache, ObjectKey};
 use crate::providers::{self, AsConfig, Config, ConfigSettings};
 
 /// A kind that the world mirrors.
@@ -24,7 +25,7 @@ pub trait Mirrored: Resource + Clone + Sized + Send + Sync + 'static {
     const KIND: Option<ObjectKind>;
 
     /// Where objects of this kind are kept.
-    fn mirror(state: &mut State) -> &mut Mirror<Self>;
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self>;
 
     /// The object as decisions read it.
     fn to_object(object: &Arc<Self>) -> Option<Object>;
@@ -39,7 +40,7 @@ pub trait Mirrored: Resource + Clone + Sized + Send + Sync + 'static {
 impl Mirrored for ClusterRequest {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Request);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.requests
     }
 
@@ -51,7 +52,7 @@ impl Mirrored for ClusterRequest {
 impl Mirrored for ClusterRequestGrant {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Grant);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.grants
     }
 
@@ -63,7 +64,7 @@ impl Mirrored for ClusterRequestGrant {
 impl Mirrored for Cluster {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Cluster);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.clusters
     }
 
@@ -72,11 +73,14 @@ impl Mirrored for Cluster {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        let listed = |cluster: &Cluster| cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
+        let has_leftovers =
+            |cluster: &Cluster| cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
         let uid = |cluster: &Cluster| cluster.uid().unwrap_or_default();
         match (&change.before, &change.after) {
-            (Some(before), Some(after)) if listed(before) && !listed(after) => _ = state.suspects.insert(uid(after)),
-            (Some(before), None) => _ = state.suspects.remove(&uid(before)),
+            (Some(before), Some(after)) if has_leftovers(before) && !has_leftovers(after) => {
+                _ = state.needs_sweep.insert(uid(after))
+            }
+            (Some(before), None) => _ = state.needs_sweep.remove(&uid(before)),
             (_, Some(_)) | (None, None) => {}
         }
     }
@@ -84,10 +88,10 @@ impl Mirrored for Cluster {
     fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
         let states = change.before.as_ref().zip(change.after.as_ref());
         if !states.is_some_and(|(before, after)| same_for_provider(before, after)) {
-            queues.planes.add(change.key.clone());
+            queues.provisioning.add(change.key.clone());
         }
-        queues.insides.add(change.key.clone());
-        // A ClusterProvider that is being deleted waits for its Clusters.
+        queues.cleanup.add(change.key.clone());
+        // A terminating ClusterProvider waits for its Clusters to be deleted.
         if let (Some(before), None) = (&change.before, &change.after) {
             queues.providers.add(ObjectKey::cluster_wide(before.spec.cluster_provider_ref.name.clone()));
         }
@@ -97,7 +101,7 @@ impl Mirrored for Cluster {
 impl Mirrored for Purpose {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Purpose);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.purposes
     }
 
@@ -109,7 +113,7 @@ impl Mirrored for Purpose {
 impl Mirrored for ClusterProvider {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Provider);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.providers
     }
 
@@ -119,20 +123,20 @@ impl Mirrored for ClusterProvider {
 
     fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
         queues.providers.add(change.key.clone());
-        let told = |side: &Option<std::sync::Arc<Self>>| {
+        let package_and_profiles = |side: &Option<Arc<Self>>| {
             side.as_ref().map(|found| {
                 let profiles = found.status.iter().flat_map(|status| &status.profiles);
                 (found.spec.package.clone(), profiles.map(|profile| profile.name.clone()).collect::<Vec<_>>())
             })
         };
-        if told(&change.before) == told(&change.after) {
+        if package_and_profiles(&change.before) == package_and_profiles(&change.after) {
             return;
         }
-        // Whose part of a Cluster it is hangs on the package, and whether it is begun on the profile; both change hardly
-        // ever.
-        let of_it = |cluster: &Cluster| cluster.spec.cluster_provider_ref.name == change.key.name;
-        for (key, _) in state.clusters.iter().filter(|(_, cluster)| of_it(cluster)) {
-            queues.planes.add(key.clone());
+        // The package selects a Cluster's provider, and provisioning waits for the profile. Both change rarely, so a
+        // full scan is acceptable.
+        let is_affected = |cluster: &Cluster| cluster.spec.cluster_provider_ref.name == change.key.name;
+        for (key, _) in state.clusters.iter().filter(|(_, cluster)| is_affected(cluster)) {
+            queues.provisioning.add(key.clone());
         }
     }
 }
@@ -140,7 +144,7 @@ impl Mirrored for ClusterProvider {
 impl Mirrored for ProviderConfig {
     const KIND: Option<ObjectKind> = None;
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.configs
     }
 
@@ -149,14 +153,14 @@ impl Mirrored for ProviderConfig {
     }
 
     fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
-        wake_for_config(state, queues, change);
+        enqueue_for_config(state, queues, change);
     }
 }
 
 impl Mirrored for ExistingConfig {
     const KIND: Option<ObjectKind> = None;
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.existing_configs
     }
 
@@ -165,7 +169,7 @@ impl Mirrored for ExistingConfig {
     }
 
     fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
-        wake_for_config(state, queues, change);
+        enqueue_for_config(state, queues, change);
         queues.configs.add(ObjectKey::new(providers::EXISTING, change.key.name.clone()));
     }
 }
@@ -173,7 +177,7 @@ impl Mirrored for ExistingConfig {
 impl Mirrored for KindConfig {
     const KIND: Option<ObjectKind> = None;
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.kind_configs
     }
 
@@ -182,31 +186,30 @@ impl Mirrored for KindConfig {
     }
 
     fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
-        wake_for_config(state, queues, change);
+        enqueue_for_config(state, queues, change);
         queues.configs.add(ObjectKey::new(providers::KIND, change.key.name.clone()));
     }
 }
 
-/// A ProviderConfig came, went or changed: its ClusterProvider publishes something else, and what its Clusters are
-/// made from may be another thing.
-fn wake_for_config<K: AsConfig>(state: &State, queues: &Queues, change: &Change<K>) {
-    let settings = |side: &Option<std::sync::Arc<K>>| side.as_ref().and_then(|config| config.as_config());
+/// Enqueues the ClusterProvider and the Clusters that depend on a changed ProviderConfig.
+fn enqueue_for_config<K: AsConfig>(state: &State, queues: &Queues, change: &Change<K>) {
+    let settings = |side: &Option<Arc<K>>| side.as_ref().and_then(|config| config.as_config());
     let (before, after) = (settings(&change.before), settings(&change.after));
     if before == after {
         return;
     }
     for config in [before, after].into_iter().flatten() {
         queues.providers.add(ObjectKey::cluster_wide(config.provider.clone()));
-        wake_clusters(state, queues, &config);
+        enqueue_clusters(state, queues, &config);
     }
 }
 
-/// Has the provider look after the Clusters that come from a ProviderConfig.
-pub(super) fn wake_clusters(state: &State, queues: &Queues, config: &Config) {
+/// Enqueues the Clusters created from `config` for provisioning.
+pub(super) fn enqueue_clusters(state: &State, queues: &Queues, config: &Config) {
     for key in state.snapshot.clusters_of_provider(&config.provider) {
-        let of_it = |cluster: &std::sync::Arc<Cluster>| cluster.spec.cluster_provider_ref.profile == config.name;
-        if config.settings != ConfigSettings::Local && state.clusters.get(key).is_some_and(of_it) {
-            queues.planes.add(key.clone());
+        let is_affected = |cluster: &Arc<Cluster>| cluster.spec.cluster_provider_ref.profile == config.name;
+        if config.settings != ConfigSettings::Local && state.clusters.get(key).is_some_and(is_affected) {
+            queues.provisioning.add(key.clone());
         }
     }
 }
@@ -214,7 +217,7 @@ pub(super) fn wake_clusters(state: &State, queues: &Queues, config: &Config) {
 impl Mirrored for TraitEquivalence {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Equivalence);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.equivalences
     }
 
@@ -226,7 +229,7 @@ impl Mirrored for TraitEquivalence {
 impl Mirrored for AccessRequest {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Access);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.access
     }
 
@@ -235,28 +238,28 @@ impl Mirrored for AccessRequest {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        if let Some((cluster, uid)) = left(change) {
-            state.suspect(&cluster, &uid);
+        if let Some((cluster, uid)) = vacated_cluster(change) {
+            state.mark_for_sweep(&cluster, &uid);
         }
     }
 
     fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
-        if let Some((cluster, _)) = left(change) {
-            queues.insides.add(cluster);
+        if let Some((cluster, _)) = vacated_cluster(change) {
+            queues.cleanup.add(cluster);
         }
     }
 }
 
-/// The Cluster in which an AccessRequest lived and does not any more, and its UID. Another process that has
-/// not seen it yet may still make something there.
-fn left(change: &Change<AccessRequest>) -> Option<(ObjectKey, String)> {
-    let lived = lives_in(change.before.as_deref()?)?;
-    let lives = change.after.as_deref().and_then(lives_in);
-    (lives.as_ref() != Some(&lived)).then_some(lived)
+/// Returns the key and UID of the Cluster that an AccessRequest has just left. A replica with a stale cache can still
+/// create objects there.
+fn vacated_cluster(change: &Change<AccessRequest>) -> Option<(ObjectKey, String)> {
+    let before = provisioned_in(change.before.as_deref()?)?;
+    let after = change.after.as_deref().and_then(provisioned_in);
+    (after.as_ref() != Some(&before)).then_some(before)
 }
 
-/// Where an AccessRequest notes that it lives: a Cluster and its UID.
-pub(super) fn lives_in(access: &AccessRequest) -> Option<(ObjectKey, String)> {
+/// Returns the key and UID of the Cluster in which an AccessRequest is provisioned, according to its annotations.
+pub(super) fn provisioned_in(access: &AccessRequest) -> Option<(ObjectKey, String)> {
     let annotations = access.annotations();
     let cluster = annotations.get(names::LIVE_IN_NAME).and_then(|name| ObjectKey::parse(name))?;
     Some((cluster, annotations.get(names::LIVE_IN)?.clone()))
@@ -265,7 +268,7 @@ pub(super) fn lives_in(access: &AccessRequest) -> Option<(ObjectKey, String)> {
 impl Mirrored for AccessPolicy {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Policy);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.policies
     }
 
@@ -277,7 +280,7 @@ impl Mirrored for AccessPolicy {
 impl Mirrored for Namespace {
     const KIND: Option<ObjectKind> = Some(ObjectKind::Namespace);
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.namespaces
     }
 
@@ -289,7 +292,7 @@ impl Mirrored for Namespace {
 impl Mirrored for Lease {
     const KIND: Option<ObjectKind> = None;
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.heartbeats
     }
 
@@ -307,7 +310,7 @@ impl Mirrored for Lease {
 impl Mirrored for AccessSecret {
     const KIND: Option<ObjectKind> = None;
 
-    fn mirror(state: &mut State) -> &mut Mirror<Self> {
+    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.secrets
     }
 
@@ -316,14 +319,14 @@ impl Mirrored for AccessSecret {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        for (secret, enters) in [(&change.before, false), (&change.after, true)] {
+        for (secret, added) in [(&change.before, false), (&change.after, true)] {
             let Some(secret) = secret else { continue };
-            let of_it = state.secrets_of.entry(secret.request()).or_default();
-            match enters {
-                true => _ = of_it.insert(change.key.clone()),
-                false => _ = of_it.remove(&change.key),
+            let secrets = state.secrets_of.entry(secret.request()).or_default();
+            match added {
+                true => _ = secrets.insert(change.key.clone()),
+                false => _ = secrets.remove(&change.key),
             }
-            if of_it.is_empty() {
+            if secrets.is_empty() {
                 state.secrets_of.remove(&secret.request());
             }
         }

@@ -1,5 +1,4 @@
-//! What the controllers know: the snapshot that decisions read, mirrors that guard it against going back
-//! in time, and a queue per controller for what became due. Synchronous; nothing here waits or calls.
+//! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues. It does no I/O.
 
 mod kinds;
 
@@ -20,82 +19,72 @@ use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 
 use crate::access::AccessSecret;
-use crate::framework::{AT_ONCE, Alarm, Change, Mirror, ObjectKey, Queue, Shared, Written};
+use crate::framework::{Change, FailureSignal, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue, Shared, Written};
 use crate::providers::{self, AsConfig, Config};
 pub(crate) use kinds::Mirrored;
 
-/// New requests that are chosen for before their turn, at most: among a hundred Clusters several for each. Who has the turn waits
-/// for the writes of all.
-const MOST_NEW: usize = 256;
+/// Maximum number of queued new requests added to a scheduling batch. This is several per Cluster for a hundred
+/// Clusters. It is limited because the request that runs the batch waits for all of its writes.
+const MAX_NEW_PER_BATCH: usize = 256;
 
 /// One queue per controller.
 #[derive(Debug, Default)]
 pub struct Queues {
-    /// ClusterRequests, new ones first, by priority and age.
+    /// ClusterRequests: new ones first, then by priority and age.
     pub requests: Arc<Queue<ObjectKey, Option<Rank>>>,
-    /// Clusters: the platform's part.
+    /// Clusters, for the lifecycle controller.
     pub clusters: Arc<Queue<ObjectKey>>,
-    /// Clusters: their provider's part.
-    pub planes: Arc<Queue<ObjectKey>>,
-    /// Clusters: what lies inside and should not.
-    pub insides: Arc<Queue<ObjectKey>>,
-    /// AccessRequests.
+    /// Clusters, for the provisioning controller.
+    pub provisioning: Arc<Queue<ObjectKey>>,
+    /// Clusters, for the cleanup controller.
+    pub cleanup: Arc<Queue<ObjectKey>>,
     pub access: Arc<Queue<ObjectKey>>,
-    /// Purposes, for their spares.
+    /// Purposes, for the spares controller.
     pub purposes: Arc<Queue<ObjectKey>>,
-    /// ClusterProviders.
     pub providers: Arc<Queue<ObjectKey>>,
-    /// ProviderConfigs: their packages, as namespaces, and names.
+    /// ProviderConfigs. The key's namespace holds the provider package.
     pub configs: Arc<Queue<ObjectKey>>,
 }
 
 /// All objects that the controllers read.
 #[derive(Debug, Default)]
 pub struct State {
-    /// What decisions read.
+    /// The indexed view that decision functions read.
     pub snapshot: Snapshot,
-    /// ClusterRequests.
-    pub requests: Mirror<ClusterRequest>,
-    /// ClusterRequestGrants.
-    pub grants: Mirror<ClusterRequestGrant>,
-    /// Clusters.
-    pub clusters: Mirror<Cluster>,
-    /// Purposes.
-    pub purposes: Mirror<Purpose>,
-    /// ClusterProviders.
-    pub providers: Mirror<ClusterProvider>,
+    pub requests: ObjectCache<ClusterRequest>,
+    pub grants: ObjectCache<ClusterRequestGrant>,
+    pub clusters: ObjectCache<Cluster>,
+    pub purposes: ObjectCache<Purpose>,
+    pub providers: ObjectCache<ClusterProvider>,
     /// ProviderConfigs of provider `local`.
-    pub configs: Mirror<ProviderConfig>,
+    pub configs: ObjectCache<ProviderConfig>,
     /// ProviderConfigs of provider `existing`.
-    pub existing_configs: Mirror<ExistingConfig>,
+    pub existing_configs: ObjectCache<ExistingConfig>,
     /// ProviderConfigs of provider `kind`.
-    pub kind_configs: Mirror<KindConfig>,
-    /// TraitEquivalences.
-    pub equivalences: Mirror<TraitEquivalence>,
-    /// AccessRequests.
-    pub access: Mirror<AccessRequest>,
-    /// AccessPolicies.
-    pub policies: Mirror<AccessPolicy>,
+    pub kind_configs: ObjectCache<KindConfig>,
+    pub equivalences: ObjectCache<TraitEquivalence>,
+    pub access: ObjectCache<AccessRequest>,
+    pub policies: ObjectCache<AccessPolicy>,
     /// Namespaces, for their labels.
-    pub namespaces: Mirror<Namespace>,
-    /// What is known of the Secrets of AccessRequests; tokens are not kept.
-    pub secrets: Mirror<AccessSecret>,
-    /// The Leases by which providers of other processes say that they live.
-    pub heartbeats: Mirror<Lease>,
-    /// By AccessRequest: the Secrets that say they answer it.
+    pub namespaces: ObjectCache<Namespace>,
+    /// Summaries of the AccessRequests' Secrets, without tokens.
+    pub secrets: ObjectCache<AccessSecret>,
+    /// Heartbeat Leases of external providers.
+    pub heartbeats: ObjectCache<Lease>,
+    /// Secret keys, by the AccessRequest in their owner reference.
     secrets_of: BTreeMap<ObjectKey, BTreeSet<ObjectKey>>,
-    /// UIDs of Clusters in which something may lie that no status tells of: an access ended there, or the
-    /// list of leftovers went away.
-    suspects: BTreeSet<String>,
+    /// UIDs of Clusters that may hold leftovers which no status lists, because an access ended there or the list of
+    /// leftovers was cleared.
+    needs_sweep: BTreeSet<String>,
 }
 
 impl State {
-    /// The Lease of that ClusterProvider, where it is one of another process.
+    /// Returns the heartbeat Lease of an external provider.
     pub fn lease_of(&self, provider: &str) -> Option<Arc<Lease>> {
         self.heartbeats.get(&ObjectKey::new(SYSTEM_NAMESPACE, provider_object(provider))).cloned()
     }
 
-    /// The ProviderConfig of that name that the provider of that package reads, unless it is being deleted.
+    /// Returns the named ProviderConfig of a built-in package, unless it is terminating.
     pub fn config(&self, package: &str, name: &str) -> Option<Config> {
         let key = ObjectKey::cluster_wide(name);
         match package {
@@ -106,10 +95,10 @@ impl State {
         }
     }
 
-    /// The ProviderConfigs of a ClusterProvider of that package, in the order of their names.
+    /// Returns the ProviderConfigs of a ClusterProvider in name order.
     pub fn configs_of(&self, package: &str, provider: &str) -> Vec<Config> {
-        fn all<K: AsConfig>(mirror: &Mirror<K>) -> Vec<Config> {
-            mirror.iter().filter_map(|(_, config)| config.as_config()).collect()
+        fn all<K: AsConfig>(objects: &ObjectCache<K>) -> Vec<Config> {
+            objects.iter().filter_map(|(_, config)| config.as_config()).collect()
         }
         let mut configs = match package {
             providers::LOCAL => all(&self.configs),
@@ -121,17 +110,16 @@ impl State {
         configs
     }
 
-    /// What is known of the Secret that answers the AccessRequest of that key and UID; where none does, of one that
-    /// answered an earlier one of its name.
+    /// Returns an AccessRequest's Secret, or else a Secret of an earlier AccessRequest with the same name.
     pub fn secret_of(&self, request: &ObjectKey, uid: &str) -> Option<&Arc<AccessSecret>> {
         let named = || self.secrets_of.get(request).into_iter().flatten().filter_map(|key| self.secrets.get(key));
         named().find(|secret| secret.facts(uid).owned).or_else(|| named().next())
     }
 
-    /// The Cluster that work on an AccessRequest has to do with: where it lives, else what it refers to.
-    pub fn home_of_access(&self, key: &ObjectKey) -> Option<ObjectKey> {
+    /// Returns the Cluster in which an AccessRequest is provisioned, or else the Cluster that it refers to.
+    pub fn cluster_of_access(&self, key: &ObjectKey) -> Option<ObjectKey> {
         let access = self.access.get(key)?;
-        if let Some((cluster, _)) = kinds::lives_in(access) {
+        if let Some((cluster, _)) = kinds::provisioned_in(access) {
             return Some(cluster);
         }
         let named = |reference: &ObjectRef| {
@@ -146,36 +134,36 @@ impl State {
         })
     }
 
-    /// Notes that something may lie in that Cluster, if it is there, that no status tells of.
-    fn suspect(&mut self, cluster: &ObjectKey, uid: &str) {
-        let there = self.clusters.get(cluster).is_some_and(|cluster| cluster.uid().as_deref() == Some(uid));
-        if there {
-            self.suspects.insert(uid.to_owned());
+    /// Marks a Cluster for a leftover sweep, if it still exists.
+    fn mark_for_sweep(&mut self, cluster: &ObjectKey, uid: &str) {
+        let exists = self.clusters.get(cluster).is_some_and(|cluster| cluster.uid().as_deref() == Some(uid));
+        if exists {
+            self.needs_sweep.insert(uid.to_owned());
         }
     }
 }
 
 /// The world, shared by watches and controllers.
 #[derive(Debug)]
-pub struct World {
+pub struct RequestsCache {
     state: Shared<State>,
     /// The controllers' queues.
     pub queues: Queues,
 }
 
-impl World {
+impl RequestsCache {
     /// A world of nothing. A Cluster that is not provisioned after that time takes no more requests.
     pub fn new(provisioning_deadline: Duration) -> Self {
-        World::ringing(provisioning_deadline, Alarm::default())
+        RequestsCache::ringing(provisioning_deadline, FailureSignal::default())
     }
 
     /// The same; the alarm is rung when a change of it panicked half-way.
-    pub fn ringing(provisioning_deadline: Duration, alarm: Alarm) -> Self {
+    pub fn ringing(provisioning_deadline: Duration, failure_signal: FailureSignal) -> Self {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // More than are worked on at once, so that those who find room follow each other without a pause.
-        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_standing_for_all(2 * AT_ONCE);
+        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_standing_for_all(2 * MAX_CONCURRENCY);
         let state = State { snapshot, ..State::default() };
-        World { state: Shared::new(state, alarm), queues: Queues::default() }
+        RequestsCache { state: Shared::new(state, failure_signal), queues: Queues::default() }
     }
 
     /// A look at everything. Never held across an await.
@@ -185,36 +173,38 @@ impl World {
 
     /// The same; nothing where a change broke off half-way.
     pub fn whole(&self) -> Option<RwLockReadGuard<'_, State>> {
-        self.state.whole()
+        self.state.read_consistent()
     }
 
-    /// What to write next to choose Clusters for these requests; and, of those that wait for a worker, for new ones, so that
-    /// each Cluster is written once for several, and for those that are due before the last of them in the order. Those
-    /// that are to be left out are not among these.
-    pub fn choose(
+    /// Returns the next writes that schedule `requests`.
+    ///
+    /// The batch also takes queued requests that are not `excluded`: new ones, so that one Cluster update serves
+    /// several, and those that rank ahead of a request in the batch.
+    pub fn schedule(
         &self,
         requests: impl IntoIterator<Item = ObjectKey>,
-        left_out: &BTreeSet<ObjectKey>,
+        excluded: &BTreeSet<ObjectKey>,
         now: Timestamp,
         proposals: &mut dyn Iterator<Item = String>,
     ) -> Vec<Step> {
-        // Changed while choosing, and as before afterwards.
+        // Scheduling modifies the snapshot temporarily and restores it before returning.
         let mut state = self.state.write();
         let mut requests: BTreeSet<ObjectKey> = requests.into_iter().collect();
         let new = Rank::new_ones();
-        let new = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MOST_NEW);
-        requests.extend(new.into_iter().filter(|key| !left_out.contains(key)));
+        let new = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
+        requests.extend(new.into_iter().filter(|key| !excluded.contains(key)));
         if let Some(last) = requests.iter().filter_map(|key| state.snapshot.turn(key)).max() {
             let before = Rank::waiting_before(&last);
             let before = Some(before.start)..Some(before.end);
-            let due = self.queues.requests.ready_within(before, 2 * AT_ONCE);
-            requests.extend(due.into_iter().filter(|key| !left_out.contains(key)));
+            let due = self.queues.requests.ready_within(before, 2 * MAX_CONCURRENCY);
+            requests.extend(due.into_iter().filter(|key| !excluded.contains(key)));
         }
         choose_together(&mut state.snapshot, requests, now, proposals)
     }
 
-    /// A write of that request was refused, and will be until it changes: it stands for nobody else that waits.
-    pub(crate) fn was_refused(&self, request: &ObjectKey) {
+    /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents
+    /// equivalent pending requests.
+    pub(crate) fn mark_rejected(&self, request: &ObjectKey) {
         let mut state = self.state.write();
         state.snapshot.was_refused(request);
         self.hand_out(state);
@@ -222,12 +212,12 @@ impl World {
 
     /// Takes in what a watch says.
     pub fn watched<K: Mirrored>(&self, event: Event<K>) {
-        self.change(|state| K::mirror(state).watched(event));
+        self.change(|state| K::mirror(state).apply_event(event));
     }
 
     /// Takes in the reply to an own write, so that the next decision sees it although the watch lags.
     pub fn written<K: Mirrored>(&self, object: K) {
-        self.change(|state| K::mirror(state).written(object).into_iter().collect());
+        self.change(|state| K::mirror(state).apply_response(object).into_iter().collect());
     }
 
     /// The same for a write that a decision consisted of.
@@ -248,33 +238,33 @@ impl World {
         self.change::<AccessSecret>(|state| state.secrets.forget(key, uid).into_iter().collect());
     }
 
-    /// Has the inside of a Cluster looked through unless the AccessRequest of that key and UID lives there.
-    pub fn suspect(&self, access: &ObjectKey, uid: &str, cluster: &ObjectKey, cluster_uid: &str) {
+    /// Schedules a leftover sweep of a Cluster, unless the AccessRequest is still provisioned there.
+    pub fn sweep_if_vacated(&self, access: &ObjectKey, uid: &str, cluster: &ObjectKey, cluster_uid: &str) {
         let mut state = self.state.write();
-        let there = state.access.get(access).filter(|access| access.uid().as_deref() == Some(uid));
-        let lives = there.and_then(|access| kinds::lives_in(access)).is_some_and(|(_, home)| home == cluster_uid);
-        if !lives {
-            state.suspect(cluster, cluster_uid);
+        let request = state.access.get(access).filter(|access| access.uid().as_deref() == Some(uid));
+        let provisioned =
+            request.and_then(|access| kinds::provisioned_in(access)).is_some_and(|(_, current)| current == cluster_uid);
+        if !provisioned {
+            state.mark_for_sweep(cluster, cluster_uid);
             drop(state);
-            self.queues.insides.add(cluster.clone());
+            self.queues.cleanup.add(cluster.clone());
         }
     }
 
-    /// What a ProviderConfig stands for is not as it was: its provider says what it offers now, and how its Clusters do.
+    /// Enqueues the ClusterProvider and Clusters of a ProviderConfig whose probe result changed.
     pub fn config_changed(&self, config: &Config) {
         self.queues.providers.add(ObjectKey::cluster_wide(config.provider.clone()));
-        kinds::wake_clusters(&self.read(), &self.queues, config);
+        kinds::enqueue_clusters(&self.read(), &self.queues, config);
     }
 
-    /// Whether something may lie in the Cluster of that UID that no status tells of; whoever asks looks
-    /// through it, and says so by [`World::still_suspect`] if that fails.
-    pub fn take_suspect(&self, cluster_uid: &str) -> bool {
-        self.state.write().suspects.remove(cluster_uid)
+    /// Clears and returns a Cluster's sweep mark. If the sweep fails, call [`Self::restore_sweep_mark`].
+    pub fn take_sweep_mark(&self, cluster_uid: &str) -> bool {
+        self.state.write().needs_sweep.remove(cluster_uid)
     }
 
-    /// The Cluster could not be looked through.
-    pub fn still_suspect(&self, cluster: &ObjectKey, cluster_uid: &str) {
-        self.state.write().suspect(cluster, cluster_uid);
+    /// Marks a Cluster again after a failed sweep.
+    pub fn restore_sweep_mark(&self, cluster: &ObjectKey, cluster_uid: &str) {
+        self.state.write().mark_for_sweep(cluster, cluster_uid);
     }
 
     fn change<K: Mirrored>(&self, change: impl FnOnce(&mut State) -> Vec<Change<K>>) {

@@ -1,5 +1,5 @@
-//! The kinds of the catalog as they are mirrored: CloudProfiles prepared for their private profiles, private profiles without
-//! what they are rendered to, of Shoots what they use.
+//! The compact forms in which catalog objects are cached: CloudProfiles indexed for rendering, private profiles without
+//! their rendered result, and Shoots reduced to what they use.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -11,47 +11,45 @@ use kube::api::ObjectMeta;
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource};
 
-use super::cache::{CatalogWorld, Mirrored};
-use crate::framework::{Synced, Tasks, follow_paged};
+use super::cache::{CatalogCache, Mirrored};
+use crate::framework::{Synced, Tasks, run_watch_paged};
 
 /// Private profiles of one list call: with what they are rendered to each may have a hundred kilobytes, and more.
 const PRIVATE_PAGE: u32 = 100;
 /// CloudProfiles, or Shoots, of one list call.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
-/// What is kept of an object, as the mirror takes it; of a profile that cannot be read what is known in spite of that.
+/// A cached catalog object.
 #[derive(Clone, Debug)]
-pub(crate) enum Followed<T> {
-    /// It was read, or is a Shoot.
-    Read(Arc<T>),
-    /// It is a profile that cannot be read.
-    Unread(Arc<UnreadProfile>),
+pub(crate) enum Entry<T> {
+    /// A decoded object, or any Shoot.
+    Decoded(Arc<T>),
+    /// The recoverable parts of a profile that failed to decode.
+    Undecodable(Arc<UnreadProfile>),
 }
 
-/// What is kept of an object of another kind.
-pub(crate) trait ReadFrom: Clone + Debug + Send + Sync + 'static {
-    /// The kind that it is read from.
+/// The cached form of an API kind.
+pub(crate) trait CachedForm: Clone + Debug + Send + Sync + 'static {
+    /// The API kind.
     type Kind: Resource<DynamicType = ()> + Parts;
-    /// What is kept of it.
-    fn read(object: Self::Kind) -> Self;
-    /// What is kept of one that cannot be read.
-    fn unread(object: Unread) -> Followed<Self> {
-        Followed::Unread(Arc::new(UnreadProfile::read(object)))
+    /// Converts a decoded object.
+    fn from_object(object: Self::Kind) -> Self;
+    /// Converts an object that failed to decode.
+    fn from_undecodable(object: Unread) -> Entry<Self> {
+        Entry::Undecodable(Arc::new(UnreadProfile::read(object)))
     }
-    /// Its metadata.
     fn metadata(&self) -> &ObjectMeta;
-    /// Its metadata, to be changed.
     fn metadata_mut(&mut self) -> &mut ObjectMeta;
-    /// Why it is kept although it cannot be read, if so.
-    fn why_unread(&self) -> Option<&str> {
+    /// Returns the decode error if this value was built from an undecodable object.
+    fn decode_error(&self) -> Option<&str> {
         None
     }
 }
 
-impl ReadFrom for Offer {
+impl CachedForm for Offer {
     type Kind = CloudProfile;
 
-    fn read(profile: CloudProfile) -> Self {
+    fn from_object(profile: CloudProfile) -> Self {
         Offer::new(profile)
     }
 
@@ -64,10 +62,10 @@ impl ReadFrom for Offer {
     }
 }
 
-impl ReadFrom for KeptProfile {
+impl CachedForm for KeptProfile {
     type Kind = KeptProfile;
 
-    fn read(profile: KeptProfile) -> Self {
+    fn from_object(profile: KeptProfile) -> Self {
         profile
     }
 
@@ -80,15 +78,15 @@ impl ReadFrom for KeptProfile {
     }
 }
 
-impl ReadFrom for KeptShoot {
+impl CachedForm for KeptShoot {
     type Kind = Shoot;
 
-    fn read(shoot: Shoot) -> Self {
+    fn from_object(shoot: Shoot) -> Self {
         KeptShoot::read(&shoot)
     }
 
-    fn unread(shoot: Unread) -> Followed<Self> {
-        Followed::Read(Arc::new(KeptShoot::unread(&shoot)))
+    fn from_undecodable(shoot: Unread) -> Entry<Self> {
+        Entry::Decoded(Arc::new(KeptShoot::unread(&shoot)))
     }
 
     fn metadata(&self) -> &ObjectMeta {
@@ -99,30 +97,30 @@ impl ReadFrom for KeptShoot {
         &mut self.metadata
     }
 
-    fn why_unread(&self) -> Option<&str> {
+    fn decode_error(&self) -> Option<&str> {
         self.unclear.as_ref().map(|unclear| unclear.why.as_str())
     }
 }
 
-impl<T: ReadFrom> Followed<T> {
-    /// What is kept of that object.
-    pub(crate) fn of(object: Stored<T::Kind>) -> Self {
+impl<T: CachedForm> Entry<T> {
+    /// Converts an object from the API server.
+    pub(crate) fn new(object: Stored<T::Kind>) -> Self {
         match object {
-            Stored::Read(object) => Followed::Read(Arc::new(T::read(object))),
-            Stored::Unread(object) => T::unread(*object),
+            Stored::Read(object) => Entry::Decoded(Arc::new(T::from_object(object))),
+            Stored::Unread(object) => T::from_undecodable(*object),
         }
     }
 
-    /// Why it cannot be read, if so.
-    pub(crate) fn why_unread(&self) -> Option<&str> {
+    /// Returns the decode error, if any.
+    pub(crate) fn decode_error(&self) -> Option<&str> {
         match self {
-            Followed::Read(object) => object.why_unread(),
-            Followed::Unread(object) => Some(&object.why),
+            Entry::Decoded(object) => object.decode_error(),
+            Entry::Undecodable(object) => Some(&object.why),
         }
     }
 }
 
-impl<T: ReadFrom> Resource for Followed<T> {
+impl<T: CachedForm> Resource for Entry<T> {
     type DynamicType = ();
     type Scope = <T::Kind as Resource>::Scope;
 
@@ -144,46 +142,46 @@ impl<T: ReadFrom> Resource for Followed<T> {
 
     fn meta(&self) -> &ObjectMeta {
         match self {
-            Followed::Read(object) => object.metadata(),
-            Followed::Unread(object) => &object.metadata,
+            Entry::Decoded(object) => object.metadata(),
+            Entry::Undecodable(object) => &object.metadata,
         }
     }
 
     fn meta_mut(&mut self) -> &mut ObjectMeta {
         match self {
-            Followed::Read(object) => Arc::make_mut(object).metadata_mut(),
-            Followed::Unread(object) => &mut Arc::make_mut(object).metadata,
+            Entry::Decoded(object) => Arc::make_mut(object).metadata_mut(),
+            Entry::Undecodable(object) => &mut Arc::make_mut(object).metadata,
         }
     }
 }
 
 /// Follows the CloudProfiles.
-pub(crate) fn follow_profiles(tasks: &Tasks, client: &Client, synced: &Synced, world: &Arc<CatalogWorld>) {
-    follow_read::<Offer>(tasks, client, PAGE, synced, world);
+pub(crate) fn follow_profiles(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<CatalogCache>) {
+    follow_read::<Offer>(tasks, client, PAGE_SIZE, synced, cache);
 }
 
 /// Follows the Shoots.
-pub(crate) fn follow_shoots(tasks: &Tasks, client: &Client, synced: &Synced, world: &Arc<CatalogWorld>) {
-    follow_read::<KeptShoot>(tasks, client, PAGE, synced, world);
+pub(crate) fn follow_shoots(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<CatalogCache>) {
+    follow_read::<KeptShoot>(tasks, client, PAGE_SIZE, synced, cache);
 }
 
 /// Follows the private profiles.
-pub(crate) fn follow_private(tasks: &Tasks, client: &Client, synced: &Synced, world: &Arc<CatalogWorld>) {
-    follow_read::<KeptProfile>(tasks, client, PRIVATE_PAGE, synced, world);
+pub(crate) fn follow_private(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<CatalogCache>) {
+    follow_read::<KeptProfile>(tasks, client, PRIVATE_PAGE, synced, cache);
 }
 
-fn follow_read<T>(tasks: &Tasks, client: &Client, page: u32, synced: &Synced, world: &Arc<CatalogWorld>)
+fn follow_read<T>(tasks: &Tasks, client: &Client, page: u32, synced: &Synced, cache: &Arc<CatalogCache>)
 where
-    T: ReadFrom<Kind: Clone + Debug + Send>,
-    Followed<T>: Mirrored,
+    T: CachedForm<Kind: Clone + Debug + Send>,
+    Entry<T>: Mirrored,
 {
-    let (api, synced, world) = (Api::<Stored<T::Kind>>::all(client.clone()), synced.clone(), world.clone());
+    let (api, synced, cache) = (Api::<Stored<T::Kind>>::all(client.clone()), synced.clone(), cache.clone());
     tasks.spawn(async move {
-        follow_paged(api, page, synced, move |event| {
-            world.watched(match event {
-                Event::Apply(object) => Event::Apply(Followed::<T>::of(object)),
-                Event::Delete(object) => Event::Delete(Followed::<T>::of(object)),
-                Event::InitApply(object) => Event::InitApply(Followed::<T>::of(object)),
+        run_watch_paged(api, page, synced, move |event| {
+            cache.watched(match event {
+                Event::Apply(object) => Event::Apply(Entry::<T>::new(object)),
+                Event::Delete(object) => Event::Delete(Entry::<T>::new(object)),
+                Event::InitApply(object) => Event::InitApply(Entry::<T>::new(object)),
                 Event::Init => Event::Init,
                 Event::InitDone => Event::InitDone,
             });

@@ -1,5 +1,4 @@
-//! When profiles have to be looked at next: their dates in one order, by the clock on the wall, and one timer for the earliest of
-//! them. What happens at a date is not this module's business.
+//! A single wall-clock timer that enqueues each profile when its next version expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,45 +6,45 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use jiff::Timestamp;
 use tokio::sync::Notify;
 
-use super::cache::CatalogWorld;
-use crate::framework::{ObjectKey, Seams};
+use super::cache::CatalogCache;
+use crate::framework::{Env, ObjectKey};
 
-/// The next date of each profile that has one.
+/// The next expiration date of each profile that has one.
 #[derive(Debug, Default)]
-pub(crate) struct Dates {
-    book: Mutex<Book>,
-    /// The earliest date became an earlier one.
+pub(crate) struct ExpiryDates {
+    schedule: Mutex<Schedule>,
+    /// Notified when the earliest date moves to an earlier time.
     earlier: Notify,
 }
 
-/// The dates, soonest first, and the same by profile.
+/// Expiration dates, indexed by time and by profile.
 #[derive(Debug, Default)]
-struct Book {
+struct Schedule {
     ordered: BTreeSet<(Timestamp, ObjectKey)>,
     date_of: BTreeMap<ObjectKey, Timestamp>,
 }
 
-impl Dates {
-    /// Notes when that profile has to be looked at next, in place of what was noted before.
+impl ExpiryDates {
+    /// Replaces the next expiration date of `profile`.
     pub(super) fn set(&self, profile: &ObjectKey, date: Option<Timestamp>) {
-        let mut book = self.lock();
-        let before = book.earliest();
-        book.remove(profile);
+        let mut schedule = self.lock();
+        let before = schedule.earliest();
+        schedule.remove(profile);
         if let Some(date) = date {
-            book.ordered.insert((date, profile.clone()));
-            book.date_of.insert(profile.clone(), date);
+            schedule.ordered.insert((date, profile.clone()));
+            schedule.date_of.insert(profile.clone(), date);
         }
-        if book.earliest().is_some_and(|after| before.is_none_or(|before| after < before)) {
+        if schedule.earliest().is_some_and(|after| before.is_none_or(|before| after < before)) {
             self.earlier.notify_one();
         }
     }
 
-    /// Takes out whose date has come.
+    /// Removes and returns the profiles whose date has been reached.
     fn take_due(&self, now: Timestamp) -> Vec<ObjectKey> {
-        let mut book = self.lock();
+        let mut schedule = self.lock();
         let due: Vec<_> =
-            book.ordered.iter().take_while(|(date, _)| *date <= now).map(|(_, key)| key.clone()).collect();
-        due.iter().for_each(|profile| book.remove(profile));
+            schedule.ordered.iter().take_while(|(date, _)| *date <= now).map(|(_, key)| key.clone()).collect();
+        due.iter().for_each(|profile| schedule.remove(profile));
         due
     }
 
@@ -53,13 +52,13 @@ impl Dates {
         self.lock().earliest()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Book> {
-        // No code that can panic runs under the lock but allocation; whoever is in one half only is not woken, or once too often.
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Schedule> {
+        // Only allocation can panic under this lock. At worst, one wake-up is missed or repeated.
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Book {
+impl Schedule {
     fn earliest(&self) -> Option<Timestamp> {
         self.ordered.first().map(|(date, _)| *date)
     }
@@ -71,13 +70,13 @@ impl Book {
     }
 }
 
-/// Has each profile looked at when its date comes. Ends when it is dropped.
-pub(crate) async fn keep_dates(world: Arc<CatalogWorld>, seams: Seams) {
-    let dates = &world.dates;
+/// Enqueues profiles at their expiration dates, until the future is dropped.
+pub(crate) async fn run_expiry_timer(cache: Arc<CatalogCache>, env: Env) {
+    let dates = &cache.dates;
     loop {
         let earlier = dates.earlier.notified();
-        for profile in dates.take_due(seams.now()) {
-            world.queue.add(profile);
+        for profile in dates.take_due(env.now()) {
+            cache.queue.add(profile);
         }
         match dates.earliest() {
             None => earlier.await,
@@ -85,7 +84,7 @@ pub(crate) async fn keep_dates(world: Arc<CatalogWorld>, seams: Seams) {
                 tokio::select! {
                     biased;
                     () = earlier => {}
-                    () = tokio::time::sleep(seams.until(date)) => {}
+                    () = tokio::time::sleep(env.until(date)) => {}
                 }
             }
         }

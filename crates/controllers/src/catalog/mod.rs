@@ -10,12 +10,12 @@ mod profiles;
 mod refresh;
 mod undecodable;
 
-pub(crate) use cache::CatalogWorld;
+pub(crate) use cache::CatalogCache;
 pub(crate) use cached::{follow_private, follow_profiles, follow_shoots};
-pub(crate) use expiry_timer::keep_dates;
-pub(crate) use profiles::Profiles;
-pub(crate) use refresh::hear_of_users;
-pub(crate) use undecodable::UnreadShoots;
+pub(crate) use expiry_timer::run_expiry_timer;
+pub(crate) use profiles::ProfileController;
+pub(crate) use refresh::refresh_for_admission;
+pub(crate) use undecodable::UndecodableShootController;
 
 /// Kinds that are followed for the catalog.
 pub(crate) const KINDS: usize = 3;

@@ -1,4 +1,4 @@
-//! Profiles of both kinds: finalizer, versions that expired, status, end.
+//! The controller for CloudProfiles and PrivateCloudProfiles: finalizers, expired versions, status and deletion.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,90 +17,87 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::cache::{CatalogWorld, Mirrored, key_of, profile_of};
-use super::cached::{Followed, ReadFrom};
-use super::refresh::catch_up;
-use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, warn_of};
+use super::cache::{CatalogCache, Mirrored, key_of, profile_of};
+use super::cached::{CachedForm, Entry};
+use super::refresh::refresh_for_removal;
+use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 
 const MANAGER: &str = "allot-catalog";
-/// Writes of one pass; more means that somebody undoes them.
-const MOST_STEPS: usize = 8;
+/// Maximum writes per reconcile. Needing more means that another client is reverting them.
+const MAX_STEPS: usize = 8;
 /// How long a call may take. All writes say which state they were decided on, so that one more try does no harm.
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 /// Of what a status write leaves behind the metadata say all that is not known.
 const METADATA_ALONE: HeaderValue =
     HeaderValue::from_static("application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1");
 
-/// The controller of profiles.
-pub(crate) struct Profiles {
+pub(crate) struct ProfileController {
     client: Client,
-    world: Arc<CatalogWorld>,
-    seams: Seams,
-    /// What is so by a status, and could not be told yet.
-    untold: Mutex<HashMap<ObjectKey, Vec<Told>>>,
+    cache: Arc<CatalogCache>,
+    env: Env,
+    /// Events for status changes that were written but not yet reported.
+    pending_events: Mutex<HashMap<ObjectKey, Vec<Told>>>,
 }
 
-impl Profiles {
-    /// A controller over that API.
-    pub(crate) fn new(client: Client, world: Arc<CatalogWorld>, seams: Seams) -> Self {
-        Profiles { client, world, seams, untold: Mutex::default() }
+impl ProfileController {
+    pub(crate) fn new(client: Client, cache: Arc<CatalogCache>, env: Env) -> Self {
+        ProfileController { client, cache, env, pending_events: Mutex::default() }
     }
 
     fn decide(&self, profile: &ProfileKey) -> ProfilePlan {
-        self.world.with(|catalog| decide_profile(catalog, profile, self.seams.now()))
+        self.cache.with(|catalog| decide_profile(catalog, profile, self.env.now()))
     }
 
-    /// Whether the plan is the same after a look at what the API itself says of users.
+    /// Returns whether the plan still holds after refreshing the profile's dependents from the API server.
     async fn is_confirmed(&self, profile: &ProfileKey, plan: &ProfilePlan) -> Result<bool, ReconcileError> {
-        self.catch_up(profile).await?;
-        // Dates that pass meanwhile change nothing about who uses what.
+        self.refresh(profile).await?;
+        // Compare only the variant: versions that expire in the meantime do not affect the dependents.
         let same = std::mem::discriminant(&self.decide(profile)) == std::mem::discriminant(plan);
         Ok(same)
     }
 
-    /// Brings what is known of its users up to what the API says. Where the mirrors lag too far behind for that it is a
-    /// failure, so that each further try waits longer.
-    async fn catch_up(&self, profile: &ProfileKey) -> Result<(), ReconcileError> {
-        match in_time(catch_up(&self.client, &self.world, profile)).await? {
+    /// Refreshes the profile's dependents. Fails if the cache is too stale, so that the retry backs off.
+    async fn refresh(&self, profile: &ProfileKey) -> Result<(), ReconcileError> {
+        match in_time(refresh_for_removal(&self.client, &self.cache, profile)).await? {
             true => Ok(()),
             false => Err(ReconcileError::Behind { profile: profile.to_string() }),
         }
     }
 
-    async fn tell(&self, profile: &ProfileKey, reason: EventReason, told: &str) -> Result<(), kube::Error> {
-        let unread = self.world.with(|catalog| catalog.unread(profile).cloned());
+    async fn emit(&self, profile: &ProfileKey, reason: EventReason, message: &str) -> Result<(), kube::Error> {
+        let undecodable = self.cache.with(|catalog| catalog.unread(profile).cloned());
         match profile {
             ProfileKey::Cloud(name) => {
-                let offer = self.world.with(|catalog| catalog.profile(name).cloned());
-                let about = offer.map(Followed::<Offer>::Read).or_else(|| unread.map(Followed::Unread));
-                let Some(about) = about else { return Ok(()) };
-                in_time(warn_of(&self.client, &self.seams, &about, reason, told)).await
+                let offer = self.cache.with(|catalog| catalog.profile(name).cloned());
+                let object = offer.map(Entry::<Offer>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
+                let Some(object) = object else { return Ok(()) };
+                in_time(emit_warning(&self.client, &self.env, &object, reason, message)).await
             }
             ProfileKey::Private(key) => {
-                let private = self.world.with(|catalog| catalog.private(key).cloned());
-                let about = private.map(Followed::<KeptProfile>::Read).or_else(|| unread.map(Followed::Unread));
-                let Some(about) = about else { return Ok(()) };
-                in_time(warn_of(&self.client, &self.seams, &about, reason, told)).await
+                let private = self.cache.with(|catalog| catalog.private(key).cloned());
+                let object = private.map(Entry::<KeptProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
+                let Some(object) = object else { return Ok(()) };
+                in_time(emit_warning(&self.client, &self.env, &object, reason, message)).await
             }
         }
     }
 
-    fn untold(&self) -> MutexGuard<'_, HashMap<ObjectKey, Vec<Told>>> {
-        self.untold.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending_events(&self) -> MutexGuard<'_, HashMap<ObjectKey, Vec<Told>>> {
+        self.pending_events.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells what could not be told before: the status does not say any more that it has to be.
-    async fn tell_all(&self, profile: &ProfileKey) -> Result<(), kube::Error> {
+    /// Emits the pending Events. They cannot be derived again once the status has been written.
+    async fn emit_pending(&self, profile: &ProfileKey) -> Result<(), kube::Error> {
         let key = key_of(profile);
         loop {
-            let next = self.untold().get(&key).and_then(|told| told.first().cloned());
-            let Some(told) = next else { break };
-            self.tell(profile, told.reason, &told.message).await?;
-            if let Some(told) = self.untold().get_mut(&key) {
-                told.remove(0);
+            let next = self.pending_events().get(&key).and_then(|told| told.first().cloned());
+            let Some(event) = next else { break };
+            self.emit(profile, event.reason, &event.message).await?;
+            if let Some(events) = self.pending_events().get_mut(&key) {
+                events.remove(0);
             }
         }
-        self.untold().remove(&key);
+        self.pending_events().remove(&key);
         Ok(())
     }
 
@@ -108,12 +105,12 @@ impl Profiles {
         match &write.profile {
             ProfileKey::Cloud(name) => {
                 let written: Stored<CloudProfile> = patch(Api::all(self.client.clone()), name, &write.patch).await?;
-                self.world.seen(Followed::<Offer>::of(written));
+                self.cache.seen(Entry::<Offer>::new(written));
             }
             ProfileKey::Private(key) => {
                 let api = Api::namespaced(self.client.clone(), &key.namespace);
                 let written: Stored<KeptProfile> = patch(api, &key.name, &write.patch).await?;
-                self.world.seen(Followed::<KeptProfile>::of(written));
+                self.cache.seen(Entry::<KeptProfile>::new(written));
             }
         }
         Ok(())
@@ -124,9 +121,9 @@ impl Profiles {
             ProfileKey::Cloud(name) => {
                 let api = Api::<CloudProfile>::all(self.client.clone());
                 let metadata = send_status(&api, name, &write.body).await?.metadata;
-                self.settle_unread::<Offer>(write, &metadata);
-                let Some(offer) = self.world.with(|catalog| catalog.profile(name).cloned()) else { return Ok(()) };
-                if !is_of_the_same_spec(&offer.metadata, &metadata) {
+                self.cache_undecodable_status::<Offer>(write, &metadata);
+                let Some(offer) = self.cache.with(|catalog| catalog.profile(name).cloned()) else { return Ok(()) };
+                if !same_generation(&offer.metadata, &metadata) {
                     return Ok(());
                 }
                 let status = CloudProfileStatus {
@@ -134,40 +131,39 @@ impl Profiles {
                     conditions: write.kept.conditions.clone(),
                 };
                 let offer = Offer { metadata, parent: offer.parent.clone(), status };
-                self.world.settled(Followed::Read(Arc::new(offer)));
+                self.cache.settled(Entry::Decoded(Arc::new(offer)));
             }
             ProfileKey::Private(key) => {
                 let api = Api::<KeptProfile>::namespaced(self.client.clone(), &key.namespace);
                 let metadata = send_status(&api, &key.name, &write.body).await?.metadata;
-                self.settle_unread::<KeptProfile>(write, &metadata);
-                let Some(private) = self.world.with(|catalog| catalog.private(key).cloned()) else { return Ok(()) };
-                if is_of_the_same_spec(&private.metadata, &metadata) {
+                self.cache_undecodable_status::<KeptProfile>(write, &metadata);
+                let Some(private) = self.cache.with(|catalog| catalog.private(key).cloned()) else { return Ok(()) };
+                if same_generation(&private.metadata, &metadata) {
                     let (spec, status) = (private.spec.clone(), write.kept.clone());
-                    self.world.settled(Followed::Read(Arc::new(KeptProfile { metadata, spec, status })));
+                    self.cache.settled(Entry::Decoded(Arc::new(KeptProfile { metadata, spec, status })));
                 }
             }
         }
         Ok(())
     }
 
-    /// Takes in the status that was written of a profile which cannot be read, if it is such a one.
-    fn settle_unread<T: ReadFrom>(&self, write: &StatusWrite, metadata: &ObjectMeta)
+    /// Caches the status that was just written, if the profile is undecodable.
+    fn cache_undecodable_status<T: CachedForm>(&self, write: &StatusWrite, metadata: &ObjectMeta)
     where
-        Followed<T>: Mirrored,
+        Entry<T>: Mirrored,
     {
-        let unread = self.world.with(|catalog| catalog.unread(&write.profile).cloned());
-        let Some(unread) = unread.filter(|unread| is_of_the_same_spec(&unread.metadata, metadata)) else { return };
+        let undecodable = self.cache.with(|catalog| catalog.unread(&write.profile).cloned());
+        let Some(cached) = undecodable.filter(|cached| same_generation(&cached.metadata, metadata)) else { return };
         let (metadata, status) = (metadata.clone(), write.kept.clone());
-        let (parent, why) = (unread.parent.clone(), unread.why.clone());
-        self.world.settled(Followed::<T>::Unread(Arc::new(UnreadProfile { metadata, status, parent, why })));
+        let (parent, why) = (cached.parent.clone(), cached.why.clone());
+        self.cache.settled(Entry::<T>::Undecodable(Arc::new(UnreadProfile { metadata, status, parent, why })));
     }
 
-    /// Carries a plan out. Whether that was the last one, until something changes or the profile's next date comes; otherwise what
-    /// is to be done next is decided anew.
-    async fn carry_out(&self, profile: &ProfileKey, plan: &ProfilePlan) -> Result<bool, ReconcileError> {
+    /// Applies a plan. Returns true if the profile has converged, and false if the caller should decide again.
+    async fn apply(&self, profile: &ProfileKey, plan: &ProfilePlan) -> Result<bool, ReconcileError> {
         match plan {
             ProfilePlan::Done { again } => {
-                self.world.dates.set(&key_of(profile), *again);
+                self.cache.dates.set(&key_of(profile), *again);
                 return Ok(true);
             }
             ProfilePlan::AddFinalizer(write) => self.patch(write).await?,
@@ -177,22 +173,22 @@ impl Profiles {
                 }
             }
             ProfilePlan::TakeOut { .. } => {
-                self.catch_up(profile).await?;
-                // What goes may have become less.
-                if let ProfilePlan::TakeOut { write, told } = self.decide(profile) {
-                    // Told before, and worded so: of a CloudProfile nothing else says it, and the next look finds nothing left.
-                    self.tell(profile, EventReason::VersionsRemoved, &told).await?;
+                self.refresh(profile).await?;
+                // The refresh may have found dependents that still use some of the versions.
+                if let ProfilePlan::TakeOut { write, told: message } = self.decide(profile) {
+                    // Emit first. After the patch, nothing records which versions a CloudProfile lost.
+                    self.emit(profile, EventReason::VersionsRemoved, &message).await?;
                     self.patch(&write).await?;
                 }
             }
-            ProfilePlan::WriteStatus { write, told, again } => {
+            ProfilePlan::WriteStatus { write, told: events, again } => {
                 self.write_status(write).await?;
-                // Told once it is so: of a write that was refused nobody should read.
-                if !told.is_empty() {
-                    self.untold().entry(key_of(profile)).or_default().extend(told.iter().cloned());
-                    self.tell_all(profile).await?;
+                // Emit only after the write has succeeded.
+                if !events.is_empty() {
+                    self.pending_events().entry(key_of(profile)).or_default().extend(events.iter().cloned());
+                    self.emit_pending(profile).await?;
                 }
-                self.world.dates.set(&key_of(profile), *again);
+                self.cache.dates.set(&key_of(profile), *again);
                 return Ok(true);
             }
         }
@@ -200,9 +196,9 @@ impl Profiles {
     }
 }
 
-/// Whether metadata of after a write of ours go with the spec that is known.
-fn is_of_the_same_spec(known: &ObjectMeta, written: &ObjectMeta) -> bool {
-    known.uid == written.uid && known.generation == written.generation
+/// Returns whether a write response refers to the cached generation of the object.
+fn same_generation(cached: &ObjectMeta, written: &ObjectMeta) -> bool {
+    cached.uid == written.uid && cached.generation == written.generation
 }
 
 async fn patch<K>(api: Api<K>, name: &str, patch: &str) -> Result<K, kube::Error>
@@ -253,22 +249,22 @@ pub(super) async fn in_time<T>(call: impl Future<Output = Result<T, kube::Error>
 }
 
 #[async_trait]
-impl Reconcile for Profiles {
+impl Reconcile for ProfileController {
     fn name(&self) -> &'static str {
         "catalog"
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let profile = profile_of(key);
-        self.tell_all(&profile).await?;
+        self.emit_pending(&profile).await?;
         let mut before: Option<ProfilePlan> = None;
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             let plan = self.decide(&profile);
-            // It was carried out, and nothing came of it.
+            // Applying this plan had no effect.
             if before.as_ref().is_some_and(|before| plan.repeats(before)) {
                 break;
             }
-            if self.carry_out(&profile, &plan).await? {
+            if self.apply(&profile, &plan).await? {
                 return Ok(Next::Change);
             }
             before = Some(plan);
@@ -287,21 +283,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::framework::still;
+    use crate::framework::fixed_env;
 
     type Written = Arc<Mutex<Vec<(Method, String)>>>;
 
-    /// A server that lists nothing, and takes Events and whatever else is written with the codes that it is told; and what was
-    /// written.
+    /// Returns a mock server and its write log. Lists are empty, and `code_of` picks the status code of each write.
     fn server(code_of: impl Fn(&Method) -> u16 + Clone + Send + 'static) -> (Client, Written) {
         let written = Written::default();
-        let seen = written.clone();
+        let log = written.clone();
         let service = tower::service_fn(move |request: http::Request<Body>| {
-            let (seen, code_of) = (seen.clone(), code_of.clone());
+            let (log, code_of) = (log.clone(), code_of.clone());
             async move {
                 let (parts, body) = request.into_parts();
                 let body = String::from_utf8_lossy(&body.collect_bytes().await.expect("a body")).into_owned();
-                let (code, answer) = match parts.method {
+                let (code, reply) = match parts.method {
                     Method::GET => (200, json!({"metadata": {"resourceVersion": "9"}, "items": []}).to_string()),
                     _ => match code_of(&parts.method) {
                         code @ 400.. => (
@@ -317,66 +312,66 @@ mod tests {
                     },
                 };
                 if parts.method != Method::GET {
-                    seen.lock().expect("unharmed").push((parts.method, body));
+                    log.lock().expect("lock is not poisoned").push((parts.method, body));
                 }
-                let response = Response::builder().status(code).body(Body::from(answer.into_bytes()));
+                let response = Response::builder().status(code).body(Body::from(reply.into_bytes()));
                 Ok::<_, kube::Error>(response.expect("a response"))
             }
         });
         (Client::new(service, "default"), written)
     }
 
-    fn knows(world: &CatalogWorld, profile: serde_json::Value) -> ObjectKey {
+    fn insert_profile(cache: &CatalogCache, profile: serde_json::Value) -> ObjectKey {
         let profile: CloudProfile = serde_json::from_value(profile).expect("a profile");
         let key = ObjectKey::of(&profile.metadata);
-        world.watched(Event::Apply(Followed::<Offer>::of(Stored::Read(profile))));
+        cache.watched(Event::Apply(Entry::<Offer>::new(Stored::Read(profile))));
         key
     }
 
     #[tokio::test]
-    async fn what_goes_out_of_a_cloud_profile_is_told_though_the_write_fails() {
-        let world = Arc::new(CatalogWorld::default());
+    async fn reports_removed_versions_even_if_the_patch_fails() {
+        let cache = Arc::new(CatalogCache::default());
         let profile = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "CloudProfile",
             "metadata": {"name": "central", "uid": "c", "resourceVersion": "3", "finalizers": ["allotment.dev/catalog"],
                 "annotations": {"allotment.dev/remove-expired-versions": "true"}},
             "spec": {"type": "local", "kubernetes": {"versions": [{"version": "1.31.0"},
                 {"version": "1.29.1", "expirationDate": "1969-01-01T00:00:00Z"}]}}});
-        let key = knows(&world, profile);
+        let key = insert_profile(&cache, profile);
         let (client, writes) = server(|method| if *method == Method::POST { 201 } else { 409 });
-        let profiles = Profiles::new(client, world, still());
-        assert!(profiles.reconcile(&key).await.is_err(), "somebody wrote since");
-        let writes = writes.lock().expect("unharmed");
-        let [(told, event), (written, patch)] = writes.as_slice() else { panic!("{writes:?}") };
-        assert_eq!((told, written), (&Method::POST, &Method::PATCH));
+        let profiles = ProfileController::new(client, cache, fixed_env());
+        assert!(profiles.reconcile(&key).await.is_err(), "the patch conflicts");
+        let writes = writes.lock().expect("lock is not poisoned");
+        let [(first, event), (second, patch)] = writes.as_slice() else { panic!("{writes:?}") };
+        assert_eq!((first, second), (&Method::POST, &Method::PATCH));
         assert!(event.contains("expired versions are taken out: spec.kubernetes.versions[1.29.1]"), "{event}");
         assert!(patch.contains("1.31.0") && !patch.contains("1.29.1"), "{patch}");
     }
 
     #[tokio::test]
-    async fn what_a_status_says_is_told_later_where_it_cannot_be_told_at_once() {
-        for (refusal, tries) in [(503, 2), (429, 2), (422, 1)] {
-            let world = Arc::new(CatalogWorld::default());
+    async fn retries_events_after_transient_errors() {
+        for (code, expected_attempts) in [(503, 2), (429, 2), (422, 1)] {
+            let cache = Arc::new(CatalogCache::default());
             let profile = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "CloudProfile",
                 "metadata": {"name": "central", "uid": "c", "resourceVersion": "3", "generation": 1,
                     "finalizers": ["allotment.dev/catalog"], "deletionTimestamp": "1970-01-01T00:00:00Z"},
                 "spec": {"type": "local"}});
-            let key = knows(&world, profile);
+            let key = insert_profile(&cache, profile);
             let child = json!({"metadata": {"name": "mine", "namespace": "team", "uid": "p", "resourceVersion": "20"},
                 "spec": {"parent": "central"}});
             let child = serde_json::from_value(child).expect("a profile");
-            world.watched(Event::Apply(Followed::<KeptProfile>::of(Stored::Read(child))));
-            let told = Arc::<AtomicUsize>::default();
+            cache.watched(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(child))));
+            let attempts = Arc::<AtomicUsize>::default();
             let (client, writes) = server(move |method| match *method {
-                Method::POST if told.fetch_add(1, Ordering::SeqCst) == 0 => refusal,
+                Method::POST if attempts.fetch_add(1, Ordering::SeqCst) == 0 => code,
                 _ => 200,
             });
-            let profiles = Profiles::new(client, world, still());
-            assert_eq!(profiles.reconcile(&key).await.is_ok(), tries == 1, "{refusal}");
-            profiles.reconcile(&key).await.expect("it is told now");
-            let writes = writes.lock().expect("unharmed");
+            let profiles = ProfileController::new(client, cache, fixed_env());
+            assert_eq!(profiles.reconcile(&key).await.is_ok(), expected_attempts == 1, "{code}");
+            profiles.reconcile(&key).await.expect("the second reconcile succeeds");
+            let writes = writes.lock().expect("lock is not poisoned");
             let events: Vec<&String> =
                 writes.iter().filter(|(method, _)| *method == Method::POST).map(|(_, event)| event).collect();
-            assert_eq!(events.len(), tries, "{refusal}: {writes:?}");
+            assert_eq!(events.len(), expected_attempts, "{code}: {writes:?}");
             assert!(events.iter().all(|event| event.contains("DeletionBlocked")), "{events:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! Shoots that cannot be read: their owners are told. Nothing else is written of Shoots.
+//! Emits a Warning Event for each Shoot that fails to decode. The catalog never modifies Shoots.
 
 use std::sync::Arc;
 
@@ -7,42 +7,40 @@ use allotment_core::catalog::KeptShoot;
 use async_trait::async_trait;
 use kube::Client;
 
-use super::cache::CatalogWorld;
-use super::cached::Followed;
+use super::cache::CatalogCache;
+use super::cached::Entry;
 use super::profiles::in_time;
-use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, warn_of};
+use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 
-/// Tells of Shoots that cannot be read.
-pub(crate) struct UnreadShoots {
+pub(crate) struct UndecodableShootController {
     client: Client,
-    world: Arc<CatalogWorld>,
-    seams: Seams,
+    cache: Arc<CatalogCache>,
+    env: Env,
 }
 
-impl UnreadShoots {
-    /// A controller over that API.
-    pub(crate) fn new(client: Client, world: Arc<CatalogWorld>, seams: Seams) -> Self {
-        UnreadShoots { client, world, seams }
+impl UndecodableShootController {
+    pub(crate) fn new(client: Client, cache: Arc<CatalogCache>, env: Env) -> Self {
+        UndecodableShootController { client, cache, env }
     }
 }
 
 #[async_trait]
-impl Reconcile for UnreadShoots {
+impl Reconcile for UndecodableShootController {
     fn name(&self) -> &'static str {
-        "unread-shoots"
+        "undecodable-shoots"
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let shoot = self.world.with(|catalog| catalog.shoot(key).cloned());
+        let shoot = self.cache.with(|catalog| catalog.shoot(key).cloned());
         let Some(shoot) = shoot else { return Ok(Next::Change) };
         let Some(unclear) = &shoot.unclear else { return Ok(Next::Change) };
-        let told = format!(
-            "it cannot be read: {}; until that is put right it counts as using all that it may, which keeps profiles and \
-             versions from going",
+        let message = format!(
+            "the Shoot cannot be decoded: {}; until it is fixed, it counts as using everything available to it, \
+             which blocks the removal of profiles and versions",
             unclear.why
         );
-        let about = Followed::<KeptShoot>::Read(shoot.clone());
-        in_time(warn_of(&self.client, &self.seams, &about, EventReason::Unreadable, &told)).await?;
+        let object = Entry::<KeptShoot>::Decoded(shoot.clone());
+        in_time(emit_warning(&self.client, &self.env, &object, EventReason::Unreadable, &message)).await?;
         Ok(Next::Change)
     }
 }

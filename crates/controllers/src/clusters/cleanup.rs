@@ -1,5 +1,5 @@
-//! What lies inside Clusters and should not: identities that outlived their AccessRequests, and names
-//! that keep the prefixes of former tenants in quarantine; and whether what should lie there does: the rule of prefixes. What is to be done about them `core` decides.
+//! The cleanup controller for target clusters. It removes identities that outlived their AccessRequests, releases the
+//! quarantined prefixes of former tenants, and keeps the name prefix policy in place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,233 +16,227 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use tracing::debug;
 
-use crate::cache::World;
-use crate::framework::{Lane, Next, ObjectKey, Reconcile, ReconcileError, Seams, chain, execute};
-use crate::providers::{AdminAccess, Directory};
-use crate::remote::prefix_policy::{Due, Guards, LOOK_EVERY};
+use crate::cache::RequestsCache;
+use crate::framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain, execute};
+use crate::providers::{AdminAccess, ProviderRegistry};
+use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
 use crate::remote::rbac;
 
 const MANAGER: &str = "allot-insides";
-/// How long a Cluster may take to be read and swept.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// When to look again at a Cluster that did not answer, or where somebody still lives whose leftovers
-/// are listed.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// How often it is looked whether the names of former tenants are gone: nothing tells of it, and a look
-/// lists all that is not in a namespace.
-const LOOK_FOR_NAMES: Duration = Duration::from_secs(60);
+/// Timeout for reading and sweeping one cluster.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Requeue delay if the cluster is unreachable, or a listed leftover belongs to an AccessRequest that is still active.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between scans for quarantined prefixes. No watch covers them, and a scan lists all cluster-scoped objects.
+const PREFIX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The controller of the insides of Clusters.
-pub(crate) struct Insides {
+pub(crate) struct CleanupController {
     client: Client,
-    world: Arc<World>,
-    directory: Arc<Directory>,
-    guards: Arc<Guards>,
-    seams: Seams,
-    /// Clusters that are older than this may hold what no status tells of any more.
+    cache: Arc<RequestsCache>,
+    providers: Arc<ProviderRegistry>,
+    prefix_policies: Arc<PrefixPolicies>,
+    env: Env,
+    /// Start time of this controller. Older Clusters may hold leftovers that no status lists.
     started: Timestamp,
-    looks: Mutex<Looks>,
+    history: Mutex<History>,
 }
 
-/// What was looked at, by UID of the Cluster.
+/// Completed sweeps and scans, by Cluster UID.
 #[derive(Default)]
-struct Looks {
+struct History {
     swept: BTreeSet<String>,
-    /// For which prefixes, and when.
-    names: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
+    /// The prefixes and time of the last scan.
+    scans: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
 }
 
-/// What there is to do inside a Cluster.
+/// The pending cleanup of one cluster.
 struct Work {
     sweep: bool,
-    /// Prefixes in quarantine that are to be looked for now.
+    /// Quarantined prefixes to scan for now.
     prefixes: BTreeSet<String>,
-    /// When to look for names again, if not now.
-    later: Option<Duration>,
+    /// Delay until the next scan, if none is due now.
+    next_scan: Option<Duration>,
 }
 
-impl Insides {
-    /// A controller for the Clusters of that directory's providers.
+impl CleanupController {
     pub(crate) fn new(
         client: Client,
-        world: Arc<World>,
-        directory: Arc<Directory>,
-        guards: Arc<Guards>,
-        seams: Seams,
+        cache: Arc<RequestsCache>,
+        providers: Arc<ProviderRegistry>,
+        prefix_policies: Arc<PrefixPolicies>,
+        env: Env,
     ) -> Self {
-        let started = seams.now();
-        Insides { client, world, directory, guards, seams, started, looks: Mutex::default() }
+        let started = env.now();
+        CleanupController { client, cache, providers, prefix_policies, env, started, history: Mutex::default() }
     }
 
-    fn looks(&self) -> MutexGuard<'_, Looks> {
-        self.looks.lock().unwrap_or_else(PoisonError::into_inner)
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn forget(&self, uid: &str) {
-        let mut looks = self.looks();
-        looks.swept.remove(uid);
-        looks.names.remove(uid);
-        drop(looks);
-        self.guards.forget(uid);
+        let mut history = self.history();
+        history.swept.remove(uid);
+        history.scans.remove(uid);
+        drop(history);
+        self.prefix_policies.forget(uid);
     }
 
-    fn work(&self, cluster: &Cluster, uid: &str) -> Work {
-        let listed = cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
+    fn pending_work(&self, cluster: &Cluster, uid: &str) -> Work {
+        let has_leftovers = cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
         let older = cluster.meta().creation_timestamp.as_ref().is_some_and(|created| created.0 < self.started);
-        let suspect = self.world.take_suspect(uid);
-        let looks = self.looks();
-        // An identity that outlived its tenant might still make names: it goes first.
-        let mut prefixes = if listed { BTreeSet::new() } else { quarantined(cluster) };
-        let looked = looks.names.get(uid).filter(|(seen, _)| prefixes.is_subset(seen));
-        let due = looked.and_then(|(_, at)| at.saturating_add(LOOK_FOR_NAMES).ok());
-        let later = due.filter(|due| !prefixes.is_empty() && self.seams.now() < *due);
-        if later.is_some() {
+        let marked = self.cache.take_sweep_mark(uid);
+        let history = self.history();
+        // Remove leftover identities before scanning, because they could still create objects.
+        let mut prefixes = if has_leftovers { BTreeSet::new() } else { quarantined(cluster) };
+        let last_scan = history.scans.get(uid).filter(|(scanned, _)| prefixes.is_subset(scanned));
+        let due = last_scan.and_then(|(_, at)| at.saturating_add(PREFIX_SCAN_INTERVAL).ok());
+        let next_scan = due.filter(|due| !prefixes.is_empty() && self.env.now() < *due);
+        if next_scan.is_some() {
             prefixes.clear();
         }
-        let later = later.map(|due| self.seams.until(due));
-        Work { sweep: listed || suspect || (older && !looks.swept.contains(uid)), prefixes, later }
+        let next_scan = next_scan.map(|due| self.env.until(due));
+        Work { sweep: has_leftovers || marked || (older && !history.swept.contains(uid)), prefixes, next_scan }
     }
 
     async fn write(&self, write: &Write) -> Result<(), ReconcileError> {
         if let Some(written) = execute(&self.client, MANAGER, write).await? {
-            self.world.took(written);
+            self.cache.took(written);
         }
         Ok(())
     }
 
-    /// Takes away what belongs to no AccessRequest that lives there. Gives whether anything that is listed
-    /// as left over belongs to one that does.
+    /// Deletes the objects of AccessRequests that are no longer active in the cluster. Returns whether a listed
+    /// leftover belongs to one that still is.
     async fn sweep(&self, cluster: &Cluster, uid: &str, admin: &AdminAccess) -> Result<bool, ReconcileError> {
         let objects = rbac::read_all(&admin.client).await?;
         let mut owners = labelled(&objects);
         owners.extend(cluster.status.iter().flat_map(|status| &status.leftovers).map(|leftover| leftover.uid.clone()));
-        let known = {
-            let state = self.world.read();
+        let cached = {
+            let state = self.cache.read();
             living(&owners, uid, state.access.iter().map(|(_, access)| access.as_ref()))
         };
-        // Of whoever is not known to live there it is asked again, by a read that no cache answers.
-        let living = if known.len() < owners.len() {
-            let all = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;
-            living(&owners, uid, all.items.iter())
+        // Confirm with a live read before treating an owner as inactive.
+        let active = if cached.len() < owners.len() {
+            let requests = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;
+            living(&owners, uid, requests.items.iter())
         } else {
-            known
+            cached
         };
-        rbac::change(&admin.client, &removal_of_leftovers(objects, &living)).await?;
-        if let Some(write) = strike_leftovers(cluster, &living) {
+        rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await?;
+        if let Some(write) = strike_leftovers(cluster, &active) {
             self.write(&write).await?;
         }
-        self.looks().swept.insert(uid.to_owned());
-        Ok(cluster.status.iter().flat_map(|status| &status.leftovers).any(|leftover| living.contains(&leftover.uid)))
+        self.history().swept.insert(uid.to_owned());
+        Ok(cluster.status.iter().flat_map(|status| &status.leftovers).any(|leftover| active.contains(&leftover.uid)))
     }
 
-    /// Ends the quarantine of prefixes that no name begins with any more.
-    async fn look_for_names(
+    /// Ends the quarantine of prefixes that no object uses any more.
+    async fn scan_prefixes(
         &self,
         key: &ObjectKey,
         uid: &str,
         admin: &AdminAccess,
         prefixes: BTreeSet<String>,
     ) -> Result<(), ReconcileError> {
-        let free = prefix_scan::free(&admin.client, prefixes.clone()).await?;
-        let current = self.world.read().clusters.get(key).cloned();
+        let free = prefix_scan::unused_prefixes(&admin.client, prefixes.clone()).await?;
+        let current = self.cache.read().clusters.get(key).cloned();
         let current = current.filter(|current| current.uid().as_deref() == Some(uid));
         if let Some(write) = current.and_then(|current| end_quarantine(&current, &free)) {
             self.write(&write).await?;
         }
-        // Only now: a look whose write was refused is made again, soon.
-        self.looks().names.insert(uid.to_owned(), (prefixes, self.seams.now()));
+        // Record the scan only after the write, so that a failed write is retried soon.
+        self.history().scans.insert(uid.to_owned(), (prefixes, self.env.now()));
         Ok(())
     }
 }
 
 #[async_trait]
-impl Reconcile for Insides {
+impl Reconcile for CleanupController {
     fn name(&self) -> &'static str {
-        "insides"
+        "cleanup"
     }
 
-    fn lane(&self, key: &ObjectKey) -> Option<Lane> {
-        self.directory.lane(&self.world, key)
+    fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        self.providers.concurrency_key(&self.cache, key)
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let Some(cluster) = self.world.read().clusters.get(key).cloned() else { return Ok(Next::Change) };
+        let Some(cluster) = self.cache.read().clusters.get(key).cloned() else { return Ok(Next::Change) };
         let uid = cluster.uid().unwrap_or_default();
         if !cluster.finalizers().iter().any(|finalizer| finalizer == CLUSTER_FINALIZER) {
-            // It is going with all that lies in it, or was not taken over yet.
+            // The Cluster is being torn down with its contents, or has not been adopted yet.
             self.forget(&uid);
             return Ok(Next::Change);
         }
-        if !is_provisioned(&cluster) || is_accessed_by_provider(&self.world.read().snapshot, &cluster) {
+        if !is_provisioned(&cluster) || is_accessed_by_provider(&self.cache.read().snapshot, &cluster) {
             return Ok(Next::Change);
         }
-        let guarded = match self.directory.keeps_prefixes(&self.world, &cluster) {
+        let after_policy = match self.providers.keeps_prefixes(&self.cache, &cluster) {
             true => Next::Change,
-            false => self.guard(key, &cluster, &uid).await,
+            false => self.ensure_policy(key, &cluster, &uid).await,
         };
-        let swept = self.look(key, &cluster, &uid).await?;
-        Ok(sooner(guarded, swept))
+        let swept = self.clean_up(key, &cluster, &uid).await?;
+        Ok(earliest(after_policy, swept))
     }
 }
 
-/// Whichever comes first.
-fn sooner(one: Next, other: Next) -> Next {
-    match (one, other) {
-        (Next::After(one), Next::After(other)) => Next::After(one.min(other)),
+fn earliest(first: Next, second: Next) -> Next {
+    match (first, second) {
+        (Next::After(first), Next::After(second)) => Next::After(first.min(second)),
         (Next::Change, next) | (next, Next::Change) => next,
     }
 }
 
-impl Insides {
-    /// Looks whether the Cluster still keeps its tenants to their prefixes. Where it cannot, no access is given, and that
-    /// is told there.
-    async fn guard(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Next {
-        match self.guards.due(key, uid).await {
+impl CleanupController {
+    /// Ensures the name prefix policy. Failures are only logged here; the affected AccessRequests report them.
+    async fn ensure_policy(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Next {
+        match self.prefix_policies.due(key, uid).await {
             Due::Never => return Next::Change,
             Due::After(time) => return Next::After(time),
             Due::Now => {}
         }
-        let all = async {
-            let admin = self.directory.admin_access(&self.world, cluster).await.map_err(|error| chain(&error))?;
-            self.guards.ensure(key, uid, &admin.client).await.map_err(|error| chain(&error))
+        let attempt = async {
+            let admin = self.providers.admin_access(&self.cache, cluster).await.map_err(|error| error_chain(&error))?;
+            self.prefix_policies.ensure(key, uid, &admin.client).await.map_err(|error| error_chain(&error))
         };
-        let done = tokio::time::timeout(PATIENCE, all).await;
-        match done.unwrap_or_else(|_| Err("it does not answer".to_owned())) {
-            Ok(_) => Next::After(LOOK_EVERY),
+        let result = tokio::time::timeout(CLUSTER_TIMEOUT, attempt).await;
+        match result.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            Ok(_) => Next::After(POLICY_RESYNC_INTERVAL),
             Err(error) => {
-                debug!(cluster = %key, %error, "the Cluster does not keep its tenants to their prefixes");
-                Next::After(LOOK_AGAIN)
+                debug!(cluster = %key, %error, "failed to enforce the name prefix policy");
+                Next::After(RETRY_INTERVAL)
             }
         }
     }
 
-    /// Sweeps, and looks for names, as far as it is time for that.
-    async fn look(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Result<Next, ReconcileError> {
-        let work = self.work(cluster, uid);
+    /// Runs the sweep and the prefix scan if they are due.
+    async fn clean_up(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Result<Next, ReconcileError> {
+        let work = self.pending_work(cluster, uid);
         if !work.sweep && work.prefixes.is_empty() {
-            return Ok(work.later.map_or(Next::Change, Next::After));
+            return Ok(work.next_scan.map_or(Next::Change, Next::After));
         }
-        let all = async {
-            let admin = self.directory.admin_access(&self.world, cluster).await?;
-            let lives = work.sweep && self.sweep(cluster, uid, &admin).await?;
+        let attempt = async {
+            let admin = self.providers.admin_access(&self.cache, cluster).await?;
+            let still_active = work.sweep && self.sweep(cluster, uid, &admin).await?;
             if !work.prefixes.is_empty() {
-                self.look_for_names(key, uid, &admin, work.prefixes.clone()).await?;
+                self.scan_prefixes(key, uid, &admin, work.prefixes.clone()).await?;
             }
-            Ok::<_, ReconcileError>(lives)
+            Ok::<_, ReconcileError>(still_active)
         };
-        match tokio::time::timeout(PATIENCE, all).await {
-            Ok(Ok(true)) => Ok(Next::After(LOOK_AGAIN)),
-            Ok(Ok(false)) if work.prefixes.is_empty() => Ok(work.later.map_or(Next::Change, Next::After)),
-            Ok(Ok(false)) => Ok(Next::After(LOOK_FOR_NAMES)),
+        match tokio::time::timeout(CLUSTER_TIMEOUT, attempt).await {
+            Ok(Ok(true)) => Ok(Next::After(RETRY_INTERVAL)),
+            Ok(Ok(false)) if work.prefixes.is_empty() => Ok(work.next_scan.map_or(Next::Change, Next::After)),
+            Ok(Ok(false)) => Ok(Next::After(PREFIX_SCAN_INTERVAL)),
             failed => {
                 if let Ok(Err(error)) = failed {
-                    debug!(cluster = %key, error = %chain(&error), "the Cluster cannot be swept");
+                    debug!(cluster = %key, error = %error_chain(&error), "failed to sweep the cluster");
                 }
                 if work.sweep {
-                    self.world.still_suspect(key, uid);
+                    self.cache.restore_sweep_mark(key, uid);
                 }
-                Ok(Next::After(LOOK_AGAIN))
+                Ok(Next::After(RETRY_INTERVAL))
             }
         }
     }

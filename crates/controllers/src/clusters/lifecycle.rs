@@ -1,4 +1,4 @@
-//! The platform's part of a Cluster: finalizer, what follows its Purposes, idleness, draining, deletion,
+//! The provider-independent lifecycle of a Cluster: finalizer, Purpose settings, idleness, draining, deletion and
 //! status.
 
 use std::sync::Arc;
@@ -11,26 +11,24 @@ use allotment_core::write::Write;
 use async_trait::async_trait;
 use kube::{Api, Client, ResourceExt};
 
-use crate::cache::World;
-use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute, warn_of};
+use crate::cache::RequestsCache;
+use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, execute};
 
 const MANAGER: &str = "allot-clusters";
-/// Writes of one pass; more means that something flaps, and others are let in between.
-const MOST_STEPS: usize = 16;
-/// When to ask again for a request that is still there although the mirror lost it.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+/// Maximum steps per reconcile.
+const MAX_STEPS: usize = 16;
+/// Requeue delay when a tenant's request exists but is missing from the cache.
+const STALE_CACHE_DELAY: Duration = Duration::from_secs(1);
 
-/// The controller of the platform's part of Clusters.
-pub(crate) struct Lifecycle {
+pub(crate) struct LifecycleController {
     client: Client,
-    world: Arc<World>,
-    seams: Seams,
+    cache: Arc<RequestsCache>,
+    env: Env,
 }
 
-impl Lifecycle {
-    /// A controller over that API.
-    pub(crate) fn new(client: Client, world: Arc<World>, seams: Seams) -> Self {
-        Lifecycle { client, world, seams }
+impl LifecycleController {
+    pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, env: Env) -> Self {
+        LifecycleController { client, cache, env }
     }
 
     /// Carries the write out; false if its effect is known only once the watch tells of it.
@@ -38,35 +36,35 @@ impl Lifecycle {
         let written = execute(&self.client, MANAGER, write).await?;
         let seen = written.is_some();
         if let Some(written) = written {
-            self.world.took(written);
+            self.cache.took(written);
         }
         Ok(seen)
     }
 
-    /// Whether the request is gone, by a read that no cache answers.
+    /// Confirms with a live read that the request no longer exists.
     async fn is_absent(&self, confirm: &ConfirmAbsent) -> Result<bool, ReconcileError> {
         let requests = Api::<ClusterRequest>::namespaced(self.client.clone(), &confirm.request.namespace);
-        let there = requests.get_opt(&confirm.request.name).await?;
-        Ok(there.is_none_or(|request| request.uid().as_deref() != Some(&confirm.uid)))
+        let live = requests.get_opt(&confirm.request.name).await?;
+        Ok(live.is_none_or(|request| request.uid().as_deref() != Some(&confirm.uid)))
     }
 }
 
 #[async_trait]
-impl Reconcile for Lifecycle {
+impl Reconcile for LifecycleController {
     fn name(&self) -> &'static str {
         "clusters"
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for _ in 0..MOST_STEPS {
-            let plan = decide_cluster(&self.world.read().snapshot, key, self.seams.now());
+        for _ in 0..MAX_STEPS {
+            let plan = decide_cluster(&self.cache.read().snapshot, key, self.env.now());
             let seen = match &plan {
                 ClusterPlan::Done { again } => {
-                    return Ok(again.map_or(Next::Change, |at| Next::After(self.seams.until(at))));
+                    return Ok(again.map_or(Next::Change, |at| Next::After(self.env.until(at))));
                 }
                 ClusterPlan::ReleaseOrphan { confirm, write } => {
                     if !self.is_absent(confirm).await? {
-                        return Ok(Next::After(ASK_AGAIN));
+                        return Ok(Next::After(STALE_CACHE_DELAY));
                     }
                     self.write(write).await?
                 }
@@ -75,10 +73,10 @@ impl Reconcile for Lifecycle {
                     false
                 }
                 ClusterPlan::RemoveFinalizer { write, told } => {
-                    let cluster = self.world.read().clusters.get(key).cloned();
+                    let cluster = self.cache.read().clusters.get(key).cloned();
                     if let (Some(cluster), Some(told)) = (cluster, told) {
                         let reason = EventReason::DeletedByForce;
-                        warn_of(&self.client, &self.seams, cluster.as_ref(), reason, told).await?;
+                        emit_warning(&self.client, &self.env, cluster.as_ref(), reason, told).await?;
                     }
                     self.write(write).await?;
                     false

@@ -1,10 +1,9 @@
-//! Clusters: the platform's part, as `allotment_core::requests` decides it, and the part of the providers
-//! of this process.
+//! Controllers for Clusters: lifecycle, provisioning by built-in providers, and cleanup in target clusters.
 
 mod cleanup;
 mod lifecycle;
 mod provisioning;
 
-pub(crate) use cleanup::Insides;
-pub(crate) use lifecycle::Lifecycle;
-pub(crate) use provisioning::Planes;
+pub(crate) use cleanup::CleanupController;
+pub(crate) use lifecycle::LifecycleController;
+pub(crate) use provisioning::ProvisioningController;

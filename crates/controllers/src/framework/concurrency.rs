@@ -1,131 +1,130 @@
-//! Lanes of a controller: work that something of somebody else's may hold up, such as a server that answers
-//! slowly, keeps to a lane of its own, so that the rest goes on beside it.
+//! Per-target concurrency limits, so that a slow cluster or program cannot occupy all workers of a controller.
 //!
 //! # Guarantees
-//! Nobody's lanes, such as those of one provider's Clusters, take more than a part of all places, however many lanes there are.
-//! Those who wait are served in turn: whose lanes they are, then the lanes of each.
+//! The targets of one owner, such as a provider's Clusters, use at most a fixed share of the slots. Waiting keys are
+//! served round-robin, first by owner and then by target.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::ObjectKey;
 
-/// Keys of one lane that are worked on at once: enough that one slow call does not hold up the next at once.
-const MOST_IN_LANE: usize = 4;
-/// Keys of all lanes of one owner that are worked on at once: three whose servers all keep silent leave room for a fourth.
-const MOST_OF_ONE: usize = 16;
-/// Keys of all lanes that are worked on at once. They wait for others most of the time and cost little meanwhile.
-const MOST_IN_ALL: usize = 64;
+/// Maximum concurrent reconciles per target. More than one, so that a single slow call does not block the target.
+const MAX_PER_TARGET: usize = 4;
+/// Maximum concurrent reconciles per owner. Three unresponsive owners still leave capacity for a fourth.
+const MAX_PER_OWNER: usize = 16;
+/// Maximum concurrent reconciles across all targets. They mostly wait for I/O, so they are cheap.
+const MAX_TOTAL: usize = 64;
 
-/// What work is kept apart by, such as the UID of a Cluster, and whose it is, such as its ClusterProvider.
+/// The target that a reconcile depends on, such as a Cluster, and its owner, such as the ClusterProvider.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lane {
-    of: String,
+pub struct ConcurrencyKey {
+    owner: String,
     name: String,
 }
 
-impl Lane {
-    /// The lane of that name, one of all those of `of`.
-    pub fn new(of: impl Into<String>, name: impl Into<String>) -> Self {
-        Lane { of: of.into(), name: name.into() }
+impl ConcurrencyKey {
+    /// Creates the key for target `name` of `owner`.
+    pub fn new(owner: impl Into<String>, name: impl Into<String>) -> Self {
+        ConcurrencyKey { owner: owner.into(), name: name.into() }
     }
 }
 
-/// Who works in which lane and who waits for it.
+/// Running and waiting reconciles, by target.
 #[derive(Debug, Default)]
-pub(super) struct Lanes {
-    running: BTreeMap<Lane, usize>,
-    in_all: usize,
-    waiting: BTreeMap<Lane, VecDeque<ObjectKey>>,
+pub(super) struct ConcurrencyLimiter {
+    running: BTreeMap<ConcurrencyKey, usize>,
+    total: usize,
+    waiting: BTreeMap<ConcurrencyKey, VecDeque<ObjectKey>>,
     owners: BTreeMap<String, Owner>,
-    /// Owners of lanes in which somebody waits, in the order in which they are served.
-    turns: VecDeque<String>,
+    /// Owners with waiting keys, in serving order.
+    round_robin: VecDeque<String>,
 }
 
-/// Whose lanes some are.
 #[derive(Debug, Default)]
 struct Owner {
     running: usize,
-    /// Lanes in which somebody waits, in the order in which they are served.
-    turns: VecDeque<Lane>,
+    /// Targets with waiting keys, in serving order.
+    round_robin: VecDeque<ConcurrencyKey>,
 }
 
-impl Lanes {
-    /// How many keys are worked on in lanes.
+impl ConcurrencyLimiter {
+    /// Returns the number of slots in use.
     pub(super) fn running(&self) -> usize {
-        self.in_all
+        self.total
     }
 
-    /// Takes a key into its lane; gives it back if it may be worked on now.
-    pub(super) fn enter(&mut self, lane: Lane, key: ObjectKey) -> Option<(Lane, ObjectKey)> {
-        if self.waiting.contains_key(&lane) || !self.has_room(&lane) {
-            let queue = self.waiting.entry(lane.clone()).or_default();
+    /// Returns `key` if a slot is free for its target, and queues it otherwise.
+    pub(super) fn acquire(&mut self, target: ConcurrencyKey, key: ObjectKey) -> Option<(ConcurrencyKey, ObjectKey)> {
+        if self.waiting.contains_key(&target) || !self.has_capacity(&target) {
+            let queue = self.waiting.entry(target.clone()).or_default();
             if queue.is_empty() {
-                let owner = self.owners.entry(lane.of.clone()).or_default();
-                if owner.turns.is_empty() {
-                    self.turns.push_back(lane.of.clone());
+                let owner = self.owners.entry(target.owner.clone()).or_default();
+                if owner.round_robin.is_empty() {
+                    self.round_robin.push_back(target.owner.clone());
                 }
-                owner.turns.push_back(lane);
+                owner.round_robin.push_back(target);
             }
             queue.push_back(key);
             return None;
         }
-        self.start(&lane);
-        Some((lane, key))
+        self.start(&target);
+        Some((target, key))
     }
 
-    /// Work has ended, in a lane or beside them; gives the key that may be worked on now.
-    pub(super) fn leave(&mut self, lane: Option<Lane>) -> Option<(Lane, ObjectKey)> {
-        self.end(&lane?);
-        let lane = self.turn()?;
-        let queue = self.waiting.get_mut(&lane)?;
+    /// Frees the slot of a finished reconcile, if it had one. Returns the waiting key that can start now.
+    pub(super) fn release(&mut self, target: Option<ConcurrencyKey>) -> Option<(ConcurrencyKey, ObjectKey)> {
+        self.end(&target?);
+        let target = self.next_target()?;
+        let queue = self.waiting.get_mut(&target)?;
         let key = queue.pop_front()?;
         if queue.is_empty() {
-            self.waiting.remove(&lane);
+            self.waiting.remove(&target);
         } else {
-            self.owners.entry(lane.of.clone()).or_default().turns.push_back(lane.clone());
+            self.owners.entry(target.owner.clone()).or_default().round_robin.push_back(target.clone());
         }
-        if self.owners.get(&lane.of).is_some_and(|owner| !owner.turns.is_empty()) {
-            self.turns.push_back(lane.of.clone());
+        if self.owners.get(&target.owner).is_some_and(|owner| !owner.round_robin.is_empty()) {
+            self.round_robin.push_back(target.owner.clone());
         }
-        self.start(&lane);
-        Some((lane, key))
+        self.start(&target);
+        Some((target, key))
     }
 
-    /// Takes the lane whose turn it is out of the order, with its owner.
-    fn turn(&mut self) -> Option<Lane> {
-        let first = |of: &String| -> Option<usize> {
-            let owner = self.owners.get(of).filter(|owner| owner.running < MOST_OF_ONE)?;
-            owner.turns.iter().position(|lane| self.has_room(lane))
+    /// Removes the next target that has capacity, and its owner, from the round-robin order.
+    fn next_target(&mut self) -> Option<ConcurrencyKey> {
+        let first = |name: &String| -> Option<usize> {
+            let owner = self.owners.get(name).filter(|owner| owner.running < MAX_PER_OWNER)?;
+            owner.round_robin.iter().position(|target| self.has_capacity(target))
         };
-        let (owner, lane) = self.turns.iter().enumerate().find_map(|(index, of)| Some((index, first(of)?)))?;
-        let of = self.turns.remove(owner)?;
-        self.owners.get_mut(&of)?.turns.remove(lane)
+        let (owner, target) =
+            self.round_robin.iter().enumerate().find_map(|(index, name)| Some((index, first(name)?)))?;
+        let name = self.round_robin.remove(owner)?;
+        self.owners.get_mut(&name)?.round_robin.remove(target)
     }
 
-    fn has_room(&self, lane: &Lane) -> bool {
-        self.in_all < MOST_IN_ALL
-            && self.owners.get(&lane.of).is_none_or(|owner| owner.running < MOST_OF_ONE)
-            && self.running.get(lane).copied().unwrap_or(0) < MOST_IN_LANE
+    fn has_capacity(&self, target: &ConcurrencyKey) -> bool {
+        self.total < MAX_TOTAL
+            && self.owners.get(&target.owner).is_none_or(|owner| owner.running < MAX_PER_OWNER)
+            && self.running.get(target).copied().unwrap_or(0) < MAX_PER_TARGET
     }
 
-    fn start(&mut self, lane: &Lane) {
-        self.in_all += 1;
-        *self.running.entry(lane.clone()).or_insert(0) += 1;
-        self.owners.entry(lane.of.clone()).or_default().running += 1;
+    fn start(&mut self, target: &ConcurrencyKey) {
+        self.total += 1;
+        *self.running.entry(target.clone()).or_insert(0) += 1;
+        self.owners.entry(target.owner.clone()).or_default().running += 1;
     }
 
-    fn end(&mut self, lane: &Lane) {
-        self.in_all = self.in_all.saturating_sub(1);
-        if let Some(count) = self.running.get_mut(lane) {
+    fn end(&mut self, target: &ConcurrencyKey) {
+        self.total = self.total.saturating_sub(1);
+        if let Some(count) = self.running.get_mut(target) {
             *count = count.saturating_sub(1);
             if *count == 0 {
-                self.running.remove(lane);
+                self.running.remove(target);
             }
         }
-        if let Some(owner) = self.owners.get_mut(&lane.of) {
+        if let Some(owner) = self.owners.get_mut(&target.owner) {
             owner.running = owner.running.saturating_sub(1);
-            if owner.running == 0 && owner.turns.is_empty() {
-                self.owners.remove(&lane.of);
+            if owner.running == 0 && owner.round_robin.is_empty() {
+                self.owners.remove(&target.owner);
             }
         }
     }
@@ -140,68 +139,68 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_takes_no_more_than_its_share_and_serves_in_order() {
-        let mut lanes = Lanes::default();
-        let (slow, other) = (Lane::new("p", "slow"), Lane::new("p", "other"));
-        for index in 0..MOST_IN_LANE {
-            assert!(lanes.enter(slow.clone(), key(index)).is_some());
+    fn limits_each_target_and_serves_in_order() {
+        let mut limiter = ConcurrencyLimiter::default();
+        let (slow, other) = (ConcurrencyKey::new("p", "slow"), ConcurrencyKey::new("p", "other"));
+        for index in 0..MAX_PER_TARGET {
+            assert!(limiter.acquire(slow.clone(), key(index)).is_some());
         }
-        assert_eq!(lanes.enter(slow.clone(), key(10)), None);
-        assert_eq!(lanes.enter(slow.clone(), key(11)), None);
-        assert!(lanes.enter(other.clone(), key(20)).is_some(), "another lane goes on");
-        assert_eq!(lanes.leave(Some(other)), None, "the slow one is still full");
-        assert_eq!(lanes.leave(None), None);
-        assert_eq!(lanes.leave(Some(slow.clone())), Some((slow.clone(), key(10))));
-        assert_eq!(lanes.leave(Some(slow.clone())), Some((slow.clone(), key(11))));
-        for _ in 0..MOST_IN_LANE {
-            assert_eq!(lanes.leave(Some(slow.clone())), None);
+        assert_eq!(limiter.acquire(slow.clone(), key(10)), None);
+        assert_eq!(limiter.acquire(slow.clone(), key(11)), None);
+        assert!(limiter.acquire(other.clone(), key(20)).is_some(), "other targets are not blocked");
+        assert_eq!(limiter.release(Some(other)), None, "the slow target is still at its limit");
+        assert_eq!(limiter.release(None), None);
+        assert_eq!(limiter.release(Some(slow.clone())), Some((slow.clone(), key(10))));
+        assert_eq!(limiter.release(Some(slow.clone())), Some((slow.clone(), key(11))));
+        for _ in 0..MAX_PER_TARGET {
+            assert_eq!(limiter.release(Some(slow.clone())), None);
         }
-        assert_eq!(lanes.running(), 0);
+        assert_eq!(limiter.running(), 0);
     }
 
     #[test]
-    fn all_lanes_together_are_bounded_and_none_waits_for_ever() {
-        let mut lanes = Lanes::default();
-        let mut running: Vec<Lane> = Vec::new();
+    fn limits_total_concurrency_without_starvation() {
+        let mut limiter = ConcurrencyLimiter::default();
+        let mut running: Vec<ConcurrencyKey> = Vec::new();
         let mut waiting = 0;
-        for index in 0..3 * MOST_IN_ALL {
-            let (of, lane) = (index % (MOST_IN_ALL / MOST_OF_ONE), index % (MOST_IN_ALL / 2));
-            match lanes.enter(Lane::new(of.to_string(), lane.to_string()), key(index)) {
-                Some((lane, _)) => running.push(lane),
+        for index in 0..3 * MAX_TOTAL {
+            let (owner, target) = (index % (MAX_TOTAL / MAX_PER_OWNER), index % (MAX_TOTAL / 2));
+            match limiter.acquire(ConcurrencyKey::new(owner.to_string(), target.to_string()), key(index)) {
+                Some((target, _)) => running.push(target),
                 None => waiting += 1,
             }
         }
-        assert_eq!((running.len(), lanes.running()), (MOST_IN_ALL, MOST_IN_ALL));
-        while let Some(lane) = running.pop() {
-            if let Some((lane, _)) = lanes.leave(Some(lane)) {
+        assert_eq!((running.len(), limiter.running()), (MAX_TOTAL, MAX_TOTAL));
+        while let Some(target) = running.pop() {
+            if let Some((target, _)) = limiter.release(Some(target)) {
                 waiting -= 1;
-                running.insert(0, lane);
+                running.insert(0, target);
             }
-            assert!(lanes.running() <= MOST_IN_ALL);
+            assert!(limiter.running() <= MAX_TOTAL);
         }
-        assert_eq!((waiting, lanes.running()), (0, 0));
+        assert_eq!((waiting, limiter.running()), (0, 0));
     }
     #[test]
-    fn whoever_has_many_lanes_leaves_room_for_others_and_all_of_it_is_worked_off_in_turn() {
-        let mut lanes = Lanes::default();
+    fn limits_each_owner_and_drains_all_targets() {
+        let mut limiter = ConcurrencyLimiter::default();
         let mut running = Vec::new();
-        for index in 0..2 * MOST_IN_ALL {
-            running.extend(lanes.enter(Lane::new("silent", index.to_string()), key(index)));
+        for index in 0..2 * MAX_TOTAL {
+            running.extend(limiter.acquire(ConcurrencyKey::new("silent", index.to_string()), key(index)));
         }
-        assert_eq!(running.len(), MOST_OF_ONE, "one of many servers takes a part of all places");
-        for index in 0..2 * MOST_OF_ONE {
-            running.extend(lanes.enter(Lane::new("busy", "one"), key(1000 + index)));
+        assert_eq!(running.len(), MAX_PER_OWNER, "an owner is limited to its share");
+        for index in 0..2 * MAX_PER_OWNER {
+            running.extend(limiter.acquire(ConcurrencyKey::new("busy", "one"), key(1000 + index)));
         }
-        assert_eq!(running.len(), MOST_OF_ONE + MOST_IN_LANE, "another is served beside it");
+        assert_eq!(running.len(), MAX_PER_OWNER + MAX_PER_TARGET, "another owner still gets slots");
         let mut served = 0;
-        while let Some((lane, _)) = running.pop() {
+        while let Some((target, _)) = running.pop() {
             served += 1;
-            if let Some(next) = lanes.leave(Some(lane)) {
+            if let Some(next) = limiter.release(Some(target)) {
                 running.insert(0, next);
             }
-            assert!(lanes.owners.values().all(|owner| owner.running <= MOST_OF_ONE));
+            assert!(limiter.owners.values().all(|owner| owner.running <= MAX_PER_OWNER));
         }
-        assert_eq!(served, 2 * MOST_IN_ALL + 2 * MOST_OF_ONE);
-        assert!(lanes.owners.is_empty() && lanes.turns.is_empty() && lanes.waiting.is_empty());
+        assert_eq!(served, 2 * MAX_TOTAL + 2 * MAX_PER_OWNER);
+        assert!(limiter.owners.is_empty() && limiter.round_robin.is_empty() && limiter.waiting.is_empty());
     }
 }

@@ -1,129 +1,134 @@
-//! Objects of which some members are ours as a whole: what somebody adds to their lists and maps goes again, which an apply
-//! would let stand.
+//! Drift correction for objects whose top-level fields we own exclusively.
+//!
+//! Unlike server-side apply, this also removes list items and map entries that other clients added to those fields.
 
 use allotment_core::write::merge_diff;
 use kube::api::{DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Map, Value, json};
 
-use super::is_gone;
+use super::is_not_found;
 
-/// An object as it is to be, and which of its members are ours as a whole.
+/// The desired state of an object, and the fields that we own exclusively.
 #[derive(Clone, Copy, Debug)]
-pub struct Whole<'a> {
-    /// The object, with all that a server would add to these members.
+pub struct DesiredObject<'a> {
+    /// The desired object, including any defaults that the server would add to the owned fields.
     pub object: &'a Value,
-    /// Members at its top: `spec`, `data`, `webhooks`.
+    /// The owned top-level fields, such as `spec`, `data` or `webhooks`.
     pub members: &'a [&'a str],
-    /// Who writes.
+    /// The field manager.
     pub manager: &'a str,
 }
 
-/// What was found, and done.
+/// The result of [`DesiredObject::ensure`].
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kept {
-    /// It was as it is to be.
+pub enum EnsureOutcome {
+    /// The object was already up to date.
     Same(Box<DynamicObject>),
-    /// It was not there.
+    /// The object did not exist and was created.
     Made(Box<DynamicObject>),
-    /// It said something else.
-    Mended(Box<Mended>),
+    /// The object had drifted and was repaired.
+    Mended(Box<Repair>),
 }
 
-/// What said something else than it is to.
+/// A correction of drift.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Mended {
-    /// The object as it was.
+pub struct Repair {
+    /// The object before the repair.
     pub before: DynamicObject,
-    /// The object as it is now.
+    /// The object after the repair.
     pub after: DynamicObject,
-    /// The members that were different.
+    /// The top-level fields that had drifted.
     pub members: Vec<String>,
 }
 
-impl Kept {
-    /// The object as it is now.
+impl EnsureOutcome {
+    /// Returns the current object.
     pub fn object(&self) -> &DynamicObject {
         match self {
-            Kept::Same(object) | Kept::Made(object) => object,
-            Kept::Mended(mended) => &mended.after,
+            EnsureOutcome::Same(object) | EnsureOutcome::Made(object) => object,
+            EnsureOutcome::Mended(repair) => &repair.after,
         }
     }
 }
 
-impl Whole<'_> {
-    /// Makes it what it is to be. A change says which state it was decided on, so that one that comes late changes nothing
-    /// that somebody wrote since.
+impl DesiredObject<'_> {
+    /// Creates or repairs the object. The write is conditional, so a delayed request cannot undo a newer change.
     ///
     /// # Errors
-    /// The server does not answer or refuses, or somebody wrote in between (409): then it is tried again.
-    pub async fn keep(self, api: &Api<DynamicObject>) -> Result<Kept, kube::Error> {
+    /// Fails if a request fails. A concurrent write causes a conflict (409), which the caller should retry.
+    pub async fn ensure(self, api: &Api<DynamicObject>) -> Result<EnsureOutcome, kube::Error> {
         let name = self.object["metadata"]["name"].as_str().unwrap_or_default();
-        let there = api.get_opt(name).await?;
-        self.mend(api, there).await
+        let existing = api.get_opt(name).await?;
+        self.repair(api, existing).await
     }
 
-    /// Whether [`Self::mend`] would write.
+    /// Returns whether [`Self::repair`] would write.
     ///
     /// # Errors
-    /// It cannot be told.
-    pub fn differs(self, there: Option<&DynamicObject>) -> Result<bool, kube::Error> {
-        let Some(there) = there else { return Ok(true) };
-        let there = serde_json::to_value(there).map_err(kube::Error::SerdeError)?;
-        Ok(self.patch(&there).is_some())
+    /// Fails if `existing` cannot be serialized.
+    pub fn differs(self, existing: Option<&DynamicObject>) -> Result<bool, kube::Error> {
+        let Some(existing) = existing else { return Ok(true) };
+        let existing = serde_json::to_value(existing).map_err(kube::Error::SerdeError)?;
+        Ok(self.patch(&existing).is_some())
     }
 
-    /// Makes of what was read what it is to be.
+    /// Creates or repairs the object, given the state that the caller has already read.
     ///
     /// # Errors
-    /// As [`Self::keep`].
-    pub async fn mend(self, api: &Api<DynamicObject>, there: Option<DynamicObject>) -> Result<Kept, kube::Error> {
-        let wanted: DynamicObject = serde_json::from_value(self.object.clone()).map_err(kube::Error::SerdeError)?;
-        let name = wanted.name_any();
-        let Some(there) = there else {
+    /// See [`Self::ensure`].
+    pub async fn repair(
+        self,
+        api: &Api<DynamicObject>,
+        existing: Option<DynamicObject>,
+    ) -> Result<EnsureOutcome, kube::Error> {
+        let desired: DynamicObject = serde_json::from_value(self.object.clone()).map_err(kube::Error::SerdeError)?;
+        let name = desired.name_any();
+        let Some(existing) = existing else {
             let params = PostParams { field_manager: Some(self.manager.to_owned()), ..PostParams::default() };
-            return Ok(Kept::Made(Box::new(api.create(&params, &wanted).await?)));
+            return Ok(EnsureOutcome::Made(Box::new(api.create(&params, &desired).await?)));
         };
-        let Some(patch) = self.patch(&serde_json::to_value(&there).map_err(kube::Error::SerdeError)?) else {
-            return Ok(Kept::Same(Box::new(there)));
+        let Some(patch) = self.patch(&serde_json::to_value(&existing).map_err(kube::Error::SerdeError)?) else {
+            return Ok(EnsureOutcome::Same(Box::new(existing)));
         };
-        let different = patch.as_object().into_iter().flat_map(|members| members.keys().cloned());
-        let different = different.filter(|member| self.members.contains(&member.as_str())).collect();
+        let drifted = patch.as_object().into_iter().flat_map(|fields| fields.keys().cloned());
+        let drifted = drifted.filter(|field| self.members.contains(&field.as_str())).collect();
         let params = PatchParams { field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
         match api.patch(&name, &params, &Patch::Merge(&patch)).await {
-            Err(error) if is_gone(&error) => Err(kube::Error::Api(Box::new(conflict()))),
-            // A server that adds something of its own has not changed it.
-            Ok(after) if after.resource_version() == there.resource_version() => Ok(Kept::Same(Box::new(after))),
-            Ok(after) => Ok(Kept::Mended(Box::new(Mended { before: there, after, members: different }))),
+            Err(error) if is_not_found(&error) => Err(kube::Error::Api(Box::new(conflict()))),
+            // The only differences were server-side defaults, so the patch had no effect.
+            Ok(after) if after.resource_version() == existing.resource_version() => {
+                Ok(EnsureOutcome::Same(Box::new(after)))
+            }
+            Ok(after) => Ok(EnsureOutcome::Mended(Box::new(Repair { before: existing, after, members: drifted }))),
             Err(error) => Err(error),
         }
     }
 
-    /// What makes of the object that is there the one that is to be; nothing where it is that already. Labels and annotations
-    /// that others add stay.
-    fn patch(self, there: &Value) -> Option<Value> {
-        let mut patch = merge_diff(&pick(there, self.members), &pick(self.object, self.members));
-        for kept in ["labels", "annotations"] {
-            let have = &there["metadata"][kept];
-            let missing = self.object["metadata"][kept].as_object().into_iter().flatten();
-            for (key, value) in missing.filter(|(key, value)| have.get(key.as_str()) != Some(value)) {
-                patch.get_or_insert_with(|| json!({}))["metadata"][kept][key] = value.clone();
+    /// Returns the merge patch that repairs `existing`, if one is needed. Extra labels and annotations are preserved.
+    fn patch(self, existing: &Value) -> Option<Value> {
+        let mut patch = merge_diff(&pick(existing, self.members), &pick(self.object, self.members));
+        for section in ["labels", "annotations"] {
+            let current = &existing["metadata"][section];
+            let missing = self.object["metadata"][section].as_object().into_iter().flatten();
+            for (key, value) in missing.filter(|(key, value)| current.get(key.as_str()) != Some(value)) {
+                patch.get_or_insert_with(|| json!({}))["metadata"][section][key] = value.clone();
             }
         }
         let mut patch = patch?;
-        patch["metadata"]["resourceVersion"] = there["metadata"]["resourceVersion"].clone();
-        patch["metadata"]["uid"] = there["metadata"]["uid"].clone();
+        patch["metadata"]["resourceVersion"] = existing["metadata"]["resourceVersion"].clone();
+        patch["metadata"]["uid"] = existing["metadata"]["uid"].clone();
         Some(patch)
     }
 }
 
-fn pick(object: &Value, members: &[&str]) -> Value {
-    let found = members.iter().filter_map(|member| Some(((*member).to_owned(), object.get(member)?.clone())));
+fn pick(object: &Value, fields: &[&str]) -> Value {
+    let found = fields.iter().filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone())));
     Value::Object(found.collect::<Map<_, _>>())
 }
 
 fn conflict() -> kube::core::Status {
-    kube::core::Status::failure("it was deleted meanwhile", "Conflict").with_code(409)
+    kube::core::Status::failure("the object was deleted concurrently", "Conflict").with_code(409)
 }
 
 #[cfg(test)]
@@ -131,19 +136,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_add_to_our_members_goes_and_what_they_add_elsewhere_stays() {
-        let wanted = json!({"metadata": {"name": "x", "labels": {"ours": "1"}}, "webhooks": [{"name": "a"}], "data": {"a": "1"}});
-        let whole = Whole { object: &wanted, members: &["webhooks", "data"], manager: "m" };
-        let check = |there: Value, expect: Value| {
-            let mut there = there;
-            there["metadata"]["resourceVersion"] = json!("7");
-            there["metadata"]["uid"] = json!("u");
-            let mut expect = expect;
-            if !expect.is_null() {
-                expect["metadata"]["resourceVersion"] = json!("7");
-                expect["metadata"]["uid"] = json!("u");
+    fn removes_additions_from_owned_fields_only() {
+        let object = json!({"metadata": {"name": "x", "labels": {"ours": "1"}}, "webhooks": [{"name": "a"}], "data": {"a": "1"}});
+        let desired = DesiredObject { object: &object, members: &["webhooks", "data"], manager: "m" };
+        let check = |existing: Value, expected: Value| {
+            let mut existing = existing;
+            existing["metadata"]["resourceVersion"] = json!("7");
+            existing["metadata"]["uid"] = json!("u");
+            let mut expected = expected;
+            if !expected.is_null() {
+                expected["metadata"]["resourceVersion"] = json!("7");
+                expected["metadata"]["uid"] = json!("u");
             }
-            assert_eq!(whole.patch(&there).unwrap_or_default(), expect, "{there}");
+            assert_eq!(desired.patch(&existing).unwrap_or_default(), expected, "{existing}");
         };
         let ours = json!({"ours": "1", "theirs": "2"});
         check(

@@ -1,4 +1,4 @@
-//! Time and randomness, as they are handed to the controllers.
+//! The clock and random source that are injected into the controllers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,51 +6,51 @@ use std::time::Duration;
 use allotment_machinery::seams::{Clock, Entropy};
 use jiff::Timestamp;
 
-/// The longest that anything sleeps towards a deadline before it looks at the clock again: the wall
-/// clock may be set while the program runs.
-const LONGEST_SLEEP: Duration = Duration::from_secs(15 * 60);
+/// Maximum sleep before the clock is read again, because the wall clock can be adjusted at any time.
+const MAX_SLEEP: Duration = Duration::from_secs(15 * 60);
 
-/// The clock and the source of names.
+/// An injected clock and random source.
 #[derive(Clone, Debug)]
-pub struct Seams {
-    /// Tells the time.
+pub struct Env {
+    /// The wall clock.
     pub clock: Arc<dyn Clock>,
-    /// Gives names and UIDs.
+    /// The source of generated names and UIDs.
     pub entropy: Arc<dyn Entropy>,
 }
 
-impl Seams {
-    /// The time now.
+impl Env {
+    /// Returns the current time.
     pub fn now(&self) -> Timestamp {
         self.clock.now()
     }
 
-    /// How long to sleep so as to wake up at `deadline`; zero if it has passed.
+    /// Returns how long to sleep towards `deadline`: zero if it has passed, and at most 15 minutes.
     pub fn until(&self, deadline: Timestamp) -> Duration {
-        let left = deadline.duration_since(self.now());
-        // One millisecond is added since timestamps are finer than timers: waking up too early would
-        // find nothing to do and sleep again.
-        Duration::try_from(left).map_or(Duration::ZERO, |left| left + Duration::from_millis(1)).min(LONGEST_SLEEP)
+        let remaining = deadline.duration_since(self.now());
+        // Timestamps are finer than timers. The extra millisecond avoids waking just before the deadline.
+        Duration::try_from(remaining)
+            .map_or(Duration::ZERO, |remaining| remaining + Duration::from_millis(1))
+            .min(MAX_SLEEP)
     }
 }
 
-/// A clock that stands, and names that are all the same.
+/// Returns an environment with a stopped clock and constant random bytes.
 #[cfg(test)]
-pub(crate) fn still() -> Seams {
+pub(crate) fn fixed_env() -> Env {
     #[derive(Debug)]
-    struct Still;
+    struct Fixed;
 
-    impl Clock for Still {
+    impl Clock for Fixed {
         fn now(&self) -> Timestamp {
             Timestamp::UNIX_EPOCH
         }
     }
 
-    impl Entropy for Still {
+    impl Entropy for Fixed {
         fn fill(&self, bytes: &mut [u8]) {
             bytes.fill(1);
         }
     }
 
-    Seams { clock: Arc::new(Still), entropy: Arc::new(Still) }
+    Env { clock: Arc::new(Fixed), entropy: Arc::new(Fixed) }
 }

@@ -119,8 +119,8 @@ where
             .await
         }
         Write::Delete { uid, resource_version, .. } => {
-            let this_one = Preconditions { uid: Some(uid.clone()), resource_version: resource_version.clone() };
-            let params = DeleteParams::default().preconditions(this_one);
+            let preconditions = Preconditions { uid: Some(uid.clone()), resource_version: resource_version.clone() };
+            let params = DeleteParams::default().preconditions(preconditions);
             Ok(api.delete(&key.name, &params).await?.left())
         }
     }
@@ -155,7 +155,7 @@ mod tests {
         let write = Write::Delete { kind: Kind::Cluster, key, uid: "u".to_owned(), resource_version: None };
         let begin = Instant::now();
         let written = timeout(WRITE_LIMIT * 2, execute(&client, "test", &write)).await.expect("it ends");
-        let error = crate::framework::chain(&written.expect_err("nobody answers"));
+        let error = crate::framework::error_chain(&written.expect_err("nobody answers"));
         assert!(error.contains("no answer within 30 s"), "{error}");
         assert_eq!(begin.elapsed(), WRITE_LIMIT);
     }
@@ -170,6 +170,6 @@ mod tests {
         });
         let api = Api::<Purpose>::all(Client::new(echo, "default"));
         let sent = send(api, "create", |to| to.create(&PostParams::default(), Vec::new()), "{}").await;
-        assert_eq!(sent.expect("an answer").and_then(|made| made.metadata.name).as_deref(), Some("create"));
+        assert_eq!(sent.expect("a response").and_then(|made| made.metadata.name).as_deref(), Some("create"));
     }
 }

@@ -1,5 +1,5 @@
-//! What becomes of panics (docs/adr/0021-panics.md): the alarm of what cannot go on without a part that broke, and the
-//! catching of one item's, which harms no other.
+//! Panic handling (ADR 21): a signal for failures that affect a whole task group, and helpers that confine a panic to
+//! one item.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
@@ -8,46 +8,47 @@ use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-/// Rung once a part broke that others rely on. Clones are the same alarm; later reasons are not heard.
+/// A one-shot signal that a component has failed. Clones share the signal, and only the first reason is kept.
 #[derive(Clone, Debug, Default)]
-pub struct Alarm(Arc<Bell>);
+pub struct FailureSignal(Arc<Inner>);
 
 #[derive(Debug, Default)]
-struct Bell {
-    why: OnceLock<String>,
-    rung: CancellationToken,
+struct Inner {
+    reason: OnceLock<String>,
+    triggered: CancellationToken,
 }
 
-impl Alarm {
-    /// Says what broke.
-    pub fn ring(&self, why: impl Into<String>) {
-        self.0.why.get_or_init(|| why.into());
-        self.0.rung.cancel();
+impl FailureSignal {
+    /// Reports a failure.
+    pub fn trigger(&self, reason: impl Into<String>) {
+        self.0.reason.get_or_init(|| reason.into());
+        self.0.triggered.cancel();
     }
 
-    /// Waits until something broke, and says what.
-    pub async fn rung(&self) -> String {
-        self.0.rung.cancelled().await;
-        self.why().unwrap_or_default().to_owned()
+    /// Waits for a failure and returns its reason.
+    pub async fn triggered(&self) -> String {
+        self.0.triggered.cancelled().await;
+        self.reason().unwrap_or_default().to_owned()
     }
 
-    /// What broke, if something did.
-    pub fn why(&self) -> Option<&str> {
-        self.0.why.get().map(String::as_str)
+    /// Returns the reason if the signal has been triggered.
+    pub fn reason(&self) -> Option<&str> {
+        self.0.reason.get().map(String::as_str)
     }
 }
 
-/// Does work on one thing of many; nothing if that panicked, which is logged as `what`. What the panic says is on standard error
-/// alone: it may show what is in objects.
-pub(crate) async fn caught<T>(what: &str, work: impl Future<Output = T>) -> Option<T> {
-    let done = AssertUnwindSafe(work).catch_unwind().await;
-    done.map_err(|_| error!("{what}: the program itself failed; what it was is above")).ok()
+/// Runs `work`, and returns `None` if it panics.
+///
+/// Only `item` is logged. The panic message goes to standard error alone, because it can contain object data.
+pub(crate) async fn catch_panic<T>(item: &str, work: impl Future<Output = T>) -> Option<T> {
+    let result = AssertUnwindSafe(work).catch_unwind().await;
+    result.map_err(|_| error!("panicked while processing {item}; see the panic message above")).ok()
 }
 
-/// The same for work that waits for nothing.
-pub(crate) fn caught_at_once<T>(what: &str, work: impl FnOnce() -> T) -> Option<T> {
-    let done = catch_unwind(AssertUnwindSafe(work));
-    done.map_err(|_| error!("{what}: the program itself failed; what it was is above")).ok()
+/// Runs a synchronous closure like [`catch_panic`].
+pub(crate) fn catch_panic_sync<T>(item: &str, work: impl FnOnce() -> T) -> Option<T> {
+    let result = catch_unwind(AssertUnwindSafe(work));
+    result.map_err(|_| error!("panicked while processing {item}; see the panic message above")).ok()
 }
 
 #[cfg(test)]
@@ -55,20 +56,20 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_first_reason_is_heard_by_all_however_late_they_listen() {
-        let alarm = Alarm::default();
-        let early = alarm.clone();
-        let (early, ()) = tokio::join!(early.rung(), async { alarm.ring("a") });
-        alarm.ring("b");
-        assert_eq!((early.as_str(), alarm.rung().await.as_str(), alarm.why()), ("a", "a", Some("a")));
+    async fn all_waiters_receive_the_first_reason() {
+        let signal = FailureSignal::default();
+        let early = signal.clone();
+        let (early, ()) = tokio::join!(early.triggered(), async { signal.trigger("a") });
+        signal.trigger("b");
+        assert_eq!((early.as_str(), signal.triggered().await.as_str(), signal.reason()), ("a", "a", Some("a")));
     }
 
     #[tokio::test]
-    async fn a_panic_of_one_item_is_an_answer() {
-        assert_eq!(caught("an item", async { 1 }).await, Some(1));
-        assert_eq!(caught::<u8>("an item", async { panic!("planted") }).await, None);
+    async fn caught_panic_returns_none() {
+        assert_eq!(catch_panic("an item", async { 1 }).await, Some(1));
+        assert_eq!(catch_panic::<u8>("an item", async { panic!("injected") }).await, None);
         assert_eq!(
-            (caught_at_once("an item", || 1), caught_at_once::<u8>("an item", || panic!("planted"))),
+            (catch_panic_sync("an item", || 1), catch_panic_sync::<u8>("an item", || panic!("injected"))),
             (Some(1), None)
         );
     }

@@ -1,28 +1,28 @@
-//! Who of several processes acts: the holder of one Lease (coordination.k8s.io/v1), as client-go's leader
-//! election has it.
+//! Leader election on a Lease (coordination.k8s.io/v1), modelled on client-go.
 //!
 //! # Flow
-//! A [`Candidate`] looks at the Lease until it is free, released, or unchanged for as long as it says it
-//! holds; taking it is one compare-and-swap. The [`Term`] that begins is renewed until that fails for too
-//! long or somebody else holds the Lease, and is given back at a shutdown.
+//! A [`LeaderElector`] polls the Lease until it is missing, released, or unchanged for its whole duration. It then
+//! acquires the Lease with one compare-and-swap. The resulting [`Term`] lasts until renewal fails for too long or
+//! another process holds the Lease. The leader releases the Lease at shutdown.
 //!
 //! # Guarantees
-//! - Clocks of different machines are never compared: how long a Lease has not changed is measured by the one
-//!   who looks, and how long a term holds by the holder, from before the renewal was sent. A holder
-//!   stops two thirds into the time after which others may take over.
-//! - Writes by [`Term::guard`]'s client are refused from that moment on, before anybody has noticed: also in a
-//!   process that was stopped for a while and goes on where it was, and on a machine that was suspended, whose
-//!   steady clock stood still: the wall clock is asked as well, and whichever says that the term is over is believed.
-//! - No request waits for longer than [`Pace::patience`], so that one dead connection costs neither a holder its
-//!   term nor everybody else the succession.
+//! - Clocks of different machines are never compared. A standby measures how long the Lease has been unchanged. The
+//!   leader measures its term from before it sent the renewal, and stops after two thirds of the lease duration.
+//! - From that moment [`Term::fenced_client`] rejects writes, even if the process was paused and has not noticed yet.
+//!   The monotonic clock stops while a machine is suspended, so the term also ends when the wall clock says so.
+//! - Every request has a timeout, so one dead connection neither ends a term nor blocks failover.
 //!
 //! # Caveats
-//! - A write that was sent before may arrive after the next term began. Most writes of the controllers say which state they
-//!   were decided on and change nothing that has changed since. The others are: creates, which somebody else's
-//!   object of the same name refuses; deletions, which name the UID they mean; applies of definitions, which
-//!   are brought up to date when a term begins, and of webhook configurations, which are looked at every minute; and what is written inside logical clusters, which goes to
-//!   a store that one process has open.
-//! - A wall clock that is set back while the machine is suspended hides the suspension.
+//! A write sent during one term can arrive during the next. Most writes are conditional, which makes this harmless. The
+//! exceptions are:
+//!
+//! - creates, which fail if the name is taken;
+//! - deletes, which carry a UID precondition;
+//! - applies of CRDs, which are updated at the start of each term;
+//! - applies of webhook configurations, which are checked every minute;
+//! - writes to logical clusters, whose store only one process has open.
+//!
+//! A suspension goes unnoticed if the wall clock is set back during it.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,47 +38,45 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::{Seams, Troubles, chain, is_conflict, tell};
+use super::{Env, LogThrottle, error_chain, is_conflict, log_failure};
 
 const MANAGER: &str = "allot-controllers";
-/// How long somebody else waits at most who finds the Lease released.
+/// Duration written to a released Lease. It bounds how long other candidates wait.
 const RELEASED_SECS: i32 = 1;
 
-/// How long a Lease holds; all else follows from it, in the proportions of client-go.
+/// The lease duration, from which the other intervals are derived in client-go's proportions.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct LeaseTiming {
     duration: Duration,
 }
 
-impl Pace {
-    /// A pace by which a process that died is replaced after `duration` and a few seconds. A Lease knows
-    /// whole seconds; fractions are rounded up.
+impl LeaseTiming {
+    /// Creates a timing that replaces a dead leader shortly after `duration`, which is rounded up to whole seconds.
     pub fn new(duration: Duration) -> Self {
         let fraction = u64::from(duration.subsec_nanos() > 0);
-        Pace { duration: Duration::from_secs(duration.as_secs().saturating_add(fraction)) }
+        LeaseTiming { duration: Duration::from_secs(duration.as_secs().saturating_add(fraction)) }
     }
 
-    /// How long a holder acts after its last renewal: 10 of 15 seconds.
-    fn acting(self) -> Duration {
+    /// Returns how long the leader stays active after its last renewal: 10 of 15 seconds.
+    fn renew_deadline(self) -> Duration {
         self.duration * 2 / 3
     }
 
-    /// How often the Lease is looked at, or renewed: every 2 of 15 seconds.
-    fn look_every(self) -> Duration {
+    /// Returns the interval between polls or renewals: 2 of 15 seconds.
+    fn retry_period(self) -> Duration {
         self.duration * 2 / 15
     }
 
-    /// How long one request may take: a holder has time for another one by a new connection.
-    fn patience(self) -> Duration {
-        self.acting() / 3
+    /// Returns the timeout of one request, which leaves the leader time to retry on a new connection.
+    fn request_timeout(self) -> Duration {
+        self.renew_deadline() / 3
     }
 
-    /// Does one request within its time.
-    async fn within<T>(self, request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
-        let limit = self.patience();
+    async fn with_timeout<T>(self, request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
+        let limit = self.request_timeout();
         match timeout(limit, request).await {
-            Ok(answer) => answer,
-            Err(_) => Err(kube::Error::Service(Box::new(Unanswered(limit)))),
+            Ok(result) => result,
+            Err(_) => Err(kube::Error::Service(Box::new(RequestTimeout(limit)))),
         }
     }
 
@@ -87,71 +85,70 @@ impl Pace {
     }
 }
 
-/// A request that the API server did not answer in time.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the API server did not answer within {0:?}")]
-struct Unanswered(Duration);
+#[error("the API server did not respond within {0:?}")]
+struct RequestTimeout(Duration);
 
-/// The data that whoever acts needs, by a name that it has for good; nothing while there is none yet.
-pub type Holdings = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+/// A callback that returns the permanent ID of this process's data directory, or `None` if it has no data yet.
+pub type DataDirId = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// What became of a candidate.
+/// The result of [`LeaderElector::acquire`].
 #[derive(Debug)]
 pub enum Acquired {
-    /// The Lease is ours.
+    /// This process is the leader.
     Term(Box<Term>),
-    /// It was told to stop.
+    /// The attempt was cancelled.
     Stopped,
-    /// It has other data than those who acted before, or none, and they had some: it must not act.
+    /// This process must not lead, because it lacks the data directory that earlier leaders used.
     Elsewhere {
-        /// The name of the data that is needed.
+        /// The data directory ID recorded in the Lease.
         theirs: String,
-        /// The name of its own.
+        /// The data directory ID of this process.
         own: Option<String>,
     },
 }
 
-/// What one look at the Lease gave.
-enum Look {
-    Taken(Box<Term>),
+/// The result of one attempt to acquire the Lease.
+enum Attempt {
+    Acquired(Box<Term>),
     Held,
-    /// It is free, and left to others for now.
-    Left,
-    Elsewhere {
-        theirs: String,
+    /// The Lease is free, but other candidates have priority for now.
+    Deferred,
+    WrongDataDir {
+        required: String,
         own: Option<String>,
     },
 }
 
-/// Who would act.
+/// A candidate in a leader election.
 #[derive(Clone)]
-pub struct Candidate {
+pub struct LeaderElector {
     leases: Api<Lease>,
     name: String,
     identity: String,
-    seams: Seams,
-    pace: Pace,
-    troubles: Troubles,
-    holdings: Holdings,
-    /// Until then it looks, and takes nothing.
+    env: Env,
+    timing: LeaseTiming,
+    throttle: LogThrottle,
+    data_dir_id: DataDirId,
+    /// Earliest time to acquire the Lease. Until then the elector only observes it.
     not_before: Option<Instant>,
 }
 
-impl fmt::Debug for Candidate {
+impl fmt::Debug for LeaderElector {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = formatter.debug_struct("Candidate");
-        shown.field("name", &self.name).field("identity", &self.identity).finish_non_exhaustive()
+        let mut debug = formatter.debug_struct("LeaderElector");
+        debug.field("name", &self.name).field("identity", &self.identity).finish_non_exhaustive()
     }
 }
 
-/// What was seen of a Lease, and since when it has been so.
-struct Sight {
+/// The last observed Lease spec, and when it was first seen.
+struct ObservedLease {
     spec: Option<LeaseSpec>,
     since: Instant,
 }
 
-impl Sight {
-    /// Whether `identity` may take the Lease. Whoever took it and was not told has no need to wait for its end.
+impl ObservedLease {
+    /// Returns whether `identity` can acquire the Lease. It may be the holder already, if a response was lost.
     fn is_free(&self, identity: &str, now: Instant) -> bool {
         let Some(spec) = &self.spec else { return true };
         let held = spec.holder_identity.as_deref().is_some_and(|holder| !holder.is_empty() && holder != identity);
@@ -160,99 +157,112 @@ impl Sight {
     }
 }
 
-impl Candidate {
-    /// A candidate for the Lease `name` in `namespace`. `identity` must be nobody else's, ever.
-    pub fn new(client: Client, namespace: &str, name: &str, identity: String, seams: Seams, pace: Pace) -> Self {
-        let (leases, name, troubles) = (Api::namespaced(client, namespace), name.to_owned(), Troubles::default());
-        Candidate { leases, name, identity, seams, pace, troubles, holdings: Arc::new(|| None), not_before: None }
+impl LeaderElector {
+    /// Creates an elector for the Lease `name` in `namespace`. `identity` must be unique and never reused.
+    pub fn new(client: Client, namespace: &str, name: &str, identity: String, env: Env, timing: LeaseTiming) -> Self {
+        let (leases, name, throttle) = (Api::namespaced(client, namespace), name.to_owned(), LogThrottle::default());
+        LeaderElector {
+            leases,
+            name,
+            identity,
+            env,
+            timing,
+            throttle,
+            data_dir_id: Arc::new(|| None),
+            not_before: None,
+        }
     }
 
-    /// Says which data it has: the Lease names those of who acts, and nobody with others takes it.
+    /// Sets the data directory ID. The Lease records the leader's ID, and candidates with another ID cannot lead.
     #[must_use]
-    pub fn holding(self, holdings: Holdings) -> Self {
-        Candidate { holdings, ..self }
+    pub fn with_data_dir_id(self, data_dir_id: DataDirId) -> Self {
+        LeaderElector { data_dir_id, ..self }
     }
 
-    /// The same, who leaves the Lease to others until then.
+    /// Returns a copy that does not acquire the Lease before `when`.
     #[must_use]
     pub fn not_before(&self, when: Instant) -> Self {
-        Candidate { not_before: Some(when), ..self.clone() }
+        LeaderElector { not_before: Some(when), ..self.clone() }
     }
 
-    /// Waits until the Lease is ours, or gives up once `stop` is cancelled. Errors are logged and tried again. `others` is
-    /// cancelled as soon as somebody else is seen to hold it.
+    /// Waits until this process holds the Lease or `stop` is cancelled. Errors are logged and retried. Cancels
+    /// `standby` as soon as another process is seen to hold the Lease.
     ///
-    /// Must not be dropped while it runs: a Lease that was taken meanwhile would be held by nobody.
-    pub async fn acquire(&self, stop: &CancellationToken, others: &CancellationToken) -> Acquired {
-        let mut seen: Option<Sight> = None;
+    /// Not cancel-safe: dropping the future can leave an acquired Lease without a leader until it expires.
+    pub async fn acquire(&self, stop: &CancellationToken, standby: &CancellationToken) -> Acquired {
+        let mut previous: Option<ObservedLease> = None;
         loop {
-            match self.try_acquire(&mut seen).await {
-                Ok(Look::Taken(term)) => return Acquired::Term(term),
-                Ok(Look::Elsewhere { theirs, own }) => return Acquired::Elsewhere { theirs, own },
-                Ok(Look::Held) => others.cancel(),
-                Ok(Look::Left) => {}
-                Err(error) if is_conflict(&error) => debug!(lease = %self.name, "somebody else was faster"),
-                Err(error) => tell(&self.troubles, "cannot take the Lease, trying again", &error),
+            match self.try_acquire(&mut previous).await {
+                Ok(Attempt::Acquired(term)) => return Acquired::Term(term),
+                Ok(Attempt::WrongDataDir { required, own }) => return Acquired::Elsewhere { theirs: required, own },
+                Ok(Attempt::Held) => standby.cancel(),
+                Ok(Attempt::Deferred) => {}
+                Err(error) if is_conflict(&error) => {
+                    debug!(lease = %self.name, "another candidate acquired the Lease first")
+                }
+                Err(error) => log_failure(&self.throttle, "failed to acquire the Lease, retrying", &error),
             }
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return Acquired::Stopped,
-                () = sleep_until(self.next_look(Instant::now())) => {}
+                () = sleep_until(self.next_attempt(Instant::now())) => {}
             }
         }
     }
 
-    /// When to look again: at the latest when the time of leaving it to others is over.
-    fn next_look(&self, now: Instant) -> Instant {
-        let next = now + self.pace.look_every();
+    /// Returns the time of the next attempt, which is no later than `not_before`.
+    fn next_attempt(&self, now: Instant) -> Instant {
+        let next = now + self.timing.retry_period();
         self.not_before.filter(|when| *when > now).map_or(next, |when| next.min(when))
     }
 
-    async fn try_acquire(&self, seen: &mut Option<Sight>) -> Result<Look, kube::Error> {
-        let there = self.pace.within(self.leases.get_opt(&self.name)).await?;
-        let began = Moment::now(&self.seams);
-        let spec = there.as_ref().and_then(|lease| lease.spec.clone());
-        let sight = match seen.take() {
-            Some(sight) if sight.spec == spec => sight,
-            _ => Sight { spec, since: began.steady },
+    async fn try_acquire(&self, previous: &mut Option<ObservedLease>) -> Result<Attempt, kube::Error> {
+        let existing = self.timing.with_timeout(self.leases.get_opt(&self.name)).await?;
+        let started = Moment::now(&self.env);
+        let spec = existing.as_ref().and_then(|lease| lease.spec.clone());
+        let observed = match previous.take() {
+            Some(observed) if observed.spec == spec => observed,
+            _ => ObservedLease { spec, since: started.monotonic },
         };
-        let sight = seen.insert(sight);
-        let free = sight.is_free(&self.identity, began.steady);
-        if let Some(theirs) = there.as_ref().and_then(held_with) {
-            let own = (self.holdings)();
-            // Who has nothing yet may still be given what the holder has.
-            if own.as_ref() != Some(theirs) && (free || own.is_some()) {
-                return Ok(Look::Elsewhere { theirs: theirs.clone(), own });
+        let observed = previous.insert(observed);
+        let free = observed.is_free(&self.identity, started.monotonic);
+        if let Some(required) = existing.as_ref().and_then(recorded_data_dir_id) {
+            let own = (self.data_dir_id)();
+            // A standby without data can still receive the leader's data directory.
+            if own.as_ref() != Some(required) && (free || own.is_some()) {
+                return Ok(Attempt::WrongDataDir { required: required.clone(), own });
             }
         }
         if !free {
-            return Ok(Look::Held);
+            return Ok(Attempt::Held);
         }
-        if self.not_before.is_some_and(|when| began.steady < when) {
-            return Ok(Look::Left);
+        if self.not_before.is_some_and(|when| started.monotonic < when) {
+            return Ok(Attempt::Deferred);
         }
         let params = params();
-        let lease = match there {
-            None => self.pace.within(self.leases.create(&params, &self.taken(None))).await?,
-            Some(lease) => self.pace.within(self.leases.replace(&self.name, &params, &self.taken(Some(lease)))).await?,
+        let lease = match existing {
+            None => self.timing.with_timeout(self.leases.create(&params, &self.claim(None))).await?,
+            Some(lease) => {
+                self.timing.with_timeout(self.leases.replace(&self.name, &params, &self.claim(Some(lease)))).await?
+            }
         };
-        let validity = Validity(Arc::new(Mutex::new(began.after(self.pace.acting()))));
-        Ok(Look::Taken(Box::new(Term { candidate: self.clone(), lease, validity })))
+        let validity = Validity(Arc::new(Mutex::new(started.after(self.timing.renew_deadline()))));
+        Ok(Attempt::Acquired(Box::new(Term { elector: self.clone(), lease, validity })))
     }
 
-    /// The Lease as ours: a new one, or the one that is there, in the state that was seen.
-    fn taken(&self, before: Option<Lease>) -> Lease {
-        let now = MicroTime(self.seams.now());
+    /// Returns the observed Lease, or a new one, with this process as its holder.
+    fn claim(&self, before: Option<Lease>) -> Lease {
+        let now = MicroTime(self.env.now());
         let new = before.is_none();
         let mut lease = before.unwrap_or_else(|| Lease {
             metadata: ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
             ..Lease::default()
         });
-        self.note_holdings(&mut lease);
+        self.record_data_dir_id(&mut lease);
         let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
         let transitions = spec.lease_transitions.unwrap_or(0);
         spec.holder_identity = Some(self.identity.clone());
-        spec.lease_duration_seconds = Some(self.pace.seconds());
+        spec.lease_duration_seconds = Some(self.timing.seconds());
         spec.acquire_time = Some(now.clone());
         spec.renew_time = Some(now);
         spec.lease_transitions = Some(if new { 0 } else { transitions.saturating_add(1) });
@@ -260,19 +270,19 @@ impl Candidate {
     }
 }
 
-impl Candidate {
-    /// Has the Lease name our data, once there are some.
-    fn note_holdings(&self, lease: &mut Lease) {
-        if held_with(lease).is_none()
-            && let Some(own) = (self.holdings)()
+impl LeaderElector {
+    /// Records our data directory ID in the Lease, unless it already has one.
+    fn record_data_dir_id(&self, lease: &mut Lease) {
+        if recorded_data_dir_id(lease).is_none()
+            && let Some(own) = (self.data_dir_id)()
         {
             lease.metadata.annotations.get_or_insert_default().insert(HOLDINGS.to_owned(), own);
         }
     }
 }
 
-/// The data of who acts, by the Lease.
-fn held_with(lease: &Lease) -> Option<&String> {
+/// Returns the data directory ID recorded in the Lease.
+fn recorded_data_dir_id(lease: &Lease) -> Option<&String> {
     lease.metadata.annotations.as_ref()?.get(HOLDINGS)
 }
 
@@ -280,32 +290,31 @@ fn params() -> PostParams {
     PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() }
 }
 
-/// A moment by both clocks: the steady one, which stands still while a machine is suspended, and the one on the wall, which
-/// somebody may set.
+/// A point in time on both clocks. The monotonic clock stops during suspension, and the wall clock can be adjusted.
 #[derive(Clone, Copy, Debug)]
 struct Moment {
-    steady: Instant,
+    monotonic: Instant,
     wall: jiff::Timestamp,
 }
 
 impl Moment {
-    fn now(seams: &Seams) -> Self {
-        Moment { steady: Instant::now(), wall: seams.now() }
+    fn now(env: &Env) -> Self {
+        Moment { monotonic: Instant::now(), wall: env.now() }
     }
 
     fn after(self, time: Duration) -> Self {
         let wall = jiff::SignedDuration::try_from(time).ok().and_then(|time| self.wall.checked_add(time).ok());
-        Moment { steady: self.steady + time, wall: wall.unwrap_or(jiff::Timestamp::MAX) }
+        Moment { monotonic: self.monotonic + time, wall: wall.unwrap_or(jiff::Timestamp::MAX) }
     }
 
-    /// Whether one of the clocks says so.
-    fn is_over(self, seams: &Seams) -> bool {
-        let now = Moment::now(seams);
-        now.steady >= self.steady || now.wall >= self.wall
+    /// Returns whether either clock has reached this time.
+    fn has_passed(self, env: &Env) -> bool {
+        let now = Moment::now(env);
+        now.monotonic >= self.monotonic || now.wall >= self.wall
     }
 }
 
-/// Until when a term holds.
+/// The end of a term, shared with its fenced clients.
 #[derive(Clone, Debug)]
 struct Validity(Arc<Mutex<Moment>>);
 
@@ -319,80 +328,80 @@ impl Validity {
     }
 }
 
-/// The time for which the Lease is ours.
+/// A period of leadership.
 #[derive(Debug)]
 pub struct Term {
-    candidate: Candidate,
+    elector: LeaderElector,
     lease: Lease,
     validity: Validity,
 }
 
-/// A write that came after the term of whoever sent it.
+/// The error for a write attempted after leadership was lost.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the Lease is held no longer, so that nothing is written any more")]
+#[error("write rejected because this process no longer holds the Lease")]
 pub struct TermEnded;
 
 impl Term {
-    /// Renews the Lease for as long as that is possible; returns why the term is over.
-    pub async fn keep(&mut self) -> String {
-        let (pace, seams) = (self.candidate.pace, self.candidate.seams.clone());
+    /// Renews the Lease until leadership is lost, and returns the reason.
+    pub async fn keep_renewing(&mut self) -> String {
+        let (timing, env) = (self.elector.timing, self.elector.env.clone());
         loop {
-            let left = self.validity.until().steady.saturating_duration_since(Instant::now());
-            sleep(pace.look_every().min(left)).await;
-            let (until, began) = (self.validity.until(), Moment::now(&seams));
-            if until.is_over(&seams) {
-                return format!("it could not be renewed for {:?}", pace.acting());
+            let remaining = self.validity.until().monotonic.saturating_duration_since(Instant::now());
+            sleep(timing.retry_period().min(remaining)).await;
+            let (until, started) = (self.validity.until(), Moment::now(&env));
+            if until.has_passed(&env) {
+                return format!("the Lease could not be renewed for {:?}", timing.renew_deadline());
             }
-            match timeout_at(until.steady, self.renew()).await {
-                Ok(Ok(None)) => self.validity.set(began.after(pace.acting())),
+            match timeout_at(until.monotonic, self.renew()).await {
+                Ok(Ok(None)) => self.validity.set(started.after(timing.renew_deadline())),
                 Ok(Ok(Some(holder))) => {
-                    self.validity.set(began);
-                    return format!("{holder} holds it");
+                    self.validity.set(started);
+                    return format!("{holder} holds the Lease");
                 }
                 Ok(Err(error)) => {
-                    tell(&self.candidate.troubles, "cannot renew the Lease, trying again", &error);
+                    log_failure(&self.elector.throttle, "failed to renew the Lease, retrying", &error);
                 }
-                Err(_) => return format!("it could not be renewed for {:?}", pace.acting()),
+                Err(_) => return format!("the Lease could not be renewed for {:?}", timing.renew_deadline()),
             }
         }
     }
 
-    /// Renews once; gives whoever holds the Lease instead.
+    /// Renews the Lease once. Returns the new holder if leadership was lost.
     async fn renew(&mut self) -> Result<Option<String>, kube::Error> {
-        self.candidate.note_holdings(&mut self.lease);
-        let Candidate { leases, name, identity, seams, pace, .. } = &self.candidate;
+        self.elector.record_data_dir_id(&mut self.lease);
+        let LeaderElector { leases, name, identity, env, timing, .. } = &self.elector;
         if let Some(spec) = &mut self.lease.spec {
-            spec.renew_time = Some(MicroTime(seams.now()));
+            spec.renew_time = Some(MicroTime(env.now()));
         }
-        match pace.within(leases.replace(name, &params(), &self.lease)).await {
+        match timing.with_timeout(leases.replace(name, &params(), &self.lease)).await {
             Ok(lease) => {
                 self.lease = lease;
                 Ok(None)
             }
-            // Somebody changed it, or an own renewal came through although its reply was lost, or it is gone.
-            Err(error) if is_conflict(&error) || super::is_gone(&error) => {
-                let there = pace.within(leases.get_opt(name)).await?;
-                let holder = there.as_ref().and_then(|lease| lease.spec.as_ref()?.holder_identity.clone());
-                match (there, holder) {
+            // The Lease was modified or deleted, or an earlier renewal succeeded but its response was lost.
+            Err(error) if is_conflict(&error) || super::is_not_found(&error) => {
+                let existing = timing.with_timeout(leases.get_opt(name)).await?;
+                let holder = existing.as_ref().and_then(|lease| lease.spec.as_ref()?.holder_identity.clone());
+                match (existing, holder) {
                     (Some(lease), Some(holder)) if holder == *identity => {
                         self.lease = lease;
                         Err(error)
                     }
-                    (_, holder) => Ok(Some(holder.filter(|name| !name.is_empty()).unwrap_or("nobody".to_owned()))),
+                    (_, holder) => Ok(Some(holder.filter(|name| !name.is_empty()).unwrap_or("no process".to_owned()))),
                 }
             }
             Err(error) => Err(error),
         }
     }
 
-    /// A client that writes as long as the term holds. Reads go on.
-    pub fn guard(&self, client: Client) -> Client {
+    /// Wraps `client` so that it rejects writes after the term has ended. Reads keep working.
+    pub fn fenced_client(&self, client: Client) -> Client {
         let (namespace, validity) = (client.default_namespace().to_owned(), self.validity.clone());
-        let seams = self.candidate.seams.clone();
+        let env = self.elector.env.clone();
         let service = tower::service_fn(move |request: http::Request<Body>| {
-            let (client, validity, seams) = (client.clone(), validity.clone(), seams.clone());
+            let (client, validity, env) = (client.clone(), validity.clone(), env.clone());
             async move {
-                if *request.method() != http::Method::GET && validity.until().is_over(&seams) {
+                if *request.method() != http::Method::GET && validity.until().has_passed(&env) {
                     return Err(kube::Error::Service(Box::new(TermEnded)));
                 }
                 client.send(request).await
@@ -401,23 +410,23 @@ impl Term {
         Client::new(service, namespace)
     }
 
-    /// Gives the Lease back, so that nobody has to wait for its end. Writes end here.
+    /// Ends the term and releases the Lease, so that a standby does not have to wait for it to expire.
     pub async fn release(self) {
-        let Candidate { leases, name, seams, pace, .. } = &self.candidate;
+        let LeaderElector { leases, name, env, timing, .. } = &self.elector;
         let until = self.validity.until();
-        self.validity.set(Moment::now(seams));
+        self.validity.set(Moment::now(env));
         let mut lease = self.lease;
-        let now = MicroTime(seams.now());
+        let now = MicroTime(env.now());
         if let Some(spec) = &mut lease.spec {
             spec.holder_identity = Some(String::new());
             spec.lease_duration_seconds = Some(RELEASED_SECS);
             spec.renew_time = Some(now.clone());
             spec.acquire_time = Some(now);
         }
-        // Whoever cannot be told waits until the Lease ends.
-        match timeout_at(until.steady, pace.within(leases.replace(name, &params(), &lease))).await {
+        // If this fails, the standbys wait until the Lease expires.
+        match timeout_at(until.monotonic, timing.with_timeout(leases.replace(name, &params(), &lease))).await {
             Ok(Err(error)) if !is_conflict(&error) => {
-                warn!(lease = %name, error = %chain(&error), "cannot give the Lease back");
+                warn!(lease = %name, error = %error_chain(&error), "failed to release the Lease");
             }
             _ => {}
         }

@@ -1,5 +1,4 @@
-//! What goes wrong again and again is said once, then now and then with how often: a server that is away for an hour must
-//! not fill a disk.
+//! Rate limiting for repeated log messages, so that a long outage does not fill the disk.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,38 +6,38 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How often the same trouble is said again.
-const SAY_EVERY: Duration = Duration::from_secs(60);
-/// Texts that are told apart; with more, all are said as if they were new.
-const MOST_TEXTS: usize = 256;
+/// Minimum time between two logs of the same message.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of tracked messages. Further messages are not throttled.
+const MAX_MESSAGES: usize = 256;
 
-/// What was said of what goes wrong, in several places of a process.
+/// A record of recently logged messages. Clones share the record.
 #[derive(Clone, Debug, Default)]
-pub struct Troubles(Arc<Mutex<BTreeMap<String, Said>>>);
+pub struct LogThrottle(Arc<Mutex<BTreeMap<String, Entry>>>);
 
 #[derive(Debug)]
-struct Said {
-    at: Instant,
-    /// How often it happened since.
-    unsaid: u64,
+struct Entry {
+    logged_at: Instant,
+    /// Occurrences since the message was last logged.
+    suppressed: u64,
 }
 
-impl Troubles {
-    /// Something went wrong, in these words. Gives how often it did without being said if it is to be said now.
-    pub fn again(&self, text: &str) -> Option<u64> {
-        let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+impl LogThrottle {
+    /// Records an occurrence of `text`. If it should be logged now, returns how many occurrences were suppressed.
+    pub fn record(&self, text: &str) -> Option<u64> {
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        if let Some(before) = said.get_mut(text) {
-            if now.duration_since(before.at) < SAY_EVERY {
-                before.unsaid += 1;
+        if let Some(entry) = entries.get_mut(text) {
+            if now.duration_since(entry.logged_at) < LOG_INTERVAL {
+                entry.suppressed += 1;
                 return None;
             }
-            before.at = now;
-            return Some(std::mem::take(&mut before.unsaid));
+            entry.logged_at = now;
+            return Some(std::mem::take(&mut entry.suppressed));
         }
-        said.retain(|_, before| now.duration_since(before.at) < SAY_EVERY);
-        if said.len() < MOST_TEXTS {
-            said.insert(text.to_owned(), Said { at: now, unsaid: 0 });
+        entries.retain(|_, entry| now.duration_since(entry.logged_at) < LOG_INTERVAL);
+        if entries.len() < MAX_MESSAGES {
+            entries.insert(text.to_owned(), Entry { logged_at: now, suppressed: 0 });
         }
         Some(0)
     }
@@ -49,24 +48,24 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_same_trouble_is_said_once_and_then_with_how_often() {
-        let troubles = Troubles::default();
-        assert_eq!(troubles.again("a"), Some(0));
+    async fn suppresses_and_counts_repetitions() {
+        let throttle = LogThrottle::default();
+        assert_eq!(throttle.record("a"), Some(0));
         for _ in 0..420 {
-            assert_eq!(troubles.again("a"), None);
+            assert_eq!(throttle.record("a"), None);
         }
-        assert_eq!(troubles.again("b"), Some(0), "another one is news");
-        tokio::time::advance(SAY_EVERY).await;
-        assert_eq!(troubles.again("a"), Some(420));
-        assert_eq!(troubles.again("a"), None);
+        assert_eq!(throttle.record("b"), Some(0), "a different message is not throttled");
+        tokio::time::advance(LOG_INTERVAL).await;
+        assert_eq!(throttle.record("a"), Some(420));
+        assert_eq!(throttle.record("a"), None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn texts_that_always_differ_are_said_and_not_kept() {
-        let troubles = Troubles::default();
-        for number in 0..2 * MOST_TEXTS {
-            assert_eq!(troubles.again(&number.to_string()), Some(0));
+    async fn limits_tracked_messages() {
+        let throttle = LogThrottle::default();
+        for number in 0..2 * MAX_MESSAGES {
+            assert_eq!(throttle.record(&number.to_string()), Some(0));
         }
-        assert_eq!(troubles.0.lock().expect("unharmed").len(), MOST_TEXTS);
+        assert_eq!(throttle.0.lock().expect("lock is not poisoned").len(), MAX_MESSAGES);
     }
 }

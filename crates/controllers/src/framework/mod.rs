@@ -1,6 +1,6 @@
-//! What every controller stands on: mirrors of the API's objects fed by watches, a work queue per
-//! controller, the loop that works it off, and guarded writes. What a controller decides is none of this
-//! module's business.
+//! The controller framework: caches fed by watches, work queues, workers, conditional writes and leader election.
+//!
+//! `docs/dev/adding-a-kind.md` shows how the parts fit together.
 
 mod concurrency;
 mod drift;
@@ -19,26 +19,27 @@ mod watch;
 mod worker;
 mod write;
 
+pub use crate::deprecated::framework::*;
 pub use allotment_core::write::ObjectKey;
-pub use concurrency::Lane;
-pub use drift::{Kept, Mended, Whole};
-pub use env::Seams;
+pub use concurrency::ConcurrencyKey;
+pub use drift::{DesiredObject, EnsureOutcome, Repair};
+pub use env::Env;
 #[cfg(test)]
-pub(crate) use env::still;
-pub use events::warn_of;
+pub(crate) use env::fixed_env;
+pub use events::emit_warning;
 pub use execute::{Written, execute};
-pub use failure_signal::Alarm;
-pub(crate) use failure_signal::{caught, caught_at_once};
-pub use leader_election::{Acquired, Candidate, Holdings, Pace, Term, TermEnded};
-pub use log_throttle::Troubles;
-pub use object_cache::{Change, Mirror};
+pub use failure_signal::FailureSignal;
+pub(crate) use failure_signal::{catch_panic, catch_panic_sync};
+pub use leader_election::{Acquired, DataDirId, LeaderElector, LeaseTiming, Term, TermEnded};
+pub use log_throttle::LogThrottle;
+pub use object_cache::{Change, ObjectCache};
 pub use queue::Queue;
 pub(crate) use shared::Shared;
-pub use supervisor::{Anew, keep};
+pub use supervisor::{RestartBackoff, supervise};
 pub use tasks::Tasks;
-pub use watch::chain;
-pub(crate) use watch::told;
-pub use watch::{Synced, advice, follow, follow_paged, tell};
-pub(crate) use worker::AT_ONCE;
-pub use worker::{Next, Reconcile, ReconcileError, work};
-pub use write::{Writer, is_conflict, is_gone};
+pub use watch::error_chain;
+pub(crate) use watch::redacted_error;
+pub use watch::{Synced, error_hint, log_failure, run_watch, run_watch_paged};
+pub(crate) use worker::MAX_CONCURRENCY;
+pub use worker::{Next, Reconcile, ReconcileError, run_controller};
+pub use write::{Writer, is_conflict, is_not_found};

@@ -1,5 +1,4 @@
-//! A copy of all objects of one kind, kept by a watch and by the replies to our own writes. Synchronous:
-//! tested without a server.
+//! A cache of one kind, updated by a watch and by the responses to our own writes. It does no I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,45 +8,44 @@ use kube::runtime::watcher::Event;
 
 use super::ObjectKey;
 
-/// What became of an object.
+/// A change to one cached object.
 #[derive(Clone, Debug)]
 pub struct Change<K> {
-    /// Which object.
+    /// The object's key.
     pub key: ObjectKey,
-    /// How it was; absent if it is new.
+    /// The previous state, or `None` if the object was created.
     pub before: Option<Arc<K>>,
-    /// How it is; absent if it is gone.
+    /// The new state, or `None` if the object was deleted.
     pub after: Option<Arc<K>>,
 }
 
-/// All objects of a kind, by key.
+/// All objects of one kind, by key.
 ///
 /// # Guarantees
-/// An object never goes back to an older state, and one that the watch saw deleted does not come back
-/// by the late reply to an own write. Resource versions are compared as numbers, as Kubernetes allows
-/// since 1.35 (KEP-5504); where they are none, the watch alone counts.
+/// An object never reverts to an older state, and a late write response does not restore an object whose deletion the
+/// watch has reported. Resource versions are compared as numbers, which Kubernetes allows since 1.35 (KEP-5504). If
+/// they are not numeric, only the watch updates the cache.
 ///
 /// # Caveats
-/// The owners of fields (`metadata.managedFields`) are left out: no decision asks for them, and as trees of
-/// values they would take more memory than all else. An update that leaves them out leaves them as they are.
+/// `metadata.managedFields` is dropped: no controller reads it, and it would use more memory than everything else. An
+/// update that omits it leaves it unchanged on the server.
 #[derive(Debug)]
-pub struct Mirror<K> {
+pub struct ObjectCache<K> {
     objects: BTreeMap<ObjectKey, Arc<K>>,
-    /// Objects of a relist that is under way.
+    /// Objects of the relist in progress.
     incoming: Option<BTreeMap<ObjectKey, Arc<K>>>,
-    /// The newest resource version that the watch has told of.
-    watched: u64,
+    /// The highest resource version that the watch has delivered.
+    watch_version: u64,
     synced: bool,
 }
 
-impl<K> Default for Mirror<K> {
+impl<K> Default for ObjectCache<K> {
     fn default() -> Self {
-        Mirror { objects: BTreeMap::new(), incoming: None, watched: 0, synced: false }
+        ObjectCache { objects: BTreeMap::new(), incoming: None, watch_version: 0, synced: false }
     }
 }
 
-/// The object as it is kept.
-fn kept<K: Resource>(mut object: K) -> Arc<K> {
+fn without_managed_fields<K: Resource>(mut object: K) -> Arc<K> {
     object.meta_mut().managed_fields = None;
     Arc::new(object)
 }
@@ -56,41 +54,41 @@ fn version<K: Resource>(object: &K) -> u64 {
     object.meta().resource_version.as_deref().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-impl<K: Resource> Mirror<K> {
-    /// The object of that key.
+impl<K: Resource> ObjectCache<K> {
+    /// Returns the object with this key.
     pub fn get(&self, key: &ObjectKey) -> Option<&Arc<K>> {
         self.objects.get(key)
     }
 
-    /// All objects, in the order of their keys.
+    /// Iterates over all objects in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&ObjectKey, &Arc<K>)> {
         self.objects.iter()
     }
 
-    /// The objects of a namespace, in the order of their names.
+    /// Iterates over the objects of a namespace in name order.
     pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<K>)> {
         let namespace = namespace.to_owned();
         let first = ObjectKey::new(namespace.clone(), "");
         self.objects.range(first..).take_while(move |(key, _)| key.namespace == namespace)
     }
 
-    /// How many there are.
+    /// Returns the number of objects.
     pub fn len(&self) -> usize {
         self.objects.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
-    /// Whether the first list is complete.
+    /// Returns whether the initial list has completed.
     pub fn is_synced(&self) -> bool {
         self.synced
     }
 
-    /// Takes in what a watch says.
-    pub fn watched(&mut self, event: Event<K>) -> Vec<Change<K>> {
+    /// Applies a watch event and returns the resulting changes.
+    pub fn apply_event(&mut self, event: Event<K>) -> Vec<Change<K>> {
         match event {
             Event::Apply(object) => self.apply(object).into_iter().collect(),
             Event::Delete(object) => self.delete(&object).into_iter().collect(),
@@ -106,72 +104,71 @@ impl<K: Resource> Mirror<K> {
         }
     }
 
-    /// The watch says that an object was added or changed.
+    /// Stores an object that the watch reported as added or modified.
     pub fn apply(&mut self, object: K) -> Option<Change<K>> {
-        self.watched = self.watched.max(version(&object));
+        self.watch_version = self.watch_version.max(version(&object));
         self.store(object)
     }
 
-    /// The reply to an own write; the watch will tell of it again, later. Anything that the watch has
-    /// already passed is left alone: it knows better.
-    pub fn written(&mut self, object: K) -> Option<Change<K>> {
-        if version(&object) <= self.watched {
+    /// Stores an object from an API response, ahead of the watch. Ignores versions that the watch has already passed.
+    pub fn apply_response(&mut self, object: K) -> Option<Change<K>> {
+        if version(&object) <= self.watch_version {
             return None;
         }
         let finished =
             object.meta().deletion_timestamp.is_some() && object.meta().finalizers.as_ref().is_none_or(Vec::is_empty);
         if finished {
-            // Taking off the last finalizer answers with the object although it is gone.
+            // Removing the last finalizer returns the object even though it no longer exists.
             let key = ObjectKey::of(object.meta());
             return self.remove(&key);
         }
         self.store(object)
     }
 
-    /// The watch says that an object was deleted.
+    /// Removes an object that the watch reported as deleted.
     pub fn delete(&mut self, object: &K) -> Option<Change<K>> {
         let at = version(object);
-        self.watched = self.watched.max(at);
+        self.watch_version = self.watch_version.max(at);
         let key = ObjectKey::of(object.meta());
         match self.objects.get(&key) {
-            // Another object of that name has been made since, and its reply was faster.
+            // The object was recreated, and the create response arrived before this event.
             Some(current) if at != 0 && version(current.as_ref()) > at => None,
             Some(_) => self.remove(&key),
             None => None,
         }
     }
 
-    /// The object of that UID was deleted by us; the watch will say so too, later.
+    /// Removes an object that is known to be deleted, ahead of the watch, if its UID matches.
     pub fn forget(&mut self, key: &ObjectKey, uid: &str) -> Option<Change<K>> {
-        let there = self.objects.get(key)?;
-        if there.meta().uid.as_deref() == Some(uid) { self.remove(key) } else { None }
+        let cached = self.objects.get(key)?;
+        if cached.meta().uid.as_deref() == Some(uid) { self.remove(key) } else { None }
     }
 
-    /// A relist begins.
+    /// Starts a relist.
     pub fn begin_reset(&mut self) {
         self.incoming = Some(BTreeMap::new());
     }
 
-    /// An object of the relist. Until that is complete it counts for nothing: what is read meanwhile is newer than all that is
-    /// kept.
+    /// Buffers an object of the relist. It has no effect until the relist completes, so responses that arrive in the
+    /// meantime are still stored.
     pub fn reset_item(&mut self, object: K) {
         let key = ObjectKey::of(object.meta());
-        self.incoming.get_or_insert_default().insert(key, kept(object));
+        self.incoming.get_or_insert_default().insert(key, without_managed_fields(object));
     }
 
-    /// The relist is complete: what it lacks is gone, unless it is newer than all that the list showed.
+    /// Completes the relist. Removes unlisted objects unless they are newer than everything in the list.
     pub fn end_reset(&mut self) -> Vec<Change<K>> {
         let incoming = self.incoming.take().unwrap_or_default();
         let newest = incoming.values().map(|object| version(object.as_ref())).max().unwrap_or(0);
-        self.watched = self.watched.max(newest);
+        self.watch_version = self.watch_version.max(newest);
         let mut changes = Vec::new();
-        let gone: Vec<ObjectKey> = self
+        let deleted: Vec<ObjectKey> = self
             .objects
             .iter()
-            .filter(|(key, object)| !incoming.contains_key(*key) && version(object.as_ref()) <= self.watched)
+            .filter(|(key, object)| !incoming.contains_key(*key) && version(object.as_ref()) <= self.watch_version)
             .map(|(key, _)| key.clone())
             .collect();
-        changes.extend(gone.iter().filter_map(|key| self.remove(key)));
+        changes.extend(deleted.iter().filter_map(|key| self.remove(key)));
         for object in incoming.into_values() {
             changes.extend(self.store_shared(object));
         }
@@ -180,7 +177,7 @@ impl<K: Resource> Mirror<K> {
     }
 
     fn store(&mut self, object: K) -> Option<Change<K>> {
-        self.store_shared(kept(object))
+        self.store_shared(without_managed_fields(object))
     }
 
     fn store_shared(&mut self, object: Arc<K>) -> Option<Change<K>> {
@@ -215,104 +212,104 @@ mod tests {
         map
     }
 
-    fn names(mirror: &Mirror<ConfigMap>) -> Vec<(String, u64)> {
-        mirror.iter().map(|(key, object)| (key.name.clone(), version(object.as_ref()))).collect()
+    fn names(cache: &ObjectCache<ConfigMap>) -> Vec<(String, u64)> {
+        cache.iter().map(|(key, object)| (key.name.clone(), version(object.as_ref()))).collect()
     }
 
     #[test]
-    fn owners_of_fields_are_not_kept() {
+    fn drops_managed_fields() {
         let owned = |name| {
             let mut object = object(name, 1);
             object.metadata.managed_fields = Some(vec![Default::default()]);
             object
         };
-        let mut mirror = Mirror::default();
-        mirror.apply(owned("a"));
-        mirror.written(ConfigMap {
+        let mut cache = ObjectCache::default();
+        cache.apply(owned("a"));
+        cache.apply_response(ConfigMap {
             metadata: kube::core::ObjectMeta { resource_version: Some("2".into()), ..owned("b").metadata },
             ..ConfigMap::default()
         });
-        assert_eq!(names(&mirror).len(), 2);
-        assert!(mirror.iter().all(|(_, object)| object.metadata.managed_fields.is_none()));
-        mirror.begin_reset();
-        mirror.reset_item(owned("c"));
-        mirror.end_reset();
-        assert!(mirror.iter().all(|(_, object)| object.metadata.managed_fields.is_none()));
+        assert_eq!(names(&cache).len(), 2);
+        assert!(cache.iter().all(|(_, object)| object.metadata.managed_fields.is_none()));
+        cache.begin_reset();
+        cache.reset_item(owned("c"));
+        cache.end_reset();
+        assert!(cache.iter().all(|(_, object)| object.metadata.managed_fields.is_none()));
     }
 
     #[test]
-    fn an_object_never_goes_back_to_an_older_state() {
-        let mut mirror = Mirror::default();
-        assert!(mirror.apply(object("a", 5)).is_some());
-        assert!(mirror.written(object("a", 7)).is_some());
-        assert!(mirror.apply(object("a", 6)).is_none(), "the watch lags behind the reply");
-        assert!(mirror.apply(object("a", 7)).is_none(), "told twice");
-        assert_eq!(names(&mirror), [("a".to_owned(), 7)]);
+    fn ignores_older_versions() {
+        let mut cache = ObjectCache::default();
+        assert!(cache.apply(object("a", 5)).is_some());
+        assert!(cache.apply_response(object("a", 7)).is_some());
+        assert!(cache.apply(object("a", 6)).is_none(), "the event is older than the response");
+        assert!(cache.apply(object("a", 7)).is_none(), "the version is already cached");
+        assert_eq!(names(&cache), [("a".to_owned(), 7)]);
     }
 
     #[test]
-    fn a_late_reply_does_not_raise_the_dead() {
-        let mut mirror = Mirror::default();
-        mirror.apply(object("a", 5));
-        mirror.apply(object("a", 7));
-        assert!(mirror.delete(&object("a", 8)).is_some());
-        assert!(mirror.written(object("a", 6)).is_none());
-        assert!(mirror.is_empty());
+    fn late_response_does_not_restore_deleted_object() {
+        let mut cache = ObjectCache::default();
+        cache.apply(object("a", 5));
+        cache.apply(object("a", 7));
+        assert!(cache.delete(&object("a", 8)).is_some());
+        assert!(cache.apply_response(object("a", 6)).is_none());
+        assert!(cache.is_empty());
     }
 
     #[test]
-    fn a_late_deletion_does_not_remove_the_successor_of_that_name() {
-        let mut mirror = Mirror::default();
-        mirror.apply(object("a", 5));
-        mirror.written(object("a", 9));
-        assert!(mirror.delete(&object("a", 8)).is_none());
-        assert_eq!(names(&mirror), [("a".to_owned(), 9)]);
+    fn late_deletion_keeps_recreated_object() {
+        let mut cache = ObjectCache::default();
+        cache.apply(object("a", 5));
+        cache.apply_response(object("a", 9));
+        assert!(cache.delete(&object("a", 8)).is_none());
+        assert_eq!(names(&cache), [("a".to_owned(), 9)]);
     }
 
     #[test]
-    fn a_relist_drops_what_is_gone_and_keeps_what_is_newer_than_the_list() {
-        let mut mirror = Mirror::default();
+    fn relist_removes_missing_objects_unless_newer() {
+        let mut cache = ObjectCache::default();
         for (name, at) in [("gone", 3), ("same", 4), ("changed", 5)] {
-            mirror.apply(object(name, at));
+            cache.apply(object(name, at));
         }
-        mirror.written(object("own", 12));
-        mirror.begin_reset();
+        cache.apply_response(object("own", 12));
+        cache.begin_reset();
         for (name, at) in [("same", 4), ("changed", 8), ("new", 10)] {
-            mirror.reset_item(object(name, at));
+            cache.reset_item(object(name, at));
         }
         let changes: Vec<_> =
-            mirror.end_reset().into_iter().map(|change| (change.key.name, change.after.is_some())).collect();
+            cache.end_reset().into_iter().map(|change| (change.key.name, change.after.is_some())).collect();
         assert_eq!(changes, [("gone".to_owned(), false), ("changed".to_owned(), true), ("new".to_owned(), true)]);
-        assert_eq!(names(&mirror).len(), 4);
-        assert!(mirror.is_synced());
+        assert_eq!(names(&cache).len(), 4);
+        assert!(cache.is_synced());
     }
 
     #[test]
-    fn what_is_read_while_a_relist_is_under_way_is_kept() {
-        let mut mirror = Mirror::default();
-        mirror.apply(object("a", 5));
-        mirror.begin_reset();
-        mirror.reset_item(object("b", 200));
-        assert!(mirror.written(object("s", 100)).is_some(), "the relist may end in an hour, or never");
-        assert!(mirror.get(&ObjectKey::new("n", "s")).is_some());
-        mirror.begin_reset();
-        assert!(mirror.written(object("t", 101)).is_some(), "the first relist broke off");
+    fn stores_responses_during_relist() {
+        let mut cache = ObjectCache::default();
+        cache.apply(object("a", 5));
+        cache.begin_reset();
+        cache.reset_item(object("b", 200));
+        assert!(cache.apply_response(object("s", 100)).is_some(), "an unfinished relist must not block responses");
+        assert!(cache.get(&ObjectKey::new("n", "s")).is_some());
+        cache.begin_reset();
+        assert!(cache.apply_response(object("t", 101)).is_some(), "the first relist was aborted");
         for (name, at) in [("a", 5), ("b", 200), ("s", 100)] {
-            mirror.reset_item(object(name, at));
+            cache.reset_item(object(name, at));
         }
-        mirror.end_reset();
-        assert_eq!(names(&mirror), [("a".to_owned(), 5), ("b".to_owned(), 200), ("s".to_owned(), 100)], "t is gone");
-        assert!(mirror.written(object("t", 101)).is_none(), "the watch has passed it");
+        cache.end_reset();
+        assert_eq!(names(&cache), [("a".to_owned(), 5), ("b".to_owned(), 200), ("s".to_owned(), 100)], "t was deleted");
+        assert!(cache.apply_response(object("t", 101)).is_none(), "the watch has passed this version");
     }
 
     #[test]
-    fn the_reply_to_taking_off_the_last_finalizer_removes_the_object() {
-        let mut mirror = Mirror::default();
-        mirror.apply(object("a", 5));
+    fn removing_last_finalizer_evicts_object() {
+        let mut cache = ObjectCache::default();
+        cache.apply(object("a", 5));
         let mut last = object("a", 6);
         last.metadata.deletion_timestamp =
             Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(jiff::Timestamp::UNIX_EPOCH));
-        assert!(mirror.written(last).is_some_and(|change| change.after.is_none()));
-        assert!(mirror.is_empty());
+        assert!(cache.apply_response(last).is_some_and(|change| change.after.is_none()));
+        assert!(cache.is_empty());
     }
 }

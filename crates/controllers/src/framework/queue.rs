@@ -1,11 +1,9 @@
-//! The work queue of a controller: keys that wait to be looked at, each at most once, with deadlines and
-//! back-off. Nothing here knows what a key means.
+//! A controller's work queue, with deduplication, priorities, delays and exponential backoff.
 //!
 //! # Guarantees
-//! - A key is never worked on by two workers at once; one that is added meanwhile is handed out again
-//!   afterwards.
-//! - Keys are handed out in the order of their rank, the least first, then in the order in which they were added.
-//! - A deadline never delays a key that is added without one.
+//! - Two workers never process the same key at once. A key added during processing is queued again afterwards.
+//! - Keys are dequeued by ascending rank, then in insertion order.
+//! - A pending delay never holds back a key that is added without one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -13,20 +11,19 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use allotment_machinery::backoff::exponential;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The first wait after a failure. Most failures are lost races, gone by the next look.
-const FIRST_RETRY: Duration = Duration::from_millis(1);
-/// The longest wait between two tries: what is broken for hours is looked at once in half a minute.
-const LONGEST_RETRY: Duration = Duration::from_secs(30);
-/// The first and the longest wait after a panic: each says much on standard error, and the same work most often panics again.
-const FIRST_RETRY_OF_PANIC: Duration = Duration::from_secs(1);
-const LONGEST_RETRY_OF_PANIC: Duration = Duration::from_secs(300);
-/// Failures beyond this do not lengthen the wait any more.
-const MOST_DOUBLINGS: u32 = 15;
+/// Delay after the first failure. Most failures are conflicts that an immediate retry resolves.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(1);
+/// Maximum delay between retries.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Panics back off for longer, because they are noisy and usually recur.
+const INITIAL_PANIC_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_PANIC_BACKOFF: Duration = Duration::from_secs(300);
 
-/// A queue of keys, in the order of their ranks. A key that was never given one has the default rank.
+/// A work queue ordered by rank. Keys added without a rank have the default rank.
 #[derive(Debug)]
 pub struct Queue<K, R = ()> {
     state: Mutex<State<K, R>>,
@@ -35,15 +32,15 @@ pub struct Queue<K, R = ()> {
 
 #[derive(Debug)]
 struct State<K, R> {
-    /// Ready to be handed out, by rank and arrival.
+    /// Keys that are ready to be dequeued, by rank and insertion order.
     ready: BTreeMap<(R, u64), K>,
-    /// What is in `ready`, and where.
+    /// The position of each key in `ready`.
     waiting: BTreeMap<K, (R, u64)>,
-    /// The ranks of all that wait, for their turn or a deadline, or are worked on.
+    /// The ranks of all keys that are ready, delayed or being processed.
     ranks: BTreeMap<K, R>,
-    /// Handed out and not yet done; true if it was added again meanwhile.
-    working: BTreeMap<K, bool>,
-    /// Wake-ups, soonest first, and the same by key.
+    /// Keys being processed. The value is true if the key was added again in the meantime.
+    processing: BTreeMap<K, bool>,
+    /// Delayed keys, earliest first. `deadline_of` indexes them by key.
     deadlines: BTreeSet<(Instant, K)>,
     deadline_of: BTreeMap<K, Instant>,
     failures: BTreeMap<K, u32>,
@@ -58,7 +55,7 @@ impl<K, R> Default for Queue<K, R> {
                 ready: BTreeMap::new(),
                 waiting: BTreeMap::new(),
                 ranks: BTreeMap::new(),
-                working: BTreeMap::new(),
+                processing: BTreeMap::new(),
                 deadlines: BTreeSet::new(),
                 deadline_of: BTreeMap::new(),
                 failures: BTreeMap::new(),
@@ -71,8 +68,7 @@ impl<K, R> Default for Queue<K, R> {
 }
 
 impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
-    /// Hands `key` out as soon as a worker is free and nothing of lesser rank waits; it has this rank from now on, also
-    /// where it waits already.
+    /// Enqueues `key` with `rank`, or changes its rank if it is already queued.
     pub fn add_ranked(&self, key: K, rank: R) {
         let mut state = self.lock();
         state.set_rank(&key, rank);
@@ -81,20 +77,20 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         self.changed.notify_one();
     }
 
-    /// The first keys that wait for a worker with a rank in that range, at most so many.
-    pub fn ready_within(&self, ranks: Range<R>, most: usize) -> Vec<K> {
+    /// Returns up to `limit` ready keys whose rank is in `ranks`, without dequeuing them.
+    pub fn ready_within(&self, ranks: Range<R>, limit: usize) -> Vec<K> {
         let state = self.lock();
         let ready = state.ready.range((ranks.start, 0)..(ranks.end, 0));
-        ready.take(most).map(|(_, key)| key.clone()).collect()
+        ready.take(limit).map(|(_, key)| key.clone()).collect()
     }
 
-    /// Hands `key` out as soon as a worker is free.
+    /// Enqueues `key`.
     pub fn add(&self, key: K) {
         self.lock().add(key);
         self.changed.notify_one();
     }
 
-    /// Hands `key` out after `delay`, or earlier if something earlier asks for it.
+    /// Enqueues `key` after `delay`, unless it is dequeued earlier.
     pub fn add_after(&self, key: K, delay: Duration) {
         if delay.is_zero() {
             self.add(key);
@@ -104,26 +100,26 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         self.changed.notify_one();
     }
 
-    /// Hands `key` out again after a failure: the wait doubles with every failure in a row.
+    /// Requeues `key` with exponential backoff after a failure. Returns the delay.
     pub fn retry(&self, key: K) -> Duration {
-        self.retry_within(key, FIRST_RETRY, LONGEST_RETRY)
+        self.back_off(key, INITIAL_BACKOFF, MAX_BACKOFF)
     }
 
-    /// The same after work on it panicked: the waits are longer.
+    /// Requeues `key` with a longer backoff after a panic. Returns the delay.
     pub fn retry_panic(&self, key: K) -> Duration {
         self.lock().panics += 1;
-        self.retry_within(key, FIRST_RETRY_OF_PANIC, LONGEST_RETRY_OF_PANIC)
+        self.back_off(key, INITIAL_PANIC_BACKOFF, MAX_PANIC_BACKOFF)
     }
 
-    /// How often work on a key panicked.
+    /// Returns the number of recorded panics.
     pub fn panics(&self) -> u64 {
         self.lock().panics
     }
 
-    fn retry_within(&self, key: K, first: Duration, longest: Duration) -> Duration {
+    fn back_off(&self, key: K, initial: Duration, max: Duration) -> Duration {
         let mut state = self.lock();
         let failures = state.failures.entry(key.clone()).or_insert(0);
-        let delay = first.saturating_mul(1 << (*failures).min(MOST_DOUBLINGS)).min(longest);
+        let delay = exponential(initial, max, *failures);
         *failures = failures.saturating_add(1);
         state.add_at(key, Instant::now() + delay);
         drop(state);
@@ -131,13 +127,12 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         delay
     }
 
-    /// Forgets failures of `key`: the next one waits shortly again.
+    /// Resets the backoff of `key`.
     pub fn succeeded(&self, key: &K) {
         self.lock().failures.remove(key);
     }
 
-    /// Takes the next key; waits for one. Cancel-safe. Every key taken must be given back with
-    /// [`Queue::done`].
+    /// Waits for the next key. The caller must call [`Queue::done`] after processing it. Cancel-safe.
     pub async fn take(&self) -> K {
         loop {
             let changed = self.changed.notified();
@@ -148,7 +143,7 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
                     let more = !state.ready.is_empty();
                     drop(state);
                     if more {
-                        // A wake-up reaches one worker only; it is passed on while there is work.
+                        // A notification wakes only one worker, so pass it on while keys remain.
                         self.changed.notify_one();
                     }
                     return key;
@@ -168,10 +163,10 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         }
     }
 
-    /// Says that the work on a key that was taken has ended.
+    /// Marks a dequeued key as processed.
     pub fn done(&self, key: &K) {
         let mut state = self.lock();
-        if state.working.remove(key) == Some(true) {
+        if state.processing.remove(key) == Some(true) {
             state.add(key.clone());
             drop(state);
             self.changed.notify_one();
@@ -180,46 +175,46 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         }
     }
 
-    /// How many keys are ready or worked on.
+    /// Returns the number of keys that are ready or being processed.
     pub fn len(&self) -> usize {
         let state = self.lock();
-        state.ready.len() + state.working.len()
+        state.ready.len() + state.processing.len()
     }
 
-    /// Whether nothing is ready or worked on. Deadlines may still lie ahead.
+    /// Returns whether no key is ready or being processed. Delayed keys do not count.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, State<K, R>> {
-        // No code that can panic runs under the lock but allocation; the state is whole either way.
+        // Only allocation can panic under this lock, so the state stays consistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl<K: Clone + Ord, R: Clone + Default + Ord> State<K, R> {
     fn add(&mut self, key: K) {
-        if let Some(again) = self.working.get_mut(&key) {
-            *again = true;
+        if let Some(dirty) = self.processing.get_mut(&key) {
+            *dirty = true;
             return;
         }
         if self.waiting.contains_key(&key) {
             return;
         }
         self.arrivals += 1;
-        let place = (self.ranks.get(&key).cloned().unwrap_or_default(), self.arrivals);
-        self.waiting.insert(key.clone(), place.clone());
-        self.ready.insert(place, key);
+        let position = (self.ranks.get(&key).cloned().unwrap_or_default(), self.arrivals);
+        self.waiting.insert(key.clone(), position.clone());
+        self.ready.insert(position, key);
     }
 
-    /// Whoever waits moves to its new rank, and is not younger for it.
+    /// Sets the rank of `key`. A queued key keeps its insertion order.
     fn set_rank(&mut self, key: &K, rank: R) {
-        if let Some(place) = self.waiting.get_mut(key)
-            && place.0 != rank
-            && let Some(key) = self.ready.remove(place)
+        if let Some(position) = self.waiting.get_mut(key)
+            && position.0 != rank
+            && let Some(key) = self.ready.remove(position)
         {
-            place.0 = rank.clone();
-            self.ready.insert(place.clone(), key);
+            position.0 = rank.clone();
+            self.ready.insert(position.clone(), key);
         }
         self.ranks.insert(key.clone(), rank);
     }
@@ -249,11 +244,11 @@ impl<K: Clone + Ord, R: Clone + Default + Ord> State<K, R> {
     fn take(&mut self) -> Option<K> {
         let (_, key) = self.ready.pop_first()?;
         self.waiting.remove(&key);
-        // What is looked at now need not be woken up for an older reason.
+        // This reconcile supersedes any pending delayed one.
         if let Some(at) = self.deadline_of.remove(&key) {
             self.deadlines.remove(&(at, key.clone()));
         }
-        self.working.insert(key.clone(), false);
+        self.processing.insert(key.clone(), false);
         Some(key)
     }
 }
@@ -263,7 +258,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_added_twice_is_handed_out_once() {
+    async fn deduplicates_keys() {
         let queue = Queue::<_>::default();
         queue.add("a");
         queue.add("a");
@@ -277,30 +272,30 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_added_while_it_is_worked_on_is_handed_out_after_it_is_done() {
+    async fn requeues_key_added_during_processing() {
         let queue = Queue::<_>::default();
         queue.add("a");
         assert_eq!(queue.take().await, "a");
         queue.add("a");
         let early = tokio::time::timeout(Duration::from_secs(1), queue.take()).await;
-        assert!(early.is_err(), "handed out twice at once");
+        assert!(early.is_err(), "the key was dequeued while it was being processed");
         queue.done(&"a");
         assert_eq!(queue.take().await, "a");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn failures_double_the_wait_up_to_a_bound_and_success_forgets_them() {
+    async fn backoff_doubles_and_resets_on_success() {
         let queue = Queue::<_>::default();
-        let waits: Vec<_> = (0..16).map(|_| queue.retry("a")).collect();
-        assert_eq!(waits[0], FIRST_RETRY);
-        assert_eq!(waits[3], FIRST_RETRY * 8);
-        assert_eq!(waits[15], LONGEST_RETRY);
+        let delays: Vec<_> = (0..16).map(|_| queue.retry("a")).collect();
+        assert_eq!(delays[0], INITIAL_BACKOFF);
+        assert_eq!(delays[3], INITIAL_BACKOFF * 8);
+        assert_eq!(delays[15], MAX_BACKOFF);
         queue.succeeded(&"a");
-        assert_eq!(queue.retry("a"), FIRST_RETRY);
+        assert_eq!(queue.retry("a"), INITIAL_BACKOFF);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_earliest_deadline_counts_and_none_delays_what_is_added_at_once() {
+    async fn earliest_deadline_wins() {
         let queue = Queue::<_>::default();
         let begin = Instant::now();
         queue.add_after("late", Duration::from_secs(60));
@@ -315,11 +310,11 @@ mod tests {
         queue.done(&"now");
         queue.done(&"late");
         let more = tokio::time::timeout(Duration::from_secs(120), queue.take()).await;
-        assert!(more.is_err(), "a deadline that was overtaken still woke: {more:?}");
+        assert!(more.is_err(), "a superseded deadline fired: {more:?}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_least_rank_goes_first_however_late_it_comes() {
+    async fn lowest_rank_goes_first() {
         let queue = Queue::<&str, u32>::default();
         queue.add_ranked("b", 2);
         queue.add_ranked("c", 2);
@@ -328,35 +323,35 @@ mod tests {
         assert_eq!(queue.take().await, "a");
         assert_eq!(queue.take().await, "b");
         queue.add_ranked("d", 1);
-        assert_eq!(queue.take().await, "d", "whoever waits moves with its rank");
+        assert_eq!(queue.take().await, "d", "a queued key moves to its new rank");
         assert_eq!(queue.take().await, "c");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_keeps_its_rank_while_it_waits_for_its_next_try_and_no_longer() {
+    async fn keeps_rank_during_backoff_only() {
         let queue = Queue::<&str, u32>::default();
         queue.add_ranked("again", 1);
         assert_eq!(queue.take().await, "again");
         queue.retry("again");
         queue.done(&"again");
-        tokio::time::advance(FIRST_RETRY * 2).await;
+        tokio::time::advance(INITIAL_BACKOFF * 2).await;
         queue.add_ranked("other", 2);
         assert_eq!(queue.take().await, "again");
         queue.done(&"again");
         queue.add("again");
-        assert_eq!(queue.take().await, "again", "the default rank is the least");
+        assert_eq!(queue.take().await, "again", "the default rank is the lowest");
         queue.add_ranked("again", 3);
         queue.done(&"again");
-        assert_eq!(queue.take().await, "other", "a rank given while it was worked on counts as well");
+        assert_eq!(queue.take().await, "other", "a rank set during processing applies");
         assert_eq!(queue.take().await, "again");
         for key in ["again", "other"] {
             queue.done(&key);
         }
-        assert!(queue.lock().ranks.is_empty(), "none is remembered of what is done");
+        assert!(queue.lock().ranks.is_empty(), "ranks of finished keys are dropped");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn several_workers_share_one_wake_up() {
+    async fn wakes_all_idle_workers() {
         let queue = std::sync::Arc::new(Queue::<_>::default());
         let mut workers = tokio::task::JoinSet::new();
         for _ in 0..3 {

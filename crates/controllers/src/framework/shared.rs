@@ -1,69 +1,71 @@
-//! What many share and change together, and nobody trusts once a change of it broke off.
+//! A read-write lock that fails its task group when it is poisoned.
 
 use std::panic::resume_unwind;
 use std::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::Alarm;
+use super::FailureSignal;
 
-const TORN: &str = "a change of what is known of the objects panicked half-way";
+const POISONED: &str = "the cache is inconsistent because an update panicked";
 
-/// Mirrors and indexes that have to agree. A panic in the middle of a change leaves them disagreeing, and nothing tells how: then
-/// the alarm is rung, and whoever looks is unwound as well, so that nothing is decided on them.
+/// A lock around caches and indexes that must stay consistent with each other.
+///
+/// A panic during an update leaves them in an unknown state. Any later access triggers the failure signal and unwinds
+/// the caller, so no decision is based on that state.
 #[derive(Debug, Default)]
 pub(crate) struct Shared<T> {
     state: RwLock<T>,
-    alarm: Alarm,
+    failure_signal: FailureSignal,
 }
 
 impl<T> Shared<T> {
-    pub(crate) fn new(state: T, alarm: Alarm) -> Self {
-        Shared { state: RwLock::new(state), alarm }
+    pub(crate) fn new(state: T, failure_signal: FailureSignal) -> Self {
+        Shared { state: RwLock::new(state), failure_signal }
     }
 
-    /// A look; nothing where a change broke off. For whoever has an answer without.
-    pub(crate) fn whole(&self) -> Option<RwLockReadGuard<'_, T>> {
-        self.state.read().map_err(|_| self.alarm.ring(TORN)).ok()
+    /// Locks the state for reading. Returns `None` instead of unwinding if the lock is poisoned.
+    pub(crate) fn read_consistent(&self) -> Option<RwLockReadGuard<'_, T>> {
+        self.state.read().map_err(|_| self.failure_signal.trigger(POISONED)).ok()
     }
 
-    /// A look. Never held across an await.
+    /// Locks the state for reading. Do not hold the guard across an await.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, T> {
-        self.state.read().unwrap_or_else(|_| self.torn())
+        self.state.read().unwrap_or_else(|_| self.unwind())
     }
 
-    /// A change, which comes to its end or makes all of it unusable.
+    /// Locks the state for writing. A panic while the guard is held poisons the lock.
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, T> {
-        self.state.write().unwrap_or_else(|_| self.torn())
+        self.state.write().unwrap_or_else(|_| self.unwind())
     }
 
-    fn torn(&self) -> ! {
-        self.alarm.ring(TORN);
-        // No new panic, which would be told on standard error for each look.
-        resume_unwind(Box::new(TORN))
+    fn unwind(&self) -> ! {
+        self.failure_signal.trigger(POISONED);
+        // Unlike `panic!`, this does not print a message on every access.
+        resume_unwind(Box::new(POISONED))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::failure_signal::caught_at_once;
+    use super::super::failure_signal::catch_panic_sync;
     use super::*;
 
     #[test]
-    fn after_a_change_that_broke_off_nobody_sees_anything_and_the_alarm_is_rung() {
-        let alarm = Alarm::default();
-        let shared = Shared::new(0, alarm.clone());
-        let fault = |work: &dyn Fn()| caught_at_once("planted", work);
-        assert_eq!(fault(&|| panic!("{}", *shared.read())), None);
-        assert_eq!((*shared.read(), alarm.why()), (0, None), "a look changes nothing");
-        assert_eq!(shared.whole().map(|state| *state), Some(0));
-        let half = || {
+    fn poisoning_blocks_access_and_triggers_the_signal() {
+        let failure_signal = FailureSignal::default();
+        let shared = Shared::new(0, failure_signal.clone());
+        let catch = |work: &dyn Fn()| catch_panic_sync("injected", work);
+        assert_eq!(catch(&|| panic!("{}", *shared.read())), None);
+        assert_eq!((*shared.read(), failure_signal.reason()), (0, None), "a panicking reader does not poison the lock");
+        assert_eq!(shared.read_consistent().map(|state| *state), Some(0));
+        let partial_update = || {
             *shared.write() = 1;
             let _state = shared.write();
-            panic!("planted")
+            panic!("injected")
         };
-        assert_eq!(fault(&half), None);
-        assert!(shared.whole().is_none());
-        assert_eq!(fault(&|| drop(shared.read())), None);
-        assert!(alarm.why().is_some_and(|why| why.contains("half-way")));
-        assert_eq!(fault(&|| drop(shared.write())), None);
+        assert_eq!(catch(&partial_update), None);
+        assert!(shared.read_consistent().is_none());
+        assert_eq!(catch(&|| drop(shared.read())), None);
+        assert!(failure_signal.reason().is_some_and(|reason| reason.contains("inconsistent")));
+        assert_eq!(catch(&|| drop(shared.write())), None);
     }
 }

@@ -1,53 +1,59 @@
-//! Begins anew as a whole what broke in a part (docs/adr/0021-panics.md).
+//! Restarts a task group with exponential backoff when one of its tasks panics (ADR 21).
 
 use std::time::Duration;
 
+use allotment_machinery::backoff::exponential;
 use tokio::time::{Instant, sleep};
 use tracing::error;
 
 use super::Tasks;
 
-/// The first and the longest wait before what broke is begun anew: most of it broke by something that will be there again.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
-/// What lasted so long before it broke waits shortly again.
-const LASTED: Duration = Duration::from_secs(600);
+/// Delay before the first restart. Restarts back off because the cause of a panic usually persists.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// Uptime after which the backoff is reset.
+const STABLE_UPTIME: Duration = Duration::from_secs(600);
 
-/// How long to wait before what broke is begun anew: twice as long each time, unless it lasted in between.
+/// Exponential backoff between restarts, reset by a long enough uptime.
 #[derive(Debug, Default)]
-pub struct Anew {
-    breaks: u32,
+pub struct RestartBackoff {
+    failures: u32,
 }
 
-impl Anew {
-    /// It broke after so long.
-    pub fn after(&mut self, lasted: Duration) -> Duration {
-        self.breaks = if lasted >= LASTED { 0 } else { self.breaks };
-        let wait = FIRST_WAIT.saturating_mul(1 << self.breaks.min(6)).min(LONGEST_WAIT);
-        self.breaks = self.breaks.saturating_add(1);
-        wait
+impl RestartBackoff {
+    /// Records a failure after `uptime` and returns the delay before the restart.
+    pub fn next_delay(&mut self, uptime: Duration) -> Duration {
+        self.failures = if uptime >= STABLE_UPTIME { 0 } else { self.failures };
+        let delay = exponential(INITIAL_BACKOFF, MAX_BACKOFF, self.failures);
+        self.failures = self.failures.saturating_add(1);
+        delay
     }
 }
 
-/// Does something in a part of `tasks`; each time that a task there panics, all of the part ends, `broke` is told, and after a pause
-/// it is done again, in a new part. The last part goes on once it is done.
-pub async fn keep<T, F>(tasks: &Tasks, mut begin: impl FnMut(Tasks) -> F, mut broke: impl FnMut()) -> T
+/// Runs `start` in a child group of `tasks` and returns its result. The group keeps running afterwards.
+///
+/// If a task in the group panics before then, this calls `on_failure`, stops the group and starts again in a new group
+/// after a backoff.
+pub async fn supervise<T, F>(tasks: &Tasks, mut start: impl FnMut(Tasks) -> F, mut on_failure: impl FnMut()) -> T
 where
     F: Future<Output = T>,
 {
-    let mut anew = Anew::default();
+    let mut backoff = RestartBackoff::default();
     loop {
-        let (part, since) = (tasks.part(), Instant::now());
-        let why = tokio::select! {
+        let (child, since) = (tasks.child(), Instant::now());
+        let reason = tokio::select! {
             biased;
-            why = part.alarm().rung() => why,
-            done = begin(part.clone()) => return done,
+            reason = child.failure_signal().triggered() => reason,
+            result = start(child.clone()) => return result,
         };
-        broke();
-        part.stop().await;
-        let wait = anew.after(since.elapsed());
-        error!(?wait, "{why}: a fault of the program, told above and worth a report; all controllers begin anew");
-        sleep(wait).await;
+        on_failure();
+        child.stop().await;
+        let delay = backoff.next_delay(since.elapsed());
+        error!(
+            ?delay,
+            "{reason}; restarting all controllers. This is a bug, please report it with the panic message above"
+        );
+        sleep(delay).await;
     }
 }
 
@@ -59,48 +65,48 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_breaks_again_and_again_is_begun_anew_less_and_less_often() {
-        let mut anew = Anew::default();
-        let mut waits = |lasted| anew.after(Duration::from_secs(lasted)).as_secs();
-        let soon: Vec<u64> = (0..8).map(|_| waits(5)).collect();
-        assert_eq!(soon, [1, 2, 4, 8, 16, 32, 60, 60]);
-        assert_eq!((waits(3600), waits(5)), (1, 2), "it lasted in between");
+    fn backoff_grows_and_resets_after_uptime() {
+        let mut backoff = RestartBackoff::default();
+        let mut delay_secs = |uptime| backoff.next_delay(Duration::from_secs(uptime)).as_secs();
+        let delays: Vec<u64> = (0..8).map(|_| delay_secs(5)).collect();
+        assert_eq!(delays, [1, 2, 4, 8, 16, 32, 60, 60]);
+        assert_eq!((delay_secs(3600), delay_secs(5)), (1, 2), "a long uptime resets the backoff");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn all_of_a_part_ends_and_is_begun_anew_when_one_of_its_tasks_panics() {
+    async fn restarts_the_group_after_a_panic() {
         let tasks = Tasks::default();
-        let (living, told) = (Arc::new(AtomicUsize::new(0)), AtomicUsize::new(0));
-        struct Lives(Arc<AtomicUsize>);
-        impl Drop for Lives {
+        let (running, failures) = (Arc::new(AtomicUsize::new(0)), AtomicUsize::new(0));
+        struct RunningGuard(Arc<AtomicUsize>);
+        impl Drop for RunningGuard {
             fn drop(&mut self) {
                 self.0.fetch_sub(1, Ordering::Relaxed);
             }
         }
-        let (began, mut times) = (Instant::now(), 0);
-        let begin = |part: Tasks| {
-            times += 1;
-            living.fetch_add(1, Ordering::Relaxed);
-            let (lives, last) = (Lives(living.clone()), times == 3);
-            part.spawn(async move {
-                let _lives = lives;
+        let (started, mut attempts) = (Instant::now(), 0);
+        let start = |child: Tasks| {
+            attempts += 1;
+            running.fetch_add(1, Ordering::Relaxed);
+            let (guard, last) = (RunningGuard(running.clone()), attempts == 3);
+            child.spawn(async move {
+                let _guard = guard;
                 std::future::pending().await
             });
             async move {
                 if last {
-                    return began.elapsed();
+                    return started.elapsed();
                 }
-                part.spawn(async { panic!("planted") });
+                child.spawn(async { panic!("injected") });
                 std::future::pending().await
             }
         };
-        let broke = || {
-            told.fetch_add(1, Ordering::Relaxed);
+        let on_failure = || {
+            failures.fetch_add(1, Ordering::Relaxed);
         };
-        let took = keep(&tasks, begin, broke).await;
-        assert_eq!((took, told.load(Ordering::Relaxed)), (Duration::from_secs(1 + 2), 2));
-        assert_eq!(living.load(Ordering::Relaxed), 1, "those of before are gone, the last goes on");
+        let elapsed = supervise(&tasks, start, on_failure).await;
+        assert_eq!((elapsed, failures.load(Ordering::Relaxed)), (Duration::from_secs(1 + 2), 2));
+        assert_eq!(running.load(Ordering::Relaxed), 1, "only the last group is still running");
         tasks.stop().await;
-        assert_eq!(living.load(Ordering::Relaxed), 0);
+        assert_eq!(running.load(Ordering::Relaxed), 0);
     }
 }

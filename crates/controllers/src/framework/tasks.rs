@@ -1,4 +1,4 @@
-//! The one set of tasks that controllers run in: what is spawned here ends with it, and does not end unseen.
+//! Owned task groups. Tasks stop with their group, and their panics are reported to its owner.
 
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, Location};
@@ -7,39 +7,39 @@ use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::Alarm;
+use super::FailureSignal;
 
-/// Tasks with one owner. Dropping a clone ends nothing; [`Tasks::stop`] ends all.
+/// A group of tasks with one owner. Dropping a handle has no effect; [`Tasks::stop`] stops the tasks.
 ///
 /// # Guarantees
-/// A task that panics rings the alarm of its set: the others go on, and whoever owns the set decides what becomes of them.
+/// A panicking task triggers the group's failure signal. The other tasks keep running until the owner reacts.
 #[derive(Clone, Debug, Default)]
 pub struct Tasks {
     tracker: TaskTracker,
     stop: CancellationToken,
-    alarm: Alarm,
-    /// The set that this one is a part of, whose end waits for this one's.
-    whole: Option<TaskTracker>,
+    failure_signal: FailureSignal,
+    /// The parent group's tracker, so that stopping the parent also waits for this group.
+    parent: Option<TaskTracker>,
 }
 
 impl Tasks {
-    /// A set whose panics ring that alarm.
-    pub fn ringing(alarm: Alarm) -> Self {
-        Tasks { alarm, ..Tasks::default() }
+    /// Creates a group that reports panics to `failure_signal`.
+    pub fn with_failure_signal(failure_signal: FailureSignal) -> Self {
+        Tasks { failure_signal, ..Tasks::default() }
     }
 
-    /// A part of this set: it may be stopped by itself, ends with this one at the latest, and has an alarm of its own.
-    pub fn part(&self) -> Self {
+    /// Creates a child group with its own failure signal. It can be stopped separately, and stops with this group.
+    pub fn child(&self) -> Self {
         let stop = self.stop.child_token();
-        Tasks { stop, whole: Some(self.tracker.clone()), ..Tasks::default() }
+        Tasks { stop, parent: Some(self.tracker.clone()), ..Tasks::default() }
     }
 
-    /// What rings when a task panics.
-    pub fn alarm(&self) -> &Alarm {
-        &self.alarm
+    /// Returns the signal that is triggered when a task panics.
+    pub fn failure_signal(&self) -> &FailureSignal {
+        &self.failure_signal
     }
 
-    /// Runs `task` until it ends or the set is stopped; it is dropped at its next await then.
+    /// Spawns `task`. When the group stops, the task is dropped at its next await.
     #[track_caller]
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
@@ -52,26 +52,26 @@ impl Tasks {
         });
     }
 
-    /// Runs `task` until it ends by itself; it looks at [`Tasks::stopping`] to know when it should.
+    /// Spawns a task that shuts down gracefully. It must finish once [`Tasks::stopping`] is cancelled.
     #[track_caller]
     pub fn spawn_draining(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let (alarm, begun, held) =
-            (self.alarm.clone(), Location::caller(), self.whole.as_ref().map(TaskTracker::token));
+        let (failure_signal, location, parent_token) =
+            (self.failure_signal.clone(), Location::caller(), self.parent.as_ref().map(TaskTracker::token));
         self.tracker.spawn(async move {
-            // What it changed when it panicked is nobody's any more: who hears the alarm ends or begins anew all of the set.
+            // Unwind safety: the owner stops or restarts the whole group, discarding any half-updated state.
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
-                alarm.ring(format!("the task begun at {}:{} panicked", begun.file(), begun.line()));
+                failure_signal.trigger(format!("the task spawned at {}:{} panicked", location.file(), location.line()));
             }
-            drop(held);
+            drop(parent_token);
         });
     }
 
-    /// Says that the set is being stopped.
+    /// Returns a token that is cancelled when the group stops.
     pub fn stopping(&self) -> CancellationToken {
         self.stop.clone()
     }
 
-    /// Stops every task and waits until the last one is gone.
+    /// Stops all tasks and waits for them to finish.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.tracker.close();
@@ -87,50 +87,50 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_task_that_panics_rings_the_alarm_of_its_set_and_ends_nothing_else() {
+    async fn panic_signals_only_its_own_group() {
         let tasks = Tasks::default();
         let (other, ended) = (Arc::new(tokio::sync::Notify::new()), Arc::new(AtomicBool::new(false)));
-        let (part, waits, ends) = (tasks.part(), other.clone(), ended.clone());
-        part.spawn(async move {
-            waits.notified().await;
-            ends.store(true, Ordering::Relaxed);
+        let (child, resume, flag) = (tasks.child(), other.clone(), ended.clone());
+        child.spawn(async move {
+            resume.notified().await;
+            flag.store(true, Ordering::Relaxed);
             std::future::pending().await
         });
-        part.spawn(async { panic!("planted") });
-        let why = part.alarm().rung().await;
-        assert!(why.starts_with("the task begun at ") && why.contains("tasks.rs:"), "{why}");
-        assert_eq!(tasks.alarm().why(), None, "a part's trouble is its owner's");
+        child.spawn(async { panic!("injected") });
+        let reason = child.failure_signal().triggered().await;
+        assert!(reason.starts_with("the task spawned at ") && reason.contains("tasks.rs:"), "{reason}");
+        assert_eq!(tasks.failure_signal().reason(), None, "the parent group is not signalled");
         other.notify_one();
         tokio::task::yield_now().await;
-        assert!(ended.load(Ordering::Relaxed), "the other one goes on");
-        tasks.spawn_draining(async { panic!("planted") });
-        tasks.alarm().rung().await;
+        assert!(ended.load(Ordering::Relaxed), "the other task keeps running");
+        tasks.spawn_draining(async { panic!("injected") });
+        tasks.failure_signal().triggered().await;
         tasks.stop().await;
     }
 
     #[tokio::test]
-    async fn the_end_of_a_set_waits_for_its_parts_and_a_part_ends_alone() {
-        struct Last(Arc<AtomicBool>);
-        impl Drop for Last {
+    async fn children_stop_separately_or_with_their_parent() {
+        struct DropFlag(Arc<AtomicBool>);
+        impl Drop for DropFlag {
             fn drop(&mut self) {
                 self.0.store(true, Ordering::Relaxed);
             }
         }
         let tasks = Tasks::default();
-        let spawn = |part: &Tasks| {
-            let gone = Arc::new(AtomicBool::new(false));
-            let last = Last(gone.clone());
-            part.spawn(async move {
-                let _last = last;
+        let spawn = |child: &Tasks| {
+            let dropped = Arc::new(AtomicBool::new(false));
+            let flag = DropFlag(dropped.clone());
+            child.spawn(async move {
+                let _flag = flag;
                 std::future::pending().await
             });
-            gone
+            dropped
         };
-        let (one, two) = (tasks.part(), tasks.part());
-        let (of_one, of_two) = (spawn(&one), spawn(&two));
-        one.stop().await;
-        assert_eq!((of_one.load(Ordering::Relaxed), of_two.load(Ordering::Relaxed)), (true, false));
+        let (first, second) = (tasks.child(), tasks.child());
+        let (first_dropped, second_dropped) = (spawn(&first), spawn(&second));
+        first.stop().await;
+        assert_eq!((first_dropped.load(Ordering::Relaxed), second_dropped.load(Ordering::Relaxed)), (true, false));
         tasks.stop().await;
-        assert!(of_two.load(Ordering::Relaxed));
+        assert!(second_dropped.load(Ordering::Relaxed));
     }
 }

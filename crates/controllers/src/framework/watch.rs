@@ -1,5 +1,4 @@
-//! Follows a kind: list, then watch, for ever, into a sink. Errors are tried again with back-off, and logged once for all
-//! kinds that have the same.
+//! List-and-watch loops. Errors are retried with backoff, and an error that affects many watches is logged once.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -7,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use allotment_core::access::why::answer;
+use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Resource};
@@ -14,85 +14,86 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 
-use super::Troubles;
+use super::LogThrottle;
 
-/// The first wait after a watch broke.
-const FIRST_RETRY: Duration = Duration::from_millis(50);
-/// The longest wait between two tries; short, since a server that restarts is back within seconds.
-const LONGEST_RETRY: Duration = Duration::from_secs(5);
-/// Objects of one list call: large enough for few calls, small enough for bounded replies where each has some kilobytes.
-const PAGE: u32 = 2_000;
+/// Delay after the first watch failure.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+/// Maximum delay between retries. It is short because a restarting server is back within seconds.
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// Default list page size. It keeps calls few and responses bounded for objects of a few kilobytes.
+const PAGE_SIZE: u32 = 2_000;
 
-/// Tells how many kinds have been listed at least once. Those who wait are woken in the order in which
-/// they came: tokio's `watch` throws dice, and then a simulation is not repeatable.
+/// A counter of watches that have completed their initial list.
+///
+/// Waiters are woken in arrival order. tokio's `watch` channel wakes them in random order, which would make simulations
+/// irreproducible.
 #[derive(Clone, Debug, Default)]
-pub struct Synced(Arc<Count>);
+pub struct Synced(Arc<Progress>);
 
 #[derive(Debug, Default)]
-struct Count {
+struct Progress {
     kinds: AtomicUsize,
-    risen: Notify,
-    /// Kinds whose watch is broken now.
-    broken: AtomicUsize,
-    troubles: Troubles,
+    changed: Notify,
+    /// Number of watches that are currently failing.
+    failing: AtomicUsize,
+    throttle: LogThrottle,
 }
 
 impl Synced {
     /// Waits until `kinds` kinds have been listed.
     pub async fn wait(&self, kinds: usize) {
         loop {
-            let mut risen = std::pin::pin!(self.0.risen.notified());
-            // From here on no rise is missed.
-            risen.as_mut().enable();
+            let mut changed = std::pin::pin!(self.0.changed.notified());
+            // Register before checking, so that no notification is missed.
+            changed.as_mut().enable();
             if self.reached(kinds) {
                 return;
             }
-            risen.await;
+            changed.await;
         }
     }
 
-    /// Whether `kinds` kinds have been listed.
+    /// Returns whether `kinds` kinds have been listed.
     pub fn reached(&self, kinds: usize) -> bool {
         self.0.kinds.load(Ordering::Acquire) >= kinds
     }
 
-    /// The watch of a kind works again.
-    fn mended(&self) {
-        if self.0.broken.fetch_sub(1, Ordering::AcqRel) == 1 {
-            info!("all watches that broke work again");
+    fn mark_recovered(&self) {
+        if self.0.failing.fetch_sub(1, Ordering::AcqRel) == 1 {
+            info!("all watches have recovered");
         }
     }
 
-    fn one_more(&self) {
+    fn mark_listed(&self) {
         self.0.kinds.fetch_add(1, Ordering::AcqRel);
-        self.0.risen.notify_waiters();
+        self.0.changed.notify_waiters();
     }
 }
 
-/// How long to wait after so many failures in a row.
-fn wait(failures: u32) -> Duration {
-    FIRST_RETRY.saturating_mul(1 << failures.min(10)).min(LONGEST_RETRY)
+fn backoff(failures: u32) -> Duration {
+    exponential(INITIAL_BACKOFF, MAX_BACKOFF, failures)
 }
 
-/// Follows all objects of `api` and hands every event to `sink`. Ends when it is dropped.
-/// `labels` is a label selector; empty for everything.
-pub async fn follow<K>(api: Api<K>, labels: &str, synced: Synced, sink: impl FnMut(Event<K>) + Send)
+/// Watches the objects of `api` and passes every event to `sink`, until the future is dropped.
+///
+/// `labels` is a label selector. An empty selector matches all objects.
+pub async fn run_watch<K>(api: Api<K>, labels: &str, synced: Synced, sink: impl FnMut(Event<K>) + Send)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let config = watcher::Config::default().page_size(PAGE).labels(labels);
-    follow_by(api, config, synced, sink).await;
+    let config = watcher::Config::default().page_size(PAGE_SIZE).labels(labels);
+    run_watcher(api, config, synced, sink).await;
 }
 
-/// The same for a kind of large objects, so many of which are listed at once.
-pub async fn follow_paged<K>(api: Api<K>, page: u32, synced: Synced, sink: impl FnMut(Event<K>) + Send)
+/// Watches all objects like [`run_watch`], with a custom list page size for large objects.
+pub async fn run_watch_paged<K>(api: Api<K>, page_size: u32, synced: Synced, sink: impl FnMut(Event<K>) + Send)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    follow_by(api, watcher::Config::default().page_size(page), synced, sink).await;
+    run_watcher(api, watcher::Config::default().page_size(page_size), synced, sink).await;
 }
 
-async fn follow_by<K>(api: Api<K>, config: watcher::Config, synced: Synced, mut sink: impl FnMut(Event<K>) + Send)
+async fn run_watcher<K>(api: Api<K>, config: watcher::Config, synced: Synced, mut sink: impl FnMut(Event<K>) + Send)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
@@ -101,50 +102,51 @@ where
     while let Some(event) = events.next().await {
         match event {
             Ok(event) => {
-                // A list that begins has not worked yet: whoever took it for success would ask without a pause.
+                // `Init` precedes the list call. Counting it as a success would defeat the backoff.
                 if !matches!(event, Event::Init) && std::mem::take(&mut failures) > 0 {
-                    synced.mended();
+                    synced.mark_recovered();
                 }
                 let complete = matches!(event, Event::InitDone);
                 sink(event);
                 if complete && !listed {
                     listed = true;
-                    synced.one_more();
+                    synced.mark_listed();
                 }
             }
             Err(error) => {
                 if failures == 0 {
-                    synced.0.broken.fetch_add(1, Ordering::AcqRel);
+                    synced.0.failing.fetch_add(1, Ordering::AcqRel);
                 }
-                tell(&synced.0.troubles, &format!("watch of {} broke, trying again", K::plural(&())), &error);
-                tokio::time::sleep(wait(failures)).await;
+                log_failure(&synced.0.throttle, &format!("watch of {} failed, retrying", K::plural(&())), &error);
+                tokio::time::sleep(backoff(failures)).await;
                 failures = failures.saturating_add(1);
             }
         }
     }
 }
 
-/// Logs what failed, once for all that fail by the same error, and what to do.
-pub fn tell(troubles: &Troubles, what: &str, error: &(dyn std::error::Error + 'static)) {
-    let text = chain(error);
-    match troubles.again(&text) {
-        None => debug!(error = %text, "{what}"),
-        Some(0) => warn!(error = %text, "{what}{}", advice(error)),
-        Some(unsaid) => warn!(error = %text, unsaid, "{what}{}", advice(error)),
+/// Logs `error` as a warning with a hint on how to fix it. Repetitions of the same error are throttled.
+pub fn log_failure(throttle: &LogThrottle, message: &str, error: &(dyn std::error::Error + 'static)) {
+    let text = error_chain(error);
+    match throttle.record(&text) {
+        None => debug!(error = %text, "{message}"),
+        Some(0) => warn!(error = %text, "{message}{}", error_hint(error)),
+        Some(suppressed) => warn!(error = %text, suppressed, "{message}{}", error_hint(error)),
     }
 }
 
-/// What to do about an answer that no retry changes; empty where there is nothing to say.
-pub fn advice(error: &(dyn std::error::Error + 'static)) -> &'static str {
+/// Returns a hint to append to an error that retrying cannot fix, or an empty string.
+pub fn error_hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
     let mut next = Some(error);
     while let Some(cause) = next {
         if let Some(kube::Error::Api(status)) = cause.downcast_ref::<kube::Error>() {
             return match status.code {
                 403 if status.message.contains("cannot ") => {
-                    "; the identity lacks a right: deploy/controllers/rbac.yaml says which ones it needs"
+                    "; a permission is missing: deploy/controllers/rbac.yaml lists the required RBAC rules"
                 }
                 404 if status.details.is_none() || status.message.contains("could not find the requested resource") => {
-                    "; the server does not know the kind: was its CustomResourceDefinition deleted? Whoever acts makes it again"
+                    "; the API server does not serve this kind: if its CustomResourceDefinition was deleted, the \
+                     leader will recreate it"
                 }
                 _ => "",
             };
@@ -154,48 +156,47 @@ pub fn advice(error: &(dyn std::error::Error + 'static)) -> &'static str {
     ""
 }
 
-/// What came of a call, for those who may not know what was asked, or of whom: nothing that a server wrote.
-pub(crate) fn told(error: &kube::Error) -> String {
+/// Describes `error` without any text from the server, for readers who may not see the request or its target.
+pub(crate) fn redacted_error(error: &kube::Error) -> String {
     match error {
-        kube::Error::Api(status) => format!("an API server answers {}", answer(status.code, &status.reason)),
-        kube::Error::SerdeError(_) => "an API server answers what cannot be read".to_owned(),
-        other => chain(other),
+        kube::Error::Api(status) => format!("the API server returned {}", answer(status.code, &status.reason)),
+        kube::Error::SerdeError(_) => "the API server returned an undecodable response".to_owned(),
+        other => error_chain(other),
     }
 }
 
-/// An error with its causes, in one line. What an API server answered is its message alone: the rest of
-/// its Status, and what the client makes of it, repeat that.
-pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {
+/// Formats an error and its causes on one line. For an API status, only the message and code are included.
+pub fn error_chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = String::new();
     let mut next = Some(error);
     while let Some(cause) = next {
-        let answer = cause.downcast_ref::<kube::Error>().and_then(|error| match error {
+        let api_error = cause.downcast_ref::<kube::Error>().and_then(|error| match error {
             kube::Error::Api(status) => Some(format!("{} ({})", status.message, status.code)),
             _ => None,
         });
-        if let Some(watching) = cause.downcast_ref::<watcher::Error>() {
-            // What it says of itself repeats what caused it.
-            let (what, source): (_, Option<&(dyn std::error::Error + 'static)>) = match watching {
-                watcher::Error::InitialListFailed(error) => ("it cannot be listed", Some(error)),
-                watcher::Error::WatchStartFailed(error) => ("no watch begins", Some(error)),
-                watcher::Error::WatchFailed(error) => ("the watch ended", Some(error)),
+        if let Some(watch_error) = cause.downcast_ref::<watcher::Error>() {
+            // The watcher's own message repeats its source.
+            let (message, source): (_, Option<&(dyn std::error::Error + 'static)>) = match watch_error {
+                watcher::Error::InitialListFailed(error) => ("list failed", Some(error)),
+                watcher::Error::WatchStartFailed(error) => ("failed to start the watch", Some(error)),
+                watcher::Error::WatchFailed(error) => ("watch stream failed", Some(error)),
                 watcher::Error::WatchError(status) => (status.message.as_str(), None),
-                watcher::Error::NoResourceVersion => ("its lists have no resourceVersion", None),
+                watcher::Error::NoResourceVersion => ("the list response has no resourceVersion", None),
             };
             if !text.is_empty() {
                 text.push_str(": ");
             }
-            text.push_str(what);
+            text.push_str(message);
             next = source;
             continue;
         }
-        next = if answer.is_some() { None } else { cause.source() };
-        let said = answer.unwrap_or_else(|| cause.to_string());
-        if !text.contains(&said) {
+        next = if api_error.is_some() { None } else { cause.source() };
+        let message = api_error.unwrap_or_else(|| cause.to_string());
+        if !text.contains(&message) {
             if !text.is_empty() {
                 text.push_str(": ");
             }
-            text.push_str(&said);
+            text.push_str(&message);
         }
     }
     text
@@ -204,51 +205,51 @@ pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {
 #[cfg(test)]
 mod tests {
     use super::super::ReconcileError;
-    use super::super::write::is_ending;
+    use super::super::write::is_namespace_terminating;
     use super::*;
 
     fn forbidden() -> kube::Error {
         let status = serde_json::json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 403,
             "message": "namespace team is being terminated", "reason": "Forbidden",
             "details": {"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]}});
-        kube::Error::Api(serde_json::from_value(status).expect("reads"))
+        kube::Error::Api(serde_json::from_value(status).expect("valid Status"))
     }
 
     #[test]
-    fn a_server_that_stays_away_is_asked_less_and_less_often() {
-        let waits: Vec<u128> = (0..9).map(|failures| wait(failures).as_millis()).collect();
-        assert_eq!(waits, [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000]);
+    fn backoff_doubles_up_to_the_maximum() {
+        let delays: Vec<u128> = (0..9).map(|failures| backoff(failures).as_millis()).collect();
+        assert_eq!(delays, [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000]);
     }
 
     #[test]
-    fn a_lack_of_rights_is_told_with_where_they_stand() {
-        let answer = |code: u16, message: &str| {
+    fn hints_at_missing_permissions_and_crds() {
+        let api_error = |code: u16, message: &str| {
             kube::Error::Api(Box::new(kube::core::Status::failure(message, "Reason").with_code(code)))
         };
-        let says = |code, message| advice(&ReconcileError::Api(answer(code, message)));
-        assert!(says(403, "pods is forbidden: User \"x\" cannot list resource \"pods\"").contains("rbac.yaml"));
-        assert!(says(404, "404 page not found").contains("CustomResourceDefinition"));
-        assert_eq!(says(403, "admission webhook denied the request"), "");
-        assert_eq!(says(500, "oops"), "");
+        let hint = |code, message| error_hint(&ReconcileError::Api(api_error(code, message)));
+        assert!(hint(403, "pods is forbidden: User \"x\" cannot list resource \"pods\"").contains("rbac.yaml"));
+        assert!(hint(404, "404 page not found").contains("CustomResourceDefinition"));
+        assert_eq!(hint(403, "admission webhook denied the request"), "");
+        assert_eq!(hint(500, "oops"), "");
     }
 
     #[test]
-    fn an_answer_of_the_api_is_told_once_and_in_its_own_words() {
-        let text = chain(&ReconcileError::Api(forbidden()));
-        assert_eq!(text, "a call of the API failed: namespace team is being terminated (403)");
+    fn formats_api_status_once() {
+        let text = error_chain(&ReconcileError::Api(forbidden()));
+        assert_eq!(text, "API request failed: namespace team is being terminated (403)");
     }
 
     #[test]
-    fn a_watch_that_fails_is_told_by_what_caused_it() {
-        let text = chain(&watcher::Error::InitialListFailed(forbidden()));
-        assert_eq!(text, "it cannot be listed: namespace team is being terminated (403)");
+    fn formats_watch_error_with_its_cause() {
+        let text = error_chain(&watcher::Error::InitialListFailed(forbidden()));
+        assert_eq!(text, "list failed: namespace team is being terminated (403)");
     }
 
     #[test]
-    fn what_a_namespace_that_goes_refuses_is_known_as_such() {
-        assert!(is_ending(&forbidden()));
+    fn detects_terminating_namespace() {
+        assert!(is_namespace_terminating(&forbidden()));
         let kube::Error::Api(mut status) = forbidden() else { unreachable!() };
         status.details = None;
-        assert!(!is_ending(&kube::Error::Api(status)), "any other refusal is one");
+        assert!(!is_namespace_terminating(&kube::Error::Api(status)), "a plain 403 does not match");
     }
 }

@@ -1,5 +1,4 @@
-//! The loop that works a queue off: take a key, look, act, say when to look again. Work on one key that panics is a failure of that
-//! key alone.
+//! The [`Reconcile`] trait and the worker loop that drives it. A panic during a reconcile affects only that key.
 
 use std::fmt::Debug;
 use std::panic::AssertUnwindSafe;
@@ -11,73 +10,73 @@ use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tracing::{debug, error, warn};
 
-use super::concurrency::{Lane, Lanes};
-use super::watch::chain;
-use super::write::is_ending;
-use super::{ObjectKey, Queue, Troubles, is_conflict, is_gone};
+use super::concurrency::{ConcurrencyKey, ConcurrencyLimiter};
+use super::watch::error_chain;
+use super::write::is_namespace_terminating;
+use super::{LogThrottle, ObjectKey, Queue, is_conflict, is_not_found};
 
-/// When to look at an object again, if nothing happens before.
+/// The requeue policy after a successful reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// When something changes.
+    /// Wait for a change.
     Change,
-    /// After that time.
+    /// Requeue after this delay, or earlier if something changes.
     After(Duration),
 }
 
-/// Objects that one controller works on at once. Their writes share the store's commits; more would only
-/// crowd out the users of the API.
-pub(crate) const AT_ONCE: usize = 16;
+/// Maximum concurrent reconciles per controller. Concurrent writes share store commits, but more than this would crowd
+/// out other API clients.
+pub(crate) const MAX_CONCURRENCY: usize = 16;
 
-/// Why a pass did not come to its end.
+/// The reason why a reconcile failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileError {
-    /// A call of the platform's API or of a Cluster's failed.
-    #[error("a call of the API failed")]
+    /// A request to the platform's API server or to a target cluster failed.
+    #[error("API request failed")]
     Api(#[from] kube::Error),
-    /// A TokenRequest was answered without a token.
-    #[error("the Cluster answered the TokenRequest for ServiceAccount {account} without a token")]
+    /// A TokenRequest response contained no token.
+    #[error("the Cluster returned no token for ServiceAccount {account}")]
     NoToken {
         /// The ServiceAccount in the Cluster.
         account: ObjectKey,
     },
-    /// Neither name of the Secret of an AccessRequest is free.
-    #[error("Secret {secret} belongs to somebody else; delete it")]
+    /// Both possible names for an AccessRequest's Secret are in use.
+    #[error("Secret {secret} already exists and is not owned by this AccessRequest; delete it")]
     Taken {
         /// The Secret.
         secret: ObjectKey,
     },
-    /// A Cluster did not answer in time.
-    #[error("Cluster {cluster} does not answer in time")]
+    /// A request to a target cluster timed out.
+    #[error("timed out waiting for Cluster {cluster}")]
     Slow {
         /// The Cluster.
         cluster: ObjectKey,
     },
-    /// What is written is undone, or does not hold.
-    #[error("{profile} does not come to rest: what is written to it does not stay; find out who else writes it")]
+    /// Writes to a profile have no lasting effect.
+    #[error("{profile} is not converging: updates are being reverted; check whether another controller modifies it")]
     Restless {
         /// The profile.
         profile: String,
     },
-    /// What is known of an object's users is older than what the API says of them, and by much.
-    #[error("who uses {profile} is not known yet: watches lag behind")]
+    /// The cache is too stale to determine a profile's dependents.
+    #[error("cannot determine the dependents of {profile} yet: the cache is stale")]
     Behind {
         /// The profile.
         profile: String,
     },
-    /// The process of a provider could not be started or ended.
-    #[error("the provider cannot be run")]
+    /// An external provider could not be started or stopped.
+    #[error("failed to run the provider")]
     Runner(#[from] crate::providers::RunnerError),
-    /// A provider could not do what it was asked.
+    /// A provider operation failed.
     #[error("the provider failed")]
     Provider(#[from] crate::providers::ProviderError),
 }
 
 impl ReconcileError {
-    /// Whether the next look will most likely find things in order: a race was lost.
+    /// Returns whether the error is a lost race that the next reconcile will probably resolve.
     fn is_race(&self) -> bool {
         match self {
-            ReconcileError::Api(error) => is_conflict(error) || is_gone(error) || is_ending(error),
+            ReconcileError::Api(error) => is_conflict(error) || is_not_found(error) || is_namespace_terminating(error),
             ReconcileError::Behind { .. } => true,
             ReconcileError::NoToken { .. }
             | ReconcileError::Taken { .. }
@@ -88,73 +87,78 @@ impl ReconcileError {
         }
     }
 
-    /// Whether the API takes no such write, and will not take the same one later.
-    pub(crate) fn is_refusal(&self) -> bool {
+    /// Returns whether the API server rejected the write and would reject it again.
+    pub(crate) fn is_permanent_rejection(&self) -> bool {
         let ReconcileError::Api(kube::Error::Api(status)) = self else { return false };
         !self.is_race() && matches!(status.code, 400..500) && !matches!(status.code, 408 | 429)
     }
 }
 
-/// One controller: brings one object a step nearer to what it should be.
+/// A controller that moves one object at a time towards its desired state.
 #[async_trait]
 pub trait Reconcile: Send + Sync + 'static {
-    /// What the controller is called in logs.
+    /// Returns the controller's name for logs.
     fn name(&self) -> &'static str;
 
-    /// The lane that work on the object of that key keeps to, where it may be held up by something of somebody
-    /// else's.
-    fn lane(&self, _key: &ObjectKey) -> Option<Lane> {
+    /// Returns the target that reconciling `key` depends on, if it may be slow. Such reconciles count against
+    /// per-target concurrency limits instead of the controller's own.
+    fn lane(&self, _key: &ObjectKey) -> Option<ConcurrencyKey> {
         None
     }
 
-    /// Looks at the object of that key and acts. Called again until it asks for nothing more, and it
-    /// may be dropped at any await.
+    /// Reconciles the object with this key, which may no longer exist. Errors are retried with backoff.
+    ///
+    /// The method must be idempotent and cancel-safe: its future can be dropped at any await.
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError>;
 }
 
-/// Works `queue` off, at most `concurrency` keys at a time, and those that keep to lanes beside them. Ends when it
-/// is dropped.
-pub async fn work<R>(controller: Arc<dyn Reconcile>, queue: Arc<Queue<ObjectKey, R>>, concurrency: usize)
+/// Reconciles keys from `queue` until the future is dropped.
+///
+/// At most `concurrency` keys run at once, in addition to those limited by a [`ConcurrencyKey`].
+pub async fn run_controller<R>(controller: Arc<dyn Reconcile>, queue: Arc<Queue<ObjectKey, R>>, concurrency: usize)
 where
     R: Clone + Debug + Default + Ord + Send,
 {
     let mut running = FuturesUnordered::new();
-    let (mut lanes, troubles) = (Lanes::default(), Troubles::default());
+    let (mut limiter, throttle) = (ConcurrencyLimiter::default(), LogThrottle::default());
     loop {
-        let free = running.len() - lanes.running() < concurrency;
-        let (lane, key) = tokio::select! {
+        let free = running.len() - limiter.running() < concurrency;
+        let (target, key) = tokio::select! {
             biased;
-            Some(lane) = running.next(), if !running.is_empty() => {
-                match lanes.leave(lane) {
-                    Some((lane, key)) => (Some(lane), key),
+            Some(target) = running.next(), if !running.is_empty() => {
+                match limiter.release(target) {
+                    Some((target, key)) => (Some(target), key),
                     None => continue,
                 }
             }
             key = queue.take(), if free => match controller.lane(&key) {
-                Some(lane) => match lanes.enter(lane, key) {
-                    Some((lane, key)) => (Some(lane), key),
+                Some(target) => match limiter.acquire(target, key) {
+                    Some((target, key)) => (Some(target), key),
                     None => continue,
                 },
                 None => (None, key),
             },
         };
-        let work = one(controller.clone(), queue.clone(), key, troubles.clone());
-        running.push(work.map(|()| lane).boxed());
+        let reconcile = process_key(controller.clone(), queue.clone(), key, throttle.clone());
+        running.push(reconcile.map(|()| target).boxed());
     }
 }
 
-async fn one<R>(controller: Arc<dyn Reconcile>, queue: Arc<Queue<ObjectKey, R>>, key: ObjectKey, troubles: Troubles)
-where
+async fn process_key<R>(
+    controller: Arc<dyn Reconcile>,
+    queue: Arc<Queue<ObjectKey, R>>,
+    key: ObjectKey,
+    throttle: LogThrottle,
+) where
     R: Clone + Debug + Default + Ord + Send,
 {
-    // It may be dropped at any await, so that what it leaves behind is whole; of what is changed between awaits, `Shared` knows
-    // whether it came to its end.
-    let done = AssertUnwindSafe(controller.reconcile(&key)).catch_unwind().await;
-    match done {
+    // Unwind safety: reconciles are cancel-safe, and `Shared` detects an interrupted cache update.
+    let result = AssertUnwindSafe(controller.reconcile(&key)).catch_unwind().await;
+    match result {
         Err(_) => {
             let delay = queue.retry_panic(key.clone());
             let name = controller.name();
-            error!(controller = name, object = %key, ?delay, "the program itself failed, as said above; trying again");
+            error!(controller = name, object = %key, ?delay, "reconcile panicked, retrying");
         }
         Ok(Ok(next)) => {
             queue.succeeded(&key);
@@ -163,14 +167,14 @@ where
             }
         }
         Ok(Err(error)) => {
-            let (name, text, delay) = (controller.name(), chain(&error), queue.retry(key.clone()));
+            let (name, text, delay) = (controller.name(), error_chain(&error), queue.retry(key.clone()));
             if error.is_race() {
-                debug!(controller = name, object = %key, ?delay, error = %text, "lost a race");
-            } else if let Some(unsaid) = troubles.again(&text) {
-                // What is wrong with all of them alike, as an API server that is away, is said of one.
-                warn!(controller = name, object = %key, ?delay, unsaid, error = %text, "trying again");
+                debug!(controller = name, object = %key, ?delay, error = %text, "lost a race with a concurrent write");
+            } else if let Some(suppressed) = throttle.record(&text) {
+                // An error that affects every object, such as an API server outage, is logged for only one.
+                warn!(controller = name, object = %key, ?delay, suppressed, error = %text, "reconcile failed, retrying");
             } else {
-                debug!(controller = name, object = %key, ?delay, error = %text, "trying again");
+                debug!(controller = name, object = %key, ?delay, error = %text, "reconcile failed, retrying");
             }
         }
     }
@@ -184,45 +188,46 @@ mod tests {
 
     use super::*;
 
-    /// Panics at once for one key, after an await for another, and notes which it was asked for.
+    /// A controller that counts its calls. It panics immediately for one key and after an await for another.
     #[derive(Default)]
-    struct Planted(Mutex<BTreeMap<String, usize>>);
+    struct Panicking(Mutex<BTreeMap<String, usize>>);
 
     #[async_trait]
-    impl Reconcile for Planted {
+    impl Reconcile for Panicking {
         fn name(&self) -> &'static str {
-            "planted"
+            "injected"
         }
 
-        fn lane(&self, key: &ObjectKey) -> Option<Lane> {
-            (key.name == "late").then(|| Lane::new("p", "late"))
+        fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+            (key.name == "late").then(|| ConcurrencyKey::new("p", "late"))
         }
 
         async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
             {
-                let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-                *seen.entry(key.name.clone()).or_default() += 1;
-                assert_ne!(key.name, "bad", "planted");
+                let mut calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+                *calls.entry(key.name.clone()).or_default() += 1;
+                assert_ne!(key.name, "bad", "injected");
             }
             tokio::task::yield_now().await;
-            assert_ne!(key.name, "late", "planted");
+            assert_ne!(key.name, "late", "injected");
             Ok(Next::Change)
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn work_on_one_key_that_panics_is_tried_again_later_and_holds_up_no_other() {
-        let (planted, queue) = (Arc::new(Planted::default()), Arc::new(Queue::<ObjectKey>::default()));
+    async fn retries_panicking_keys_without_blocking_others() {
+        let (controller, queue) = (Arc::new(Panicking::default()), Arc::new(Queue::<ObjectKey>::default()));
         let key = |name: &str| ObjectKey::new("n", name);
         ["bad", "late", "good"].into_iter().for_each(|name| queue.add(key(name)));
-        let begin = tokio::time::Instant::now();
-        let worked = tokio::time::timeout(Duration::from_secs(100), work(planted.clone(), queue.clone(), 1)).await;
-        assert!(worked.is_err(), "the loop goes on");
-        assert_eq!(begin.elapsed(), Duration::from_secs(100));
-        let seen = planted.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let started = tokio::time::Instant::now();
+        let result =
+            tokio::time::timeout(Duration::from_secs(100), run_controller(controller.clone(), queue.clone(), 1)).await;
+        assert!(result.is_err(), "the worker keeps running");
+        assert_eq!(started.elapsed(), Duration::from_secs(100));
+        let calls = controller.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         // At 0, 1, 3, 7, 15, 31 and 63 seconds.
-        let expect = [("bad", 7), ("good", 1), ("late", 7)].map(|(name, times)| (name.to_owned(), times));
-        assert_eq!(seen, BTreeMap::from(expect));
+        let expected = [("bad", 7), ("good", 1), ("late", 7)].map(|(name, times)| (name.to_owned(), times));
+        assert_eq!(calls, BTreeMap::from(expected));
         assert_eq!(queue.panics(), 14);
     }
 }

@@ -9,18 +9,18 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-/// Whether a write lost a race: somebody else was faster, or the object is there already.
+/// Returns whether the error is a 409: a precondition failed or the object already exists.
 pub fn is_conflict(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 409)
 }
 
-/// Whether the object is not there.
-pub fn is_gone(error: &kube::Error) -> bool {
+/// Returns whether the error is a 404.
+pub fn is_not_found(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 404)
 }
 
-/// Whether something new was refused because its namespace is going: what asked for it goes too.
-pub(super) fn is_ending(error: &kube::Error) -> bool {
+/// Returns whether a create was rejected because its namespace is terminating.
+pub(super) fn is_namespace_terminating(error: &kube::Error) -> bool {
     let kube::Error::Api(status) = error else { return false };
     let causes = status.details.iter().flat_map(|details| &details.causes);
     status.code == 403 && causes.into_iter().any(|cause| cause.reason == "NamespaceTerminating")

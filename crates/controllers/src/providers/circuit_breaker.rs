@@ -1,12 +1,11 @@
-//! A client of somebody else's server whose every call ends in time, and that is not asked again and again while it
-//! does not answer.
+//! Timeouts and a circuit breaker for clients of remote clusters.
 //!
 //! # Guarantees
-//! - A call, with all of its answer, ends within [`CALL_LIMIT`]. Of a watch the beginning does: what it tells comes when it
-//!   comes, so whoever watches bounds that.
-//! - After one that did not, and while the gate is shut, calls fail at once: whoever works through many objects of a
-//!   dead cluster is done with them soon. A watch that does not begin shuts nothing: a server may hold it back until there
-//!   is something to tell.
+//! - A request, including its response body, completes within [`REQUEST_TIMEOUT`]. For a watch this covers only the
+//!   headers, so the caller must bound the stream.
+//! - After a timeout, and while the breaker is tripped, requests fail immediately. A dead cluster with many objects
+//!   therefore costs little time.
+//! - A watch that times out does not trip the breaker, because a server can delay the headers until the first event.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,52 +17,52 @@ use kube::{Client, Error};
 use tokio::time::{Instant, timeout};
 use tower::BoxError;
 
-/// How long one call may take, with its answer: lists of some thousand objects take a second.
-pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(5);
-/// How long a server is left alone that did not answer one call in time.
-const LEFT_ALONE: Duration = Duration::from_secs(3);
+/// Timeout for one request. Listing a few thousand objects takes about a second.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long requests fail fast after a timeout.
+const COOLDOWN: Duration = Duration::from_secs(3);
 
-/// Whether calls go through.
+/// The circuit breaker of one cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Gate {
+pub(crate) struct CircuitBreaker {
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 enum State {
     #[default]
-    Open,
-    /// Shut until it is opened.
-    Shut(String),
-    /// Shut for a while.
-    Held(Instant),
+    Closed,
+    /// Requests fail with this reason until the breaker is reset.
+    Tripped(String),
+    /// Requests fail until this time.
+    CoolingDown(Instant),
 }
 
-impl Gate {
-    /// Calls go through.
-    pub(crate) fn open(&self) {
-        self.set(State::Open);
+impl CircuitBreaker {
+    /// Allows requests again.
+    pub(crate) fn reset(&self) {
+        self.set(State::Closed);
     }
 
-    /// Calls fail, for that reason, until the gate is opened.
-    pub(crate) fn shut(&self, why: &str) {
-        self.set(State::Shut(why.to_owned()));
+    /// Fails all requests with `reason` until the breaker is reset.
+    pub(crate) fn trip(&self, reason: &str) {
+        self.set(State::Tripped(reason.to_owned()));
     }
 
-    fn hold(&self) {
+    fn start_cooldown(&self) {
         let mut state = self.lock();
-        if !matches!(*state, State::Shut(_)) {
-            *state = State::Held(Instant::now() + LEFT_ALONE);
+        if !matches!(*state, State::Tripped(_)) {
+            *state = State::CoolingDown(Instant::now() + COOLDOWN);
         }
     }
 
-    fn pass(&self) -> Result<(), NoAnswer> {
+    fn check(&self) -> Result<(), Unreachable> {
         match &*self.lock() {
-            State::Shut(why) => Err(NoAnswer(why.clone())),
-            State::Held(until) if Instant::now() < *until => {
-                Err(NoAnswer("it did not answer in time just now".to_owned()))
+            State::Tripped(reason) => Err(Unreachable(reason.clone())),
+            State::CoolingDown(until) if Instant::now() < *until => {
+                Err(Unreachable("a recent request timed out".to_owned()))
             }
-            State::Open | State::Held(_) => Ok(()),
+            State::Closed | State::CoolingDown(_) => Ok(()),
         }
     }
 
@@ -76,25 +75,25 @@ impl Gate {
     }
 }
 
-/// A call that was not made, or not answered in time.
+/// The error for a request that was blocked or timed out.
 #[derive(Debug, thiserror::Error)]
-#[error("the cluster's API server does not answer: {0}")]
-struct NoAnswer(String);
+#[error("the cluster's API server is unreachable: {0}")]
+struct Unreachable(String);
 
-/// The same client, whose calls end in time and go through that gate.
-pub(crate) fn guarded(client: Client, gate: Arc<Gate>) -> Client {
+/// Wraps `client` with the request timeout and `breaker`.
+pub(crate) fn with_circuit_breaker(client: Client, breaker: Arc<CircuitBreaker>) -> Client {
     let service = tower::service_fn(move |request: Request<Body>| {
-        let (client, gate) = (client.clone(), gate.clone());
+        let (client, breaker) = (client.clone(), breaker.clone());
         async move {
-            gate.pass()?;
-            let watches = is_watch(request.uri());
-            match timeout(CALL_LIMIT, answer(&client, request, watches)).await {
-                Ok(answer) => answer,
+            breaker.check()?;
+            let streaming = is_watch(request.uri());
+            match timeout(REQUEST_TIMEOUT, send(&client, request, streaming)).await {
+                Ok(response) => response,
                 Err(_) => {
-                    if !watches {
-                        gate.hold();
+                    if !streaming {
+                        breaker.start_cooldown();
                     }
-                    Err(BoxError::from(NoAnswer(format!("no answer within {} s", CALL_LIMIT.as_secs()))))
+                    Err(BoxError::from(Unreachable(format!("timed out after {} s", REQUEST_TIMEOUT.as_secs()))))
                 }
             }
         }
@@ -102,24 +101,23 @@ pub(crate) fn guarded(client: Client, gate: Arc<Gate>) -> Client {
     Client::new(service, "default")
 }
 
-/// Whether the answer goes on for as long as there is something to tell.
 fn is_watch(uri: &Uri) -> bool {
     let mut parameters = uri.query().unwrap_or_default().split('&');
     parameters.any(|parameter| matches!(parameter, "watch=true" | "watch=1" | "watch"))
 }
 
-/// The answer with all of its body; of a watch that the server took, as it comes.
-async fn answer(client: &Client, request: Request<Body>, watches: bool) -> Result<Response<Body>, BoxError> {
-    let answer = client.send(request).await.map_err(innermost)?;
-    if watches && answer.status().is_success() {
-        return Ok(answer);
+/// Sends a request and buffers the response body. A successful watch is streamed instead.
+async fn send(client: &Client, request: Request<Body>, streaming: bool) -> Result<Response<Body>, BoxError> {
+    let response = client.send(request).await.map_err(innermost)?;
+    if streaming && response.status().is_success() {
+        return Ok(response);
     }
-    let (parts, body) = answer.into_parts();
+    let (parts, body) = response.into_parts();
     let bytes = body.collect().await?.to_bytes();
     Ok(Response::from_parts(parts, Body::from(bytes)))
 }
 
-/// What a client failed with, without the words that another one puts around it again.
+/// Unwraps a service error, because the outer client wraps it again.
 fn innermost(error: Error) -> BoxError {
     match error {
         Error::Service(inner) => inner,
@@ -134,7 +132,7 @@ mod tests {
 
     use super::*;
 
-    /// A server that answers after that time.
+    /// Returns a mock server that responds after `delay`.
     fn slow(delay: Duration) -> Client {
         let service = tower::service_fn(move |_: Request<Body>| async move {
             tokio::time::sleep(delay).await;
@@ -143,28 +141,28 @@ mod tests {
         Client::new(service, "default")
     }
 
-    async fn ask(client: &Client) -> Result<String, String> {
+    async fn get_readyz(client: &Client) -> Result<String, String> {
         let request = Request::get("/readyz").body(Vec::new()).expect("a request");
-        client.request_text(request).await.map_err(|error| crate::framework::chain(&error))
+        client.request_text(request).await.map_err(|error| crate::framework::error_chain(&error))
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_ends_in_time_and_the_next_ones_fail_at_once_for_a_while() {
-        let gate = Arc::new(Gate::default());
-        let client = guarded(slow(Duration::from_secs(60)), gate.clone());
-        let begin = Instant::now();
-        let error = ask(&client).await.expect_err("nobody answers");
-        assert!(error.contains("no answer within 5 s"), "{error}");
-        assert_eq!(begin.elapsed(), CALL_LIMIT);
-        let error = ask(&client).await.expect_err("it is left alone");
-        assert!(error.contains("just now"), "{error}");
-        assert_eq!(begin.elapsed(), CALL_LIMIT);
-        tokio::time::advance(LEFT_ALONE).await;
-        ask(&client).await.expect_err("it is asked again");
-        assert_eq!(begin.elapsed(), CALL_LIMIT * 2 + LEFT_ALONE);
+    async fn fails_fast_after_a_timeout() {
+        let breaker = Arc::new(CircuitBreaker::default());
+        let client = with_circuit_breaker(slow(Duration::from_secs(60)), breaker.clone());
+        let started = Instant::now();
+        let error = get_readyz(&client).await.expect_err("the request times out");
+        assert!(error.contains("timed out after 5 s"), "{error}");
+        assert_eq!(started.elapsed(), REQUEST_TIMEOUT);
+        let error = get_readyz(&client).await.expect_err("the request fails fast");
+        assert!(error.contains("a recent request"), "{error}");
+        assert_eq!(started.elapsed(), REQUEST_TIMEOUT);
+        tokio::time::advance(COOLDOWN).await;
+        get_readyz(&client).await.expect_err("the request is sent and times out");
+        assert_eq!(started.elapsed(), REQUEST_TIMEOUT * 2 + COOLDOWN);
     }
 
-    /// A server whose answers have that status, and a body that goes on after its first bytes.
+    /// Returns a mock server whose response body never ends.
     fn endless(status: u16) -> Client {
         let service = tower::service_fn(move |_: Request<Body>| async move {
             let first = BodyStream::new(Body::from(b"{}\n".to_vec()));
@@ -175,43 +173,43 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_watch_tells_is_handed_on_as_it_comes_and_its_silence_shuts_nothing() {
+    async fn streams_watches_without_tripping() {
         let send = async |client: Client, path: &str| {
-            let gate = Arc::new(Gate::default());
-            let begin = Instant::now();
+            let breaker = Arc::new(CircuitBreaker::default());
+            let started = Instant::now();
             let request = Request::get(path).body(Body::empty()).expect("a request");
-            let answer = guarded(client, gate.clone()).send(request).await;
-            let first = match answer {
-                Ok(answer) => answer.into_body().frame().await.and_then(Result::ok),
+            let response = with_circuit_breaker(client, breaker.clone()).send(request).await;
+            let first = match response {
+                Ok(response) => response.into_body().frame().await.and_then(Result::ok),
                 Err(_) => None,
             };
-            let open = gate.pass().is_ok();
-            (first.is_some(), begin.elapsed(), open)
+            let allowed = breaker.check().is_ok();
+            (first.is_some(), started.elapsed(), allowed)
         };
-        for (client, path, expect) in [
+        for (client, path, expected) in [
             (endless(200), "/apis/g/v1/things?watch=true&timeoutSeconds=240", (true, Duration::ZERO, true)),
             (endless(200), "/apis/g/v1/things?limit=1&watch=1", (true, Duration::ZERO, true)),
-            // What a server says of why it does not watch is not waited for without end.
-            (endless(403), "/apis/g/v1/things?watch=true", (false, CALL_LIMIT, true)),
-            (slow(CALL_LIMIT * 2), "/apis/g/v1/things?watch=true", (false, CALL_LIMIT, true)),
-            // No other answer may go on.
-            (endless(200), "/apis/g/v1/things?limit=1", (false, CALL_LIMIT, false)),
-            (endless(200), "/apis/g/v1/watch=true", (false, CALL_LIMIT, false)),
+            // The body of a rejected watch is subject to the timeout.
+            (endless(403), "/apis/g/v1/things?watch=true", (false, REQUEST_TIMEOUT, true)),
+            (slow(REQUEST_TIMEOUT * 2), "/apis/g/v1/things?watch=true", (false, REQUEST_TIMEOUT, true)),
+            // So is the body of every other response.
+            (endless(200), "/apis/g/v1/things?limit=1", (false, REQUEST_TIMEOUT, false)),
+            (endless(200), "/apis/g/v1/watch=true", (false, REQUEST_TIMEOUT, false)),
         ] {
-            assert_eq!(send(client, path).await, expect, "{path}");
+            assert_eq!(send(client, path).await, expected, "{path}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_shut_gate_lets_nothing_through_until_it_is_opened() {
-        let gate = Arc::new(Gate::default());
-        let client = guarded(slow(Duration::ZERO), gate.clone());
-        assert_eq!(ask(&client).await.as_deref(), Ok("ok"));
-        gate.shut("it is not there");
-        assert!(ask(&client).await.expect_err("it is shut").contains("it is not there"));
-        tokio::time::advance(LEFT_ALONE * 10).await;
-        assert!(ask(&client).await.is_err());
-        gate.open();
-        assert_eq!(ask(&client).await.as_deref(), Ok("ok"));
+    async fn tripped_breaker_blocks_until_reset() {
+        let breaker = Arc::new(CircuitBreaker::default());
+        let client = with_circuit_breaker(slow(Duration::ZERO), breaker.clone());
+        assert_eq!(get_readyz(&client).await.as_deref(), Ok("ok"));
+        breaker.trip("probe failed");
+        assert!(get_readyz(&client).await.expect_err("the breaker is tripped").contains("probe failed"));
+        tokio::time::advance(COOLDOWN * 10).await;
+        assert!(get_readyz(&client).await.is_err());
+        breaker.reset();
+        assert_eq!(get_readyz(&client).await.as_deref(), Ok("ok"));
     }
 }

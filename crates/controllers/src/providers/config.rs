@@ -1,4 +1,4 @@
-//! A ProviderConfig as its provider reads it, whichever kind it is.
+//! A common view of the ProviderConfig kinds of the built-in providers.
 
 use allotment_api::requests::{ExistingConfig, ExistingConfigSpec, KindConfig, KindConfigSpec, ProviderConfig};
 use kube::ResourceExt;
@@ -6,37 +6,37 @@ use kube::ResourceExt;
 /// A ProviderConfig.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Its name, which is that of the profile.
+    /// The ProviderConfig's name, which is also the profile's name.
     pub name: String,
     /// The ClusterProvider that it belongs to.
     pub provider: String,
-    /// What it says.
+    /// The provider-specific settings.
     pub settings: ConfigSettings,
 }
 
-/// What a ProviderConfig says, by its kind.
+/// The provider-specific settings of a ProviderConfig.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigSettings {
-    /// One of `local.cluster.openmcp.cloud`.
+    /// Settings in the `local.cluster.openmcp.cloud` group.
     Local,
-    /// One of `existing.cluster.openmcp.cloud`.
+    /// Settings in the `existing.cluster.openmcp.cloud` group.
     Existing(ExistingConfigSpec),
-    /// One of `kind.cluster.openmcp.cloud`.
+    /// Settings in the `kind.cluster.openmcp.cloud` group.
     Kind(KindConfigSpec),
 }
 
-/// A kind of ProviderConfigs.
+/// A ProviderConfig kind.
 pub trait AsConfig: ResourceExt {
-    /// The package of the provider that reads it.
+    /// The package of the provider that reads this kind.
     const PACKAGE: &'static str;
 
-    /// The ClusterProvider that it belongs to.
+    /// Returns the name of the owning ClusterProvider.
     fn provider(&self) -> &str;
 
-    /// What it says.
+    /// Returns the provider-specific settings.
     fn settings(&self) -> ConfigSettings;
 
-    /// The same for its provider; absent for one that is being deleted.
+    /// Returns the common view, or `None` if the ProviderConfig is terminating.
     fn as_config(&self) -> Option<Config> {
         let config =
             || Config { name: self.name_any(), provider: self.provider().to_owned(), settings: self.settings() };

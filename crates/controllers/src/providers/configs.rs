@@ -1,48 +1,47 @@
-//! ProviderConfigs: has what they stand for looked at, and wakes whom it concerns when that changed.
+//! Probes the infrastructure behind each ProviderConfig, and enqueues its dependents when the result changes.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::Directory;
-use crate::cache::World;
-use crate::framework::{Lane, Next, ObjectKey, Reconcile, ReconcileError};
+use super::ProviderRegistry;
+use crate::cache::RequestsCache;
+use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError};
 
-/// The controller of ProviderConfigs. Its keys are packages, as namespaces, and names.
-pub(crate) struct Configs {
-    world: Arc<World>,
-    directory: Arc<Directory>,
+/// The controller for ProviderConfigs. A key's namespace holds the provider package.
+pub(crate) struct ConfigController {
+    cache: Arc<RequestsCache>,
+    providers: Arc<ProviderRegistry>,
 }
 
-impl Configs {
-    /// A controller for the providers of that directory.
-    pub(crate) fn new(world: Arc<World>, directory: Arc<Directory>) -> Self {
-        Configs { world, directory }
+impl ConfigController {
+    pub(crate) fn new(cache: Arc<RequestsCache>, providers: Arc<ProviderRegistry>) -> Self {
+        ConfigController { cache, providers }
     }
 }
 
 #[async_trait]
-impl Reconcile for Configs {
+impl Reconcile for ConfigController {
     fn name(&self) -> &'static str {
         "providerconfigs"
     }
 
-    fn lane(&self, key: &ObjectKey) -> Option<Lane> {
-        let provider = self.directory.by_package(&key.namespace)?;
-        let of = || self.world.read().config(&key.namespace, &key.name).map(|config| config.provider);
-        provider.is_remote().then(|| Lane::new(of().unwrap_or_default(), key.to_string()))
+    fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        let provider = self.providers.by_package(&key.namespace)?;
+        let owner = || self.cache.read().config(&key.namespace, &key.name).map(|config| config.provider);
+        provider.is_remote().then(|| ConcurrencyKey::new(owner().unwrap_or_default(), key.to_string()))
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let Some(provider) = self.directory.by_package(&key.namespace) else { return Ok(Next::Change) };
-        let Some(config) = self.world.read().config(&key.namespace, &key.name) else {
+        let Some(provider) = self.providers.by_package(&key.namespace) else { return Ok(Next::Change) };
+        let Some(config) = self.cache.read().config(&key.namespace, &key.name) else {
             provider.forget(&key.name);
             return Ok(Next::Change);
         };
-        let looked = provider.look(&config).await?;
-        if looked.changed {
-            self.world.config_changed(&config);
+        let outcome = provider.look(&config).await?;
+        if outcome.changed {
+            self.cache.config_changed(&config);
         }
-        Ok(looked.again.map_or(Next::Change, Next::After))
+        Ok(outcome.again.map_or(Next::Change, Next::After))
     }
 }

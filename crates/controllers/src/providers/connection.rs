@@ -1,4 +1,4 @@
-//! The way to one cluster: its kubeconfig, a client, and what was seen when it was looked at last.
+//! The connection to a remote cluster: its kubeconfig, a client and the last probe result.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -11,136 +11,141 @@ use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use tokio::time::{Instant, timeout};
 
-use super::circuit_breaker::{CALL_LIMIT, Gate, guarded};
-use super::kubeconfig::ForeignKubeconfig;
-use super::secret_ref::Place;
-use super::{Endpoint, Looked};
-use crate::framework::chain;
+use super::circuit_breaker::{CircuitBreaker, REQUEST_TIMEOUT, with_circuit_breaker};
+use super::kubeconfig::UntrustedKubeconfig;
+use super::secret_ref::SecretKeyRef;
+use super::{Endpoint, ProbeOutcome};
+use crate::framework::error_chain;
 
-/// How often it is looked whether a kubeconfig is another one while its cluster does not answer.
-const READ_AGAIN: std::time::Duration = std::time::Duration::from_secs(1);
+/// Interval between checks for a new kubeconfig while the cluster is unhealthy.
+const KUBECONFIG_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// The way to one cluster.
+/// The connection to one cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Reach {
-    gate: Arc<Gate>,
+pub(crate) struct ClusterConnection {
+    breaker: Arc<CircuitBreaker>,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    sight: Sight,
-    /// What was seen when it was told last.
-    told: Sight,
-    line: Option<Line>,
-    /// Looks in a row that saw no cluster that does well.
+    result: Sight,
+    /// The probe result that was last reported.
+    reported: Sight,
+    remote: Option<ClusterClient>,
+    /// Consecutive failed probes.
     failures: u32,
-    /// When the cluster is to be asked next.
+    /// The time of the next probe.
     due: Option<Instant>,
 }
 
 impl std::fmt::Debug for State {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("State").field("sight", &self.sight).finish_non_exhaustive()
+        formatter.debug_struct("State").field("result", &self.result).finish_non_exhaustive()
     }
 }
 
-/// What one kubeconfig gives.
+/// The client and endpoint built from one kubeconfig.
 #[derive(Clone)]
-struct Line {
-    /// What it was made from: the SHA-256 of the kubeconfig.
+struct ClusterClient {
+    /// The SHA-256 of the kubeconfig.
     hash: [u8; 32],
     endpoint: Endpoint,
-    /// For looks, whatever the gate says.
+    /// A client without the circuit breaker, for probes.
     client: Client,
 }
 
-impl Reach {
-    /// What was seen last.
-    pub(crate) fn sight(&self) -> Sight {
-        self.lock().sight.clone()
+impl ClusterConnection {
+    /// Returns the last probe result.
+    pub(crate) fn last_probe(&self) -> Sight {
+        self.lock().result.clone()
     }
 
-    /// Whether what is seen is something else than what was told last, which it is from now on.
-    pub(crate) fn tell(&self) -> bool {
+    /// Returns whether the probe result has changed since the previous call.
+    pub(crate) fn take_changed(&self) -> bool {
         let mut state = self.lock();
-        let changed = state.told != state.sight;
-        state.told = state.sight.clone();
+        let changed = state.reported != state.result;
+        state.reported = state.result.clone();
         changed
     }
 
-    /// What was seen last, and a client of the kubeconfig by which it was seen, whose calls end in time, with where others
-    /// reach the cluster; absent while there is no kubeconfig. Both are of one look: by another one's client something might
-    /// be done in another cluster than the one that was seen.
+    /// Returns the last probe result, and a client and endpoint if there is a usable kubeconfig.
+    ///
+    /// All come from the same probe. Otherwise the client could point to a different cluster than the verified one.
     pub(crate) fn view(&self) -> (Sight, Option<(Client, Endpoint)>) {
-        let (sight, line) = {
+        let (result, remote) = {
             let state = self.lock();
-            (state.sight.clone(), state.line.clone())
+            (state.result.clone(), state.remote.clone())
         };
-        (sight, line.map(|line| (guarded(line.client, self.gate.clone()), line.endpoint)))
+        (result, remote.map(|remote| (with_circuit_breaker(remote.client, self.breaker.clone()), remote.endpoint)))
     }
 
-    /// Reads the kubeconfig, and asks the cluster how it does if that is due or the kubeconfig is another one.
+    /// Reads the kubeconfig, and probes the cluster if a probe is due or the kubeconfig has changed.
     ///
     /// # Errors
-    /// The platform's API does not answer.
-    pub(crate) async fn look(&self, secrets: &Api<Secret>, place: &Place) -> Result<Looked, kube::Error> {
-        let text = match place.read(secrets).await? {
+    /// Fails if the platform's API server does not return the Secret.
+    pub(crate) async fn probe(
+        &self,
+        secrets: &Api<Secret>,
+        secret_ref: &SecretKeyRef,
+    ) -> Result<ProbeOutcome, kube::Error> {
+        let text = match secret_ref.read(secrets).await? {
             Ok(text) => text,
             Err(message) => return Ok(self.not_usable(message)),
         };
         let hash = allotment_pki::sha256(text.as_bytes());
-        let (known, due) = {
+        let (cached, due) = {
             let state = self.lock();
-            (state.line.clone().filter(|line| line.hash == hash), state.due)
+            (state.remote.clone().filter(|remote| remote.hash == hash), state.due)
         };
-        let line = match known {
-            Some(line) => {
-                if let Some(left) =
-                    due.map(|due| due.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())
+        let remote = match cached {
+            Some(remote) => {
+                if let Some(remaining) = due
+                    .map(|due| due.saturating_duration_since(Instant::now()))
+                    .filter(|remaining| !remaining.is_zero())
                 {
-                    return Ok(Looked { changed: false, again: Some(left.min(READ_AGAIN)) });
+                    return Ok(ProbeOutcome { changed: false, again: Some(remaining.min(KUBECONFIG_POLL_INTERVAL)) });
                 }
-                line
+                remote
             }
-            None => match draw(&text, hash) {
-                Ok(line) => line,
+            None => match connect(&text, hash) {
+                Ok(remote) => remote,
                 Err(fault) => {
-                    let Place { name, key } = place;
+                    let SecretKeyRef { name, key } = secret_ref;
                     return Ok(self.not_usable(format!("Secret allot-planes/{name}, key {key:?}: {fault}")));
                 }
             },
         };
-        let sight = match timeout(CALL_LIMIT, ask(&line)).await {
-            Ok(sight) => sight,
+        let result = match timeout(REQUEST_TIMEOUT, probe_cluster(&remote)).await {
+            Ok(result) => result,
             Err(_) => {
-                let (server, limit) = (&line.endpoint.server, CALL_LIMIT.as_secs());
-                Sight::Unreachable { message: format!("{server} does not answer within {limit} s") }
+                let (server, limit) = (&remote.endpoint.server, REQUEST_TIMEOUT.as_secs());
+                Sight::Unreachable { message: format!("{server} did not respond within {limit} s") }
             }
         };
-        Ok(self.saw(sight, Some(line)))
+        Ok(self.record(result, Some(remote)))
     }
 
-    /// There is no kubeconfig that can be used.
-    pub(crate) fn not_usable(&self, message: String) -> Looked {
-        self.saw(Sight::NotUsable { message }, None)
+    /// Records that there is no usable kubeconfig.
+    pub(crate) fn not_usable(&self, message: String) -> ProbeOutcome {
+        self.record(Sight::NotUsable { message }, None)
     }
 
-    fn saw(&self, sight: Sight, line: Option<Line>) -> Looked {
-        match &sight {
-            Sight::Seen(_) => self.gate.open(),
-            other => self.gate.shut(other.trouble().map(|(_, message)| message).unwrap_or_default()),
+    fn record(&self, result: Sight, remote: Option<ClusterClient>) -> ProbeOutcome {
+        match &result {
+            Sight::Seen(_) => self.breaker.reset(),
+            other => self.breaker.trip(other.trouble().map(|(_, message)| message).unwrap_or_default()),
         }
         let mut state = self.lock();
-        state.failures = if matches!(sight, Sight::Seen(_)) { 0 } else { state.failures.saturating_add(1) };
-        let wait = sight.look_again(state.failures);
+        state.failures = if matches!(result, Sight::Seen(_)) { 0 } else { state.failures.saturating_add(1) };
+        let wait = result.look_again(state.failures);
         state.due = Some(Instant::now() + wait);
-        let changed = state.sight != sight;
-        // Its kubeconfig is read more often than it is asked, unless all is well.
-        let again = if matches!(sight, Sight::Seen(_)) { wait } else { wait.min(READ_AGAIN) };
-        state.sight = sight;
-        state.line = line;
-        Looked { changed, again: Some(again) }
+        let changed = state.result != result;
+        // While the cluster is unhealthy, check the kubeconfig more often than the cluster.
+        let again = if matches!(result, Sight::Seen(_)) { wait } else { wait.min(KUBECONFIG_POLL_INTERVAL) };
+        state.result = result;
+        state.remote = remote;
+        ProbeOutcome { changed, again: Some(again) }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -148,71 +153,72 @@ impl Reach {
     }
 }
 
-/// What that kubeconfig gives; text for people where it gives nothing.
-fn draw(text: &str, hash: [u8; 32]) -> Result<Line, String> {
-    let kubeconfig = ForeignKubeconfig::read(text).map_err(|fault| fault.to_string())?;
+/// Builds a client from a kubeconfig. The error is a message for users.
+fn connect(text: &str, hash: [u8; 32]) -> Result<ClusterClient, String> {
+    let kubeconfig = UntrustedKubeconfig::read(text).map_err(|fault| fault.to_string())?;
     let client = kubeconfig.client().map_err(|fault| fault.to_string())?;
     let endpoint = Endpoint {
         server: kubeconfig.server,
         certificate_authority: kubeconfig.certificate_authority,
         tls_server_name: kubeconfig.tls_server_name,
     };
-    Ok(Line { hash, endpoint, client })
+    Ok(ClusterClient { hash, endpoint, client })
 }
 
-/// Asks a cluster how it does, and whether the platform may do all it has to there.
-async fn ask(line: &Line) -> Sight {
-    let server = line.endpoint.server.as_str();
-    match questions(&line.client).await {
-        Ok(sight) => sight,
-        Err(error) => unanswered(server, &error),
+/// Probes the cluster's health and the platform's permissions in it.
+async fn probe_cluster(remote: &ClusterClient) -> Sight {
+    let server = remote.endpoint.server.as_str();
+    match run_checks(&remote.client).await {
+        Ok(result) => result,
+        Err(error) => failed_probe(server, &error),
     }
 }
 
-async fn questions(client: &Client) -> Result<Sight, kube::Error> {
+async fn run_checks(client: &Client) -> Result<Sight, kube::Error> {
     let git_version = client.apiserver_version().await?.git_version;
     let Some(version) = served_version(&git_version) else {
-        let says = one_line(&git_version, MOST_WORDS);
-        let message = format!("the cluster says that it runs {says:?}, which is no version of Kubernetes");
+        let reported = one_line(&git_version, MAX_QUOTED_BYTES);
+        let message = format!("the cluster reports {reported:?}, which is not a Kubernetes version");
         return Ok(Sight::NotUsable { message });
     };
     let namespaces = Api::<Namespace>::all(client.clone());
     let nodes = Api::<Node>::all(client.clone());
-    let one = ListParams::default().limit(1);
-    let answers = futures::future::try_join4(
+    let first_only = ListParams::default().limit(1);
+    let checks = futures::future::try_join4(
         is_ready(client),
         namespaces.get("kube-system"),
-        nodes.list_metadata(&one),
-        may_do_all(client),
+        nodes.list_metadata(&first_only),
+        is_cluster_admin(client),
     );
-    let (ready, system, nodes, may) = answers.await?;
+    let (ready, system, nodes, is_admin) = checks.await?;
     if let Err(message) = ready {
         return Ok(Sight::Unreachable { message });
     }
-    if !may {
-        let message = "the kubeconfig's identity does not have all rights in the cluster (verb * on * in all groups); \
-                       bind it to ClusterRole cluster-admin"
-            .to_owned();
+    if !is_admin {
+        let message =
+            "the kubeconfig's identity lacks full permissions in the cluster (verb * on * in all groups); bind it to \
+         ClusterRole cluster-admin"
+                .to_owned();
         return Ok(Sight::Refused { message });
     }
     let identity = system.uid().unwrap_or_default();
     Ok(Sight::Seen(Seen { version, identity, has_nodes: !nodes.items.is_empty() }))
 }
 
-/// What `/readyz` says. A server without it has answered, which is all that is known then.
+/// Checks `/readyz`. A server without that endpoint counts as ready.
 async fn is_ready(client: &Client) -> Result<Result<(), String>, kube::Error> {
     let request = Request::get("/readyz").body(Vec::new()).map_err(kube::Error::HttpError)?;
     match client.request_text(request).await {
         Ok(_) => Ok(Ok(())),
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Ok(())),
         Err(kube::Error::Api(status)) if status.code >= 500 => {
-            Ok(Err(format!("the cluster says at /readyz that it is not ready ({})", status.code)))
+            Ok(Err(format!("the cluster is not ready: /readyz returned {}", status.code)))
         }
         Err(error) => Err(error),
     }
 }
 
-async fn may_do_all(client: &Client) -> Result<bool, kube::Error> {
+async fn is_cluster_admin(client: &Client) -> Result<bool, kube::Error> {
     let all = || Some("*".to_owned());
     let attributes = ResourceAttributes {
         group: all(),
@@ -224,44 +230,44 @@ async fn may_do_all(client: &Client) -> Result<bool, kube::Error> {
     let spec =
         SelfSubjectAccessReviewSpec { resource_attributes: Some(attributes), ..SelfSubjectAccessReviewSpec::default() };
     let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
-    let answer = Api::<SelfSubjectAccessReview>::all(client.clone()).create(&PostParams::default(), &review).await?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
+    let response = Api::<SelfSubjectAccessReview>::all(client.clone()).create(&PostParams::default(), &review).await?;
+    Ok(response.status.is_some_and(|status| status.allowed))
 }
 
-/// Longest text of others that is passed on, in bytes.
-const MOST_WORDS: usize = 200;
+/// Maximum length of untrusted text in a message.
+const MAX_QUOTED_BYTES: usize = 200;
 
-/// What is said of a cluster that did not answer what it was asked. Many read it, so what its server wrote is no part of it.
-fn unanswered(server: &str, error: &kube::Error) -> Sight {
+/// Converts a failed request into a probe result. Many users can read it, so it omits the server's message.
+fn failed_probe(server: &str, error: &kube::Error) -> Sight {
     match error {
         kube::Error::Api(status) if status.code == 401 => Sight::Refused {
-            message: format!("{server} does not know the kubeconfig's identity (401); put a valid credential into it"),
+            message: format!("{server} rejected the kubeconfig's credential (401); replace it with a valid one"),
         },
         kube::Error::Api(status) if status.code == 403 => Sight::Refused {
             message: format!(
-                "{server} does not give the kubeconfig's identity all rights (403); bind it to ClusterRole cluster-admin"
+                "{server} denied access to the kubeconfig's identity (403); bind it to ClusterRole cluster-admin"
             ),
         },
         kube::Error::Api(status) => {
-            Sight::Unreachable { message: format!("{server} answers {}", why::answer(status.code, &status.reason)) }
+            Sight::Unreachable { message: format!("{server} returned {}", why::answer(status.code, &status.reason)) }
         }
         kube::Error::SerdeError(_) => {
-            Sight::Unreachable { message: format!("{server} answers what no API server of Kubernetes does") }
+            Sight::Unreachable { message: format!("{server} did not return a Kubernetes API response") }
         }
         error => {
-            let last = one_line(&last(error), MOST_WORDS);
-            Sight::Unreachable { message: format!("{server} does not answer: {last}") }
+            let root_cause = one_line(&root_cause(error), MAX_QUOTED_BYTES);
+            Sight::Unreachable { message: format!("{server} is unreachable: {root_cause}") }
         }
     }
 }
 
-/// The cause at the end of the chain, which says most.
-fn last(error: &kube::Error) -> String {
+/// Returns the innermost cause, which is the most specific.
+fn root_cause(error: &kube::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(next) = cause.source() {
         cause = next;
     }
-    chain(cause)
+    error_chain(cause)
 }
 
 #[cfg(test)]
@@ -271,22 +277,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_wrote_is_told_to_nobody() {
+    fn probe_result_omits_server_messages() {
         let api = |code: u16, reason: &str| {
             let status = json!({"code": code, "reason": reason, "message": "Bearer abc", "status": "Failure"});
             kube::Error::Api(Box::new(serde_json::from_value(status).expect("a status")))
         };
-        let unread = serde_json::from_str::<bool>("\"Bearer abc\"").expect_err("it is a text");
-        for (error, expect) in [
-            (api(401, "Unauthorized"), "s does not know the kubeconfig's identity (401)"),
-            (api(403, "Bearer abc"), "all rights (403); bind it"),
-            (api(500, "Bearer abc"), "s answers 500"),
-            (api(503, "ServiceUnavailable"), "s answers 503 ServiceUnavailable"),
-            (kube::Error::SerdeError(unread), "s answers what no API server"),
+        let decode_error = serde_json::from_str::<bool>("\"Bearer abc\"").expect_err("a string is not a bool");
+        for (error, expected) in [
+            (api(401, "Unauthorized"), "s rejected the kubeconfig's credential (401)"),
+            (api(403, "Bearer abc"), "identity (403); bind it"),
+            (api(500, "Bearer abc"), "s returned 500"),
+            (api(503, "ServiceUnavailable"), "s returned 503 ServiceUnavailable"),
+            (kube::Error::SerdeError(decode_error), "s did not return a Kubernetes API response"),
         ] {
-            let sight = unanswered("s", &error);
-            let (_, message) = sight.trouble().expect("it is in trouble");
-            assert!(message.contains(expect) && !message.contains("abc"), "{message}");
+            let result = failed_probe("s", &error);
+            let (_, message) = result.trouble().expect("the probe failed");
+            assert!(message.contains(expected) && !message.contains("abc"), "{message}");
         }
     }
 }

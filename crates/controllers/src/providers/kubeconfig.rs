@@ -1,12 +1,10 @@
-//! A kubeconfig that somebody else wrote, as far as the platform trusts it: an address, what to check it by, and a
-//! credential, all of them written out in it.
+//! Parses untrusted kubeconfigs. Only an inline server address, CA bundle and credential are used.
 //!
 //! # Guarantees
-//! - Nothing is run and no file is read: `exec`, `auth-provider`, `certificate-authority`, `client-certificate`,
-//!   `client-key`, `tokenFile` are refused. No proxy is used, neither one that it names nor the environment's, and no
-//!   identity is put on (`as`).
-//! - The server is checked: `https` only, with an authority of its own, never `insecure-skip-tls-verify`.
-//! - What the server answers is bounded in size. How long it may take is for the caller to bound.
+//! - No command is run and no file is read: `exec`, `auth-provider`, `certificate-authority`, `client-certificate`,
+//!   `client-key` and `tokenFile` are rejected. Proxies, including the environment's, and impersonation are never used.
+//! - The server is always verified: `https` with an explicit CA, and never `insecure-skip-tls-verify`.
+//! - Responses are limited in size. The caller must add a timeout.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,64 +22,64 @@ use tower::util::MapResponseLayer;
 
 use super::Endpoint;
 
-/// The longest kubeconfig: a Secret holds 1 MiB, and one credential with its authorities takes some KiB.
-const LONGEST: usize = 256 * 1024;
-/// The longest answer that is read: far more than a page of anything that access consists of.
-const LONGEST_ANSWER: usize = 64 * 1024 * 1024;
+/// Maximum kubeconfig size. A Secret holds 1 MiB, but one credential with its CAs needs only a few KiB.
+const MAX_KUBECONFIG_BYTES: usize = 256 * 1024;
+/// Maximum response size, far above one page of RBAC objects.
+const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
-/// A kubeconfig that can be used.
-pub(crate) struct ForeignKubeconfig {
+/// A validated kubeconfig from an untrusted source.
+pub(crate) struct UntrustedKubeconfig {
     /// `https://HOST:PORT[/PATH]`, no trailing slash.
     pub(crate) server: String,
-    /// The certificate authorities to check it by, as PEM.
+    /// The CA bundle, as PEM.
     pub(crate) certificate_authority: String,
-    /// The name to ask for and to expect in TLS, where it is not the URL's host.
+    /// The TLS server name, if it differs from the URL's host.
     pub(crate) tls_server_name: Option<String>,
-    authorities: Vec<Certificate>,
+    ca_certificates: Vec<Certificate>,
     auth: AuthInfo,
 }
 
-impl fmt::Debug for ForeignKubeconfig {
+impl fmt::Debug for UntrustedKubeconfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("ForeignKubeconfig").field("server", &self.server).finish_non_exhaustive()
+        formatter.debug_struct("UntrustedKubeconfig").field("server", &self.server).finish_non_exhaustive()
     }
 }
 
-/// What is wrong with a kubeconfig. Says nothing of what stands in it.
+/// The reason why a kubeconfig is unusable. It never includes the kubeconfig's content.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KubeconfigFault {
-    /// It is longer than one with one credential is.
-    #[error("the kubeconfig is longer than {LONGEST} bytes")]
+    /// The kubeconfig exceeds the size limit.
+    #[error("the kubeconfig is longer than {MAX_KUBECONFIG_BYTES} bytes")]
     TooLong,
-    /// It cannot be read as YAML.
-    #[error("the kubeconfig is no YAML document")]
+    /// The kubeconfig is not valid YAML.
+    #[error("the kubeconfig is not valid YAML")]
     Unreadable,
-    /// Something is not there or not of the right form.
+    /// A field is missing or malformed.
     #[error("the kubeconfig {what}")]
     Wrong {
-        /// `has no current-context`
+        /// The problem, such as `has no current-context`.
         what: String,
     },
-    /// It asks for what the platform does not do for others.
-    #[error("the kubeconfig uses {member}, which is not followed: write the {instead} into it")]
+    /// The kubeconfig uses a feature that is unsafe in untrusted input.
+    #[error("the kubeconfig uses {member}, which is not supported; provide the {instead} inline instead")]
     NotInline {
-        /// `users[].user.exec`
+        /// The field, such as `users[].user.exec`.
         member: String,
-        /// What to write instead.
+        /// The supported alternative.
         instead: &'static str,
     },
-    /// No client can be made from it.
-    #[error("the kubeconfig's certificates and key do not make a client")]
+    /// A client could not be built.
+    #[error("cannot build a client from the kubeconfig's certificates and key")]
     NoClient,
 }
 
-/// Members of a cluster and of a user that lead elsewhere, and what to write instead.
-const CLUSTER_OUTSIDE: [(&str, &str); 3] = [
+/// Forbidden fields, each with its supported alternative.
+const FORBIDDEN_CLUSTER_FIELDS: [(&str, &str); 3] = [
     ("certificate-authority", "certificate-authority-data"),
     ("proxy-url", "address of the server itself"),
     ("insecure-skip-tls-verify", "certificate-authority-data"),
 ];
-const USER_OUTSIDE: [(&str, &str); 11] = [
+const FORBIDDEN_USER_FIELDS: [(&str, &str); 11] = [
     ("exec", "token"),
     ("auth-provider", "token"),
     ("tokenFile", "token"),
@@ -95,74 +93,73 @@ const USER_OUTSIDE: [(&str, &str); 11] = [
     ("as-user-extra", "credential of the identity itself"),
 ];
 
-impl ForeignKubeconfig {
-    /// Reads the current context of a kubeconfig, as YAML or JSON.
+impl UntrustedKubeconfig {
+    /// Parses the current context of a YAML or JSON kubeconfig.
     ///
     /// # Errors
-    /// It cannot be read, or asks for more than what stands in it.
+    /// Fails if the kubeconfig is malformed or not self-contained.
     pub(crate) fn read(text: &str) -> Result<Self, KubeconfigFault> {
-        if text.len() > LONGEST {
+        if text.len() > MAX_KUBECONFIG_BYTES {
             return Err(KubeconfigFault::TooLong);
         }
         let document = yaml::parse(text).map_err(|_| KubeconfigFault::Unreadable)?;
         let document: Value = serde_json::from_slice(&document.to_vec()).map_err(|_| KubeconfigFault::Unreadable)?;
-        let context = document["current-context"].as_str().ok_or_else(|| wrong("has no current-context"))?;
+        let context = document["current-context"].as_str().ok_or_else(|| invalid("has no current-context"))?;
         let context = entry(&document, "contexts", "context", context)?;
-        let name = |member: &str| {
-            context[member].as_str().ok_or_else(|| wrong(format!("names no {member} in its current context")))
+        let name = |field: &str| {
+            context[field].as_str().ok_or_else(|| invalid(format!("names no {field} in its current context")))
         };
         let cluster = entry(&document, "clusters", "cluster", name("cluster")?)?;
         let user = entry(&document, "users", "user", name("user")?)?;
-        refuse_outside(cluster, "clusters[].cluster", &CLUSTER_OUTSIDE)?;
-        refuse_outside(user, "users[].user", &USER_OUTSIDE)?;
+        reject_fields(cluster, "clusters[].cluster", &FORBIDDEN_CLUSTER_FIELDS)?;
+        reject_fields(user, "users[].user", &FORBIDDEN_USER_FIELDS)?;
         let server = cluster["server"].as_str().unwrap_or_default().trim_end_matches('/').to_owned();
         let plain =
             server.strip_prefix("https://").is_some_and(|rest| !rest.is_empty() && !rest.contains(['@', '?', '#']));
         if !plain || server.parse::<http::Uri>().is_err() {
-            return Err(wrong("has no clusters[].cluster.server of the form https://HOST[:PORT][/PATH]"));
+            return Err(invalid("has no clusters[].cluster.server of the form https://HOST[:PORT][/PATH]"));
         }
         let certificate_authority = decoded(cluster, "certificate-authority-data")?
-            .ok_or_else(|| wrong("has no clusters[].cluster.certificate-authority-data"))?;
-        let authorities = Certificate::all_from_pem(&certificate_authority).unwrap_or_default();
-        if authorities.is_empty() {
-            return Err(wrong("has no certificate in clusters[].cluster.certificate-authority-data"));
+            .ok_or_else(|| invalid("has no clusters[].cluster.certificate-authority-data"))?;
+        let ca_certificates = Certificate::all_from_pem(&certificate_authority).unwrap_or_default();
+        if ca_certificates.is_empty() {
+            return Err(invalid("has no certificate in clusters[].cluster.certificate-authority-data"));
         }
         let tls_server_name = cluster["tls-server-name"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
-        Ok(ForeignKubeconfig { server, certificate_authority, tls_server_name, authorities, auth: auth(user)? })
+        Ok(UntrustedKubeconfig { server, certificate_authority, tls_server_name, ca_certificates, auth: auth(user)? })
     }
 
-    /// A client with that credential. It uses no proxy.
+    /// Builds a client that uses no proxy.
     ///
     /// # Errors
-    /// Certificate and key do not belong together.
+    /// Fails if the certificate and key do not match.
     pub(crate) fn client(&self) -> Result<kube::Client, KubeconfigFault> {
-        self.client_noting(Arc::default())
+        self.client_with_rejection_flag(Arc::default())
     }
 
-    /// A client with that credential, which sets `refused` once the server does not know the credential (401). It uses
-    /// no proxy.
-    ///
-    /// # Errors
-    /// Certificate and key do not belong together.
-    pub(crate) fn client_noting(&self, refused: Arc<AtomicBool>) -> Result<kube::Client, KubeconfigFault> {
-        let url = self.server.parse().map_err(|_| wrong("has no usable server"))?;
+    /// Builds a client like [`Self::client`] that also sets `rejected` when the server returns 401.
+    pub(crate) fn client_with_rejection_flag(
+        &self,
+        rejected: Arc<AtomicBool>,
+    ) -> Result<kube::Client, KubeconfigFault> {
+        let url = self.server.parse().map_err(|_| invalid("has no usable server"))?;
         let mut config = kube::Config::new(url);
-        config.root_cert = Some(self.authorities.iter().map(|authority| authority.der().to_vec()).collect());
+        config.root_cert = Some(self.ca_certificates.iter().map(|authority| authority.der().to_vec()).collect());
         config.tls_server_name = self.tls_server_name.clone();
         config.auth_info = self.auth.clone();
         config.proxy_url = None;
         let builder = ClientBuilder::try_from(config).map_err(|_| KubeconfigFault::NoClient)?;
-        let bounded = MapResponseLayer::new(move |answer: http::Response<_>| {
-            if answer.status() == http::StatusCode::UNAUTHORIZED {
-                refused.store(true, Ordering::Relaxed);
+        let bounded = MapResponseLayer::new(move |response: http::Response<_>| {
+            if response.status() == http::StatusCode::UNAUTHORIZED {
+                rejected.store(true, Ordering::Relaxed);
             }
-            // Whoever answers may be anybody: an answer without end must not fill our memory.
-            answer.map(|body| Limited::new(body, LONGEST_ANSWER))
+            // The server is untrusted, so an endless response must not exhaust memory.
+            response.map(|body| Limited::new(body, MAX_RESPONSE_BYTES))
         });
         Ok(builder.with_layer(&bounded).build())
     }
 
-    /// Where others reach the server.
+    /// Returns the server's endpoint.
     pub(crate) fn endpoint(&self) -> Endpoint {
         Endpoint {
             server: self.server.clone(),
@@ -172,45 +169,45 @@ impl ForeignKubeconfig {
     }
 }
 
-fn wrong(what: impl Into<String>) -> KubeconfigFault {
+fn invalid(what: impl Into<String>) -> KubeconfigFault {
     KubeconfigFault::Wrong { what: what.into() }
 }
 
-/// The entry of that name in one of the three lists.
-fn entry<'a>(document: &'a Value, list: &str, member: &str, name: &str) -> Result<&'a Value, KubeconfigFault> {
+/// Returns `field` of the named entry in `clusters`, `users` or `contexts`.
+fn entry<'a>(document: &'a Value, list: &str, field: &str, name: &str) -> Result<&'a Value, KubeconfigFault> {
     let entries = document[list].as_array().into_iter().flatten();
     let found = entries.into_iter().find(|entry| entry["name"].as_str() == Some(name));
-    let found = found.and_then(|entry| entry.get(member)).filter(|value| value.is_object());
-    found.ok_or_else(|| wrong(format!("lacks the entry in {list} that its current context names")))
+    let found = found.and_then(|entry| entry.get(field)).filter(|value| value.is_object());
+    found.ok_or_else(|| invalid(format!("lacks the entry in {list} that its current context names")))
 }
 
-fn refuse_outside(value: &Value, place: &str, members: &[(&str, &'static str)]) -> Result<(), KubeconfigFault> {
-    let said = |value: &Value| match value {
+fn reject_fields(value: &Value, path: &str, fields: &[(&str, &'static str)]) -> Result<(), KubeconfigFault> {
+    let is_set = |value: &Value| match value {
         Value::Null | Value::Bool(false) => false,
         Value::String(text) => !text.is_empty(),
         Value::Array(items) => !items.is_empty(),
-        Value::Object(members) => !members.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
         Value::Bool(true) | Value::Number(_) => true,
     };
-    match members.iter().find(|(member, _)| said(&value[*member])) {
-        Some((member, instead)) => Err(KubeconfigFault::NotInline { member: format!("{place}.{member}"), instead }),
+    match fields.iter().find(|(field, _)| is_set(&value[*field])) {
+        Some((field, instead)) => Err(KubeconfigFault::NotInline { member: format!("{path}.{field}"), instead }),
         None => Ok(()),
     }
 }
 
-/// A member in base64, decoded as text.
-fn decoded(value: &Value, member: &str) -> Result<Option<String>, KubeconfigFault> {
-    let Some(text) = value[member].as_str().filter(|text| !text.is_empty()) else { return Ok(None) };
+/// Decodes a base64 field as UTF-8.
+fn decoded(value: &Value, field: &str) -> Result<Option<String>, KubeconfigFault> {
+    let Some(text) = value[field].as_str().filter(|text| !text.is_empty()) else { return Ok(None) };
     let bytes = STANDARD.decode(text.trim()).ok();
     let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    text.map(Some).ok_or_else(|| wrong(format!("has a {member} that is no text in base64")))
+    text.map(Some).ok_or_else(|| invalid(format!("has a {field} that is not base64-encoded text")))
 }
 
 fn auth(user: &Value) -> Result<AuthInfo, KubeconfigFault> {
     let token = user["token"].as_str().map(str::trim).filter(|token| !token.is_empty());
-    // It goes into a header (RFC 6750), and making a client with one that cannot panics.
+    // The token becomes a header value (RFC 6750), and the client panics on an invalid one.
     if token.is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
-        return Err(wrong("has a users[].user.token with blanks, line breaks or what is not ASCII in it"));
+        return Err(invalid("has a users[].user.token with whitespace, control or non-ASCII characters"));
     }
     let certificate = decoded(user, "client-certificate-data")?;
     let key = decoded(user, "client-key-data")?;
@@ -218,9 +215,9 @@ fn auth(user: &Value) -> Result<AuthInfo, KubeconfigFault> {
         (Some(token), _, _) => json!({ "token": token }),
         (None, Some(_), Some(_)) => json!({ "client-certificate-data": user["client-certificate-data"],
             "client-key-data": user["client-key-data"] }),
-        _ => return Err(wrong("has neither a token nor client-certificate-data with client-key-data")),
+        _ => return Err(invalid("has neither a token nor client-certificate-data with client-key-data")),
     };
-    serde_json::from_value(auth).map_err(|_| wrong("has a credential that cannot be read"))
+    serde_json::from_value(auth).map_err(|_| invalid("has a malformed credential"))
 }
 
 #[cfg(test)]
@@ -231,47 +228,49 @@ mod tests {
 
     fn authority() -> String {
         let key = RandomKeys.generate().expect("a key");
-        let authority = CertificateAuthority::new("test", key, 1_800_000_000, 3600).expect("an authority");
+        let authority = CertificateAuthority::new("test", key, 1_800_000_000, 3600).expect("valid CA");
         STANDARD.encode(authority.certificate().to_pem())
     }
 
     fn kubeconfig(cluster: &Value, user: &Value) -> String {
-        let mut whole = json!({"server": "https://127.0.0.1:6443/x/", "certificate-authority-data": authority()});
-        for (key, value) in cluster.as_object().expect("members") {
-            whole[key] = value.clone();
+        let mut merged = json!({"server": "https://127.0.0.1:6443/x/", "certificate-authority-data": authority()});
+        for (key, value) in cluster.as_object().expect("a JSON object") {
+            merged[key] = value.clone();
         }
         json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
             "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
-            "clusters": [{"name": "k", "cluster": whole}], "users": [{"name": "u", "user": user}]})
+            "clusters": [{"name": "k", "cluster": merged}], "users": [{"name": "u", "user": user}]})
         .to_string()
     }
 
     #[test]
-    fn what_stands_in_it_is_taken() {
-        let read = ForeignKubeconfig::read(&kubeconfig(&json!({}), &json!({"token": "t"}))).expect("can be read");
+    fn parses_inline_credentials() {
+        let read =
+            UntrustedKubeconfig::read(&kubeconfig(&json!({}), &json!({"token": "t"}))).expect("valid kubeconfig");
         assert_eq!(read.server, "https://127.0.0.1:6443/x");
         assert!(!format!("{read:?}").contains("token"));
     }
 
     #[tokio::test]
-    async fn a_client_comes_of_it() {
-        // Files end with a line break.
+    async fn builds_a_client() {
+        // A token read from a file can end with a newline.
         for token in ["t", "a.b-c_d~e+f/g==", "t\n"] {
-            let read = ForeignKubeconfig::read(&kubeconfig(&json!({}), &json!({"token": token}))).expect("can be read");
+            let read =
+                UntrustedKubeconfig::read(&kubeconfig(&json!({}), &json!({"token": token}))).expect("valid kubeconfig");
             read.client().expect("a client");
         }
     }
 
     #[test]
-    fn what_leads_elsewhere_is_refused() {
+    fn rejects_unsafe_and_malformed_kubeconfigs() {
         let none = json!({});
         let token = json!({"token": "t"});
-        let with = |member: &str, value: Value| {
+        let with = |field: &str, value: Value| {
             let mut user = token.clone();
-            user[member] = value;
+            user[field] = value;
             user
         };
-        for (cluster, user, says) in [
+        for (cluster, user, expected) in [
             (none.clone(), with("exec", json!({"command": "sh"})), "users[].user.exec"),
             (none.clone(), with("auth-provider", json!({"name": "x"})), "auth-provider"),
             (none.clone(), with("tokenFile", json!("/etc/shadow")), "tokenFile"),
@@ -297,14 +296,14 @@ mod tests {
             (json!({"server": "https://u:p@127.0.0.1"}), token.clone(), "https://HOST"),
             (json!({"server": "https://"}), token.clone(), "https://HOST"),
         ] {
-            let fault = ForeignKubeconfig::read(&kubeconfig(&cluster, &user)).expect_err(says);
-            assert!(fault.to_string().contains(says), "{cluster} {user}: {fault}");
+            let fault = UntrustedKubeconfig::read(&kubeconfig(&cluster, &user)).expect_err(expected);
+            assert!(fault.to_string().contains(expected), "{cluster} {user}: {fault}");
             assert!(!fault.to_string().contains("SECRET"), "{fault}");
         }
-        for text in ["", "a: [", "current-context: x", "- a", &"x".repeat(LONGEST + 1)] {
-            assert!(ForeignKubeconfig::read(text).is_err());
+        for text in ["", "a: [", "current-context: x", "- a", &"x".repeat(MAX_KUBECONFIG_BYTES + 1)] {
+            assert!(UntrustedKubeconfig::read(text).is_err());
         }
         let off = kubeconfig(&json!({"insecure-skip-tls-verify": false}), &token);
-        ForeignKubeconfig::read(&off).expect("what is off asks for nothing");
+        UntrustedKubeconfig::read(&off).expect("a disabled option is accepted");
     }
 }

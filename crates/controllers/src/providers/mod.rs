@@ -1,4 +1,4 @@
-//! Who makes clusters: one small trait, and the providers in this process.
+//! Cluster providers: the [`Provider`] trait, the built-in providers and the management of external ones.
 
 mod circuit_breaker;
 mod config;
@@ -23,51 +23,52 @@ use allotment_core::requests::is_forced;
 use async_trait::async_trait;
 use kube::{Resource, ResourceExt};
 
+pub use crate::deprecated::providers::*;
 pub use config::{AsConfig, Config, ConfigSettings};
-pub(crate) use configs::Configs;
+pub(crate) use configs::ConfigController;
 pub(crate) use external::provider_of_lease;
-pub use external::{Deployments, Nowhere, Outside, RunOrder, Runner, RunnerError, Told};
+pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, RunnerError, StateCallback};
 pub use kubeconfig::KubeconfigFault;
-pub use registry::Directory;
-pub use status::Providers;
+pub use registry::ProviderRegistry;
+pub use status::ProviderController;
 
-/// The package of provider `local`.
+/// The package of the `local` provider.
 pub const LOCAL: &str = "builtin:local";
-/// The package of provider `existing`.
+/// The package of the `existing` provider.
 pub const EXISTING: &str = "builtin:existing";
-/// The package of provider `kind`.
+/// The package of the `kind` provider.
 pub const KIND: &str = "builtin:kind";
 
-/// The shortest lifetime of a token that Kubernetes gives, as TokenRequest's validation has it.
-const SHORTEST_FOREIGN_TOKEN_SECS: i64 = 600;
+/// Minimum token lifetime that kube-apiserver accepts in a TokenRequest.
+const MIN_TOKEN_LIFETIME_SECS: i64 = 600;
 
-/// What a provider knows of the Cluster it works on.
+/// The Cluster that a provider operation applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Order {
+pub struct ClusterContext {
     /// The Cluster's namespace.
     pub namespace: String,
     /// The Cluster's name.
     pub name: String,
-    /// The Cluster's UID; everything made for it is named by this.
+    /// The Cluster's UID. Providers derive the names of their resources from it.
     pub uid: String,
-    /// The Kubernetes version that it should run.
+    /// The requested Kubernetes version.
     pub version: String,
-    /// The Cluster is being deleted and still in use: what there is goes on, and nothing is made anew.
+    /// Whether the Cluster is terminating. While it is still in use, keep it running but create nothing new.
     pub going: bool,
-    /// The Cluster is being deleted by force: what cannot be reached is left behind.
+    /// Whether the deletion is forced. If so, leave unreachable resources behind.
     pub forced: bool,
-    /// Its ClusterProvider.
+    /// The ClusterProvider's name.
     pub provider: String,
-    /// Its profile.
+    /// The profile's name.
     pub profile: String,
-    /// The ProviderConfig that its profile comes from, while that is there and belongs to its ClusterProvider.
+    /// The profile's ProviderConfig, if it exists and belongs to the ClusterProvider.
     pub config: Option<Config>,
 }
 
-impl Order {
-    /// What a provider has to know of that Cluster, whose profile comes from `config`.
+impl ClusterContext {
+    /// Builds the context for `cluster`, whose profile comes from `config`.
     pub fn of(cluster: &Cluster, config: Option<Config>) -> Self {
-        Order {
+        ClusterContext {
             namespace: cluster.namespace().unwrap_or_default(),
             name: cluster.name_any(),
             uid: cluster.uid().unwrap_or_default(),
@@ -81,31 +82,31 @@ impl Order {
     }
 }
 
-/// How clients reach a cluster.
+/// The address and TLS settings of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// `https://HOST:PORT[/PATH]`, no trailing slash.
     pub server: String,
-    /// The certificate authority to check it by, as PEM.
+    /// The CA bundle, as PEM.
     pub certificate_authority: String,
-    /// The name that its certificate has, where that is another than the server's.
+    /// The TLS server name, if it differs from the URL's host.
     pub tls_server_name: Option<String>,
 }
 
-/// Admin rights on one cluster, in memory only.
+/// Admin access to one cluster. It is kept in memory only.
 pub struct AdminAccess {
-    /// A client with all rights there. Every call of it ends in time, whatever becomes of the cluster.
+    /// A client with full permissions. Its requests must not hang if the cluster is unresponsive.
     pub client: kube::Client,
-    /// Where others reach it.
+    /// The endpoint for the cluster's users.
     pub endpoint: Endpoint,
-    /// The shortest lifetime of a token that it takes, in seconds.
+    /// The minimum token lifetime that the cluster accepts, in seconds.
     pub shortest_token_secs: i64,
 }
 
 impl AdminAccess {
-    /// Rights on a cluster of somebody else's server.
+    /// Creates admin access to a cluster that this process does not serve.
     pub(crate) fn foreign(client: kube::Client, endpoint: Endpoint) -> Self {
-        AdminAccess { client, endpoint, shortest_token_secs: SHORTEST_FOREIGN_TOKEN_SECS }
+        AdminAccess { client, endpoint, shortest_token_secs: MIN_TOKEN_LIFETIME_SECS }
     }
 }
 
@@ -115,52 +116,52 @@ impl Debug for AdminAccess {
     }
 }
 
-/// Why a provider could not do what it was asked.
+/// The reason why a provider operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
-    /// A call of the platform's API failed.
-    #[error("a call of the platform's API failed")]
+    /// A request to the platform's API server failed.
+    #[error("request to the platform's API server failed")]
     Api(#[from] kube::Error),
-    /// What was recorded of a cluster is not whole or not ours.
+    /// A cluster's record is incomplete or belongs to another Cluster.
     #[error("Secret {name} in namespace {namespace} is {what}")]
     Record {
-        /// Where it lies.
+        /// The Secret's namespace.
         namespace: String,
-        /// What it is called.
+        /// The Secret's name.
         name: String,
-        /// What is wrong with it.
+        /// The problem, such as `missing key ca.crt`.
         what: &'static str,
     },
-    /// Keys or certificates could not be made.
-    #[error("cannot make keys or certificates")]
+    /// Keys or certificates could not be generated or parsed.
+    #[error("failed to generate or load keys or certificates")]
     Pki(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The runtime refused.
-    #[error("the runtime of control planes refused")]
+    /// The control plane runtime failed.
+    #[error("the control plane runtime failed")]
     Runtime(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// A kubeconfig that somebody else wrote cannot be used.
+    /// An untrusted kubeconfig is unusable.
     #[error("{whose} cannot be used")]
     Kubeconfig {
-        /// `Secret allot-planes/access-p, key ...`
+        /// The kubeconfig's location, such as `Secret allot-planes/access-p, key ...`.
         whose: String,
-        /// What is wrong with it.
+        /// The problem.
         #[source]
         fault: KubeconfigFault,
     },
-    /// The cluster cannot be reached, or not by these credentials.
+    /// The cluster is unreachable or rejects the credentials.
     #[error("{0}")]
     Unreachable(String),
-    /// A program that makes clusters failed.
+    /// A provisioning tool failed.
     #[error("{0}")]
     Tool(String),
-    /// A provider of another process gave no admin access.
+    /// An external provider did not supply admin credentials.
     #[error("ClusterProvider {provider} {what}")]
     Unanswered {
         /// The ClusterProvider.
         provider: String,
-        /// `has no heartbeat, and is not asked`
+        /// The problem, such as `has too many open credential requests`.
         what: String,
     },
-    /// There is nothing of that Cluster.
+    /// The Cluster has no control plane.
     #[error("there is no control plane for Cluster {namespace}/{name}")]
     Absent {
         /// The Cluster's namespace.
@@ -173,37 +174,37 @@ pub enum ProviderError {
 /// A version that a profile offers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OfferedVersion {
-    /// `1.36.2`
+    /// The full version, such as `1.36.2`.
     pub version: String,
-    /// Whether it should no longer be chosen unasked.
+    /// Whether the version is selected only on explicit request.
     pub deprecated: bool,
 }
 
-/// What a ProviderConfig stands for.
+/// The profile that a ProviderConfig defines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OfferedProfile {
     /// The profile's name.
     pub name: String,
-    /// The ProviderConfig that it was made from.
+    /// The ProviderConfig's name.
     pub config: String,
     /// Versions, oldest first.
     pub versions: Vec<OfferedVersion>,
-    /// Traits that its clusters have.
+    /// The traits of the profile's clusters.
     pub traits: Vec<String>,
-    /// Most Clusters at a time.
+    /// The maximum number of Clusters.
     pub max_clusters: Option<i32>,
-    /// The issuer that its clusters trust.
+    /// The OIDC issuer that the profile's clusters trust.
     pub oidc: Option<OidcIssuer>,
 }
 
-/// What ProviderConfigs stand for.
+/// The profiles that a provider derives from its ProviderConfigs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offers {
     /// The profiles.
     pub profiles: Vec<OfferedProfile>,
-    /// For people: what is wrong with ProviderConfigs, one sentence for each that cannot be used.
+    /// One message for each unusable ProviderConfig.
     pub unusable: Vec<String>,
-    /// Whether all that it takes to say so is known; until then nothing is said.
+    /// Whether the result is complete. The provider's status is not updated until it is.
     pub settled: bool,
 }
 
@@ -213,61 +214,62 @@ impl Default for Offers {
     }
 }
 
-/// What came of a look at what a ProviderConfig stands for.
+/// The outcome of probing a ProviderConfig.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Looked {
-    /// Something is not as it was: what is offered, or how its Clusters do.
+pub struct ProbeOutcome {
+    /// Whether the offered profile or the health of its Clusters changed.
     pub changed: bool,
-    /// When to look again.
+    /// The delay until the next probe.
     pub again: Option<Duration>,
 }
 
-/// Makes clusters, watches over them, takes them away. Every method can be called again at any time, and
-/// after a crash at any point.
+/// A built-in provider that creates, monitors and deletes clusters.
+///
+/// All methods must be idempotent, and must recover from a crash at any point.
 #[async_trait]
 pub trait Provider: Debug + Send + Sync + 'static {
-    /// The package that stands for it in `ClusterProvider.spec.package`: `builtin:NAME`.
+    /// Returns the `ClusterProvider.spec.package` that selects this provider: `builtin:NAME`.
     fn package(&self) -> &'static str;
 
-    /// Its finalizer on Clusters. It tells whose a Cluster is even when its ClusterProvider is gone.
+    /// Returns the provider's Cluster finalizer, which identifies it even after the ClusterProvider is deleted.
     fn finalizer(&self) -> &'static str;
 
-    /// Whether it can work at all, and when to ask again.
+    /// Returns whether the provider is operational, and the delay until the next check.
     async fn readiness(&self) -> (Readiness, Option<Duration>) {
         (Readiness::Ready, None)
     }
 
-    /// What these ProviderConfigs offer, as far as is known; asks nobody.
+    /// Returns the profiles that `configs` define, without doing I/O.
     fn offers(&self, configs: &[Config]) -> Offers;
 
-    /// Looks at what a ProviderConfig stands for. Called when it changes, and then as often as asked for.
-    async fn look(&self, _config: &Config) -> Result<Looked, ProviderError> {
-        Ok(Looked::default())
+    /// Probes the infrastructure behind a ProviderConfig. Called when it changes and after each requested delay.
+    async fn look(&self, _config: &Config) -> Result<ProbeOutcome, ProviderError> {
+        Ok(ProbeOutcome::default())
     }
 
-    /// A ProviderConfig is gone.
+    /// Drops any state for a deleted ProviderConfig.
     fn forget(&self, _config: &str) {}
 
-    /// Whether it calls servers or programs that may be slow: those are kept from holding up others.
+    /// Returns whether the provider calls slow servers or programs. If so, per-target concurrency limits apply.
     fn is_remote(&self) -> bool {
         false
     }
 
-    /// Brings the cluster nearer to what is ordered, and says how it does.
-    async fn ensure(&self, order: &Order) -> Result<Health, ProviderError>;
+    /// Moves the cluster towards its desired state and returns its health.
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError>;
 
-    /// Says how the cluster does, changing nothing.
-    async fn observe(&self, order: &Order) -> Result<Health, ProviderError>;
+    /// Returns the cluster's health without changing anything.
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError>;
 
-    /// Takes the cluster away with all that was made for it.
-    async fn remove(&self, order: &Order) -> Result<Removal, ProviderError>;
+    /// Deletes the cluster and everything that was created for it.
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError>;
 
-    /// Whether its clusters keep tenants to their prefixes by themselves. Into others the platform puts what makes their
-    /// API server do it, before it gives access to one that is shared.
+    /// Returns whether the clusters enforce name prefixes themselves. If not, the platform installs an admission policy
+    /// before it grants access to a shared Cluster.
     fn keeps_prefixes(&self) -> bool {
         false
     }
 
-    /// Admin rights on the cluster, for one operation.
-    async fn admin_access(&self, order: &Order) -> Result<AdminAccess, ProviderError>;
+    /// Returns admin access to the cluster for one operation.
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError>;
 }

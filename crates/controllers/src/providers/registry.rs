@@ -1,5 +1,4 @@
-//! The providers of this process, and which of them a Cluster belongs to; what belongs to none of them is asked of
-//! providers outside.
+//! Finds the provider of a Cluster. Clusters without a built-in provider belong to an external one.
 
 use std::sync::Arc;
 
@@ -7,98 +6,100 @@ use allotment_api::names::is_platform_finalizer;
 use allotment_api::requests::Cluster;
 use kube::ResourceExt;
 
-use super::{AdminAccess, Nowhere, Order, Outside, Provider, ProviderError, Runner};
-use crate::cache::World;
-use crate::framework::{Lane, ObjectKey};
+use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
+use crate::cache::RequestsCache;
+use crate::framework::{ConcurrencyKey, ObjectKey};
 
-/// The providers of this process.
+/// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
-pub struct Directory {
+pub struct ProviderRegistry {
     providers: Vec<Arc<dyn Provider>>,
     runner: Arc<dyn Runner>,
-    /// The providers of other processes, once the controllers run.
-    outside: Option<Arc<Outside>>,
+    /// Set when the controllers start.
+    external: Option<Arc<ExternalProviders>>,
 }
 
-impl Directory {
-    /// A directory of these providers.
+impl ProviderRegistry {
+    /// Creates a registry of built-in providers.
     pub fn new(providers: Vec<Arc<dyn Provider>>) -> Self {
-        // By its finalizer a Cluster's provider is known, so admission has to keep others from writing it.
-        debug_assert!(providers.iter().all(|provider| is_platform_finalizer(provider.finalizer())), "unprotected");
-        Directory { providers, runner: Arc::new(Nowhere), outside: None }
+        // The finalizer identifies a Cluster's provider, so admission must protect it.
+        debug_assert!(
+            providers.iter().all(|provider| is_platform_finalizer(provider.finalizer())),
+            "provider finalizers must be in the platform's domain"
+        );
+        ProviderRegistry { providers, runner: Arc::new(NoopRunner), external: None }
     }
 
-    /// The same, with who runs the packages of other processes.
+    /// Sets the runner for external providers.
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
-        Directory { runner, ..self }
+        ProviderRegistry { runner, ..self }
     }
 
-    /// Who runs the packages of other processes.
     pub(crate) fn runner(&self) -> Arc<dyn Runner> {
         self.runner.clone()
     }
 
-    pub(crate) fn with_outside(self, outside: Arc<Outside>) -> Self {
-        Directory { outside: Some(outside), ..self }
+    pub(crate) fn with_external(self, external: Arc<ExternalProviders>) -> Self {
+        ProviderRegistry { external: Some(external), ..self }
     }
 
-    /// The providers of other processes, once the controllers run.
-    pub(crate) fn outside(&self) -> Option<&Arc<Outside>> {
-        self.outside.as_ref()
+    /// Returns the external providers, once the controllers have started.
+    pub(crate) fn external(&self) -> Option<&Arc<ExternalProviders>> {
+        self.external.as_ref()
     }
 
-    /// The provider that a package names.
+    /// Returns the built-in provider for `package`.
     pub fn by_package(&self, package: &str) -> Option<&Arc<dyn Provider>> {
         self.providers.iter().find(|provider| provider.package() == package)
     }
 
-    /// The packages of this process.
+    /// Returns the packages of all built-in providers.
     pub fn packages(&self) -> Vec<&'static str> {
         self.providers.iter().map(|provider| provider.package()).collect()
     }
 
-    /// The provider of a Cluster: the one whose finalizer it bears, since that outlives its
-    /// ClusterProvider; else the one that its ClusterProvider's package names.
-    pub fn of_cluster(&self, world: &World, cluster: &Cluster) -> Option<Arc<dyn Provider>> {
-        let holds = |provider: &&Arc<dyn Provider>| {
+    /// Returns a Cluster's built-in provider. The Cluster's finalizer takes precedence over the ClusterProvider's
+    /// package, because it outlives the ClusterProvider.
+    pub fn of_cluster(&self, cache: &RequestsCache, cluster: &Cluster) -> Option<Arc<dyn Provider>> {
+        let has_finalizer = |provider: &&Arc<dyn Provider>| {
             cluster.finalizers().iter().any(|finalizer| finalizer == provider.finalizer())
         };
-        if let Some(provider) = self.providers.iter().find(holds) {
+        if let Some(provider) = self.providers.iter().find(has_finalizer) {
             return Some(provider.clone());
         }
         let key = ObjectKey::cluster_wide(cluster.spec.cluster_provider_ref.name.clone());
-        let package = world.read().providers.get(&key).map(|found| found.spec.package.clone())?;
+        let package = cache.read().providers.get(&key).map(|found| found.spec.package.clone())?;
         self.by_package(&package).cloned()
     }
 
-    /// What `provider` has to know of a Cluster.
-    pub fn order(&self, world: &World, provider: &dyn Provider, cluster: &Cluster) -> Order {
+    /// Builds the context that `provider` needs for a Cluster.
+    pub fn context(&self, cache: &RequestsCache, provider: &dyn Provider, cluster: &Cluster) -> ClusterContext {
         let reference = &cluster.spec.cluster_provider_ref;
-        let config = world.read().config(provider.package(), &reference.profile);
-        Order::of(cluster, config.filter(|config| config.provider == reference.name))
+        let config = cache.read().config(provider.package(), &reference.profile);
+        ClusterContext::of(cluster, config.filter(|config| config.provider == reference.name))
     }
 
-    /// Whether a Cluster keeps its tenants to their prefixes by itself.
-    pub fn keeps_prefixes(&self, world: &World, cluster: &Cluster) -> bool {
-        self.of_cluster(world, cluster).is_some_and(|provider| provider.keeps_prefixes())
+    /// Returns whether a Cluster enforces name prefixes itself.
+    pub fn keeps_prefixes(&self, cache: &RequestsCache, cluster: &Cluster) -> bool {
+        self.of_cluster(cache, cluster).is_some_and(|provider| provider.keeps_prefixes())
     }
 
-    /// Admin rights on a Cluster, from whichever provider it belongs to.
-    pub async fn admin_access(&self, world: &World, cluster: &Cluster) -> Result<AdminAccess, ProviderError> {
+    /// Returns admin access to a Cluster from its built-in or external provider.
+    pub async fn admin_access(&self, cache: &RequestsCache, cluster: &Cluster) -> Result<AdminAccess, ProviderError> {
         let absent =
             || ProviderError::Absent { namespace: cluster.namespace().unwrap_or_default(), name: cluster.name_any() };
-        match (self.of_cluster(world, cluster), &self.outside) {
-            (Some(provider), _) => provider.admin_access(&self.order(world, provider.as_ref(), cluster)).await,
-            (None, Some(outside)) => outside.admin_access(cluster).await,
+        match (self.of_cluster(cache, cluster), &self.external) {
+            (Some(provider), _) => provider.admin_access(&self.context(cache, provider.as_ref(), cluster)).await,
+            (None, Some(external)) => external.admin_access(cluster).await,
             (None, None) => Err(absent()),
         }
     }
 
-    /// The lane for work on a Cluster, where its provider may be slow.
-    pub(crate) fn lane(&self, world: &World, key: &ObjectKey) -> Option<Lane> {
-        let cluster = world.read().clusters.get(key).cloned()?;
-        let remote = self.of_cluster(world, &cluster).is_none_or(|provider| provider.is_remote());
+    /// Returns the concurrency key for a Cluster whose provider may be slow.
+    pub(crate) fn concurrency_key(&self, cache: &RequestsCache, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        let cluster = cache.read().clusters.get(key).cloned()?;
+        let remote = self.of_cluster(cache, &cluster).is_none_or(|provider| provider.is_remote());
         let provider = &cluster.spec.cluster_provider_ref.name;
-        remote.then(|| Lane::new(provider.as_str(), cluster.uid().unwrap_or_default()))
+        remote.then(|| ConcurrencyKey::new(provider.as_str(), cluster.uid().unwrap_or_default()))
     }
 }

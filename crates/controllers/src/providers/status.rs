@@ -1,4 +1,4 @@
-//! ClusterProviders: carries out what `allotment_core::providers` decides, for those of this process and of others.
+//! Reconciles built-in and external ClusterProviders, following the plans of `allotment_core::providers`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,101 +12,99 @@ use allotment_core::providers::{
 use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 
-use super::{Config, Directory, OfferedProfile};
-use crate::cache::World;
-use crate::framework::{Lane, Next, ObjectKey, Reconcile, ReconcileError, Seams, execute, warn_of};
+use super::{Config, OfferedProfile, ProviderRegistry};
+use crate::cache::RequestsCache;
+use crate::framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, execute};
 
 const MANAGER: &str = "allot-providers";
-/// Steps of one pass: a new ClusterProvider takes two.
-const MOST_STEPS: usize = 8;
-/// When to look again at a process that takes its time to end.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+/// Maximum steps per reconcile. A new ClusterProvider needs two.
+const MAX_STEPS: usize = 8;
+/// Requeue delay while a provider's process is stopping.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The controller of ClusterProviders.
-pub struct Providers {
+/// The controller for ClusterProviders.
+pub struct ProviderController {
     client: Client,
-    world: Arc<World>,
-    directory: Arc<Directory>,
-    seams: Seams,
+    cache: Arc<RequestsCache>,
+    providers: Arc<ProviderRegistry>,
+    env: Env,
 }
 
-impl Providers {
-    /// A controller for the providers of this process.
-    pub fn new(client: Client, world: Arc<World>, directory: Arc<Directory>, seams: Seams) -> Self {
-        Providers { client, world, directory, seams }
+impl ProviderController {
+    /// Creates the controller.
+    pub fn new(client: Client, cache: Arc<RequestsCache>, providers: Arc<ProviderRegistry>, env: Env) -> Self {
+        ProviderController { client, cache, providers, env }
     }
 
-    /// The ProviderConfigs that refer to the provider, in order.
+    /// Returns the provider's ProviderConfigs in name order.
     fn configs(&self, package: &str, provider: &str) -> Vec<Config> {
-        self.world.read().configs_of(package, provider)
+        self.cache.read().configs_of(package, provider)
     }
 
-    /// What stands behind the package of a ClusterProvider. One that runs elsewhere is served first, so that it is there
-    /// to be judged. Absent where that is not known yet.
+    /// Observes the provider's package, starting it first if it is external. Returns `None` until its state is known.
     async fn observe(
         &self,
         provider: &ClusterProvider,
         readiness: &Readiness,
     ) -> Result<Option<Package>, ReconcileError> {
         let (name, package) = (provider.name_any(), provider.spec.package.as_str());
-        if let Some(built_in) = self.directory.by_package(package) {
+        if let Some(built_in) = self.providers.by_package(package) {
             let offers = built_in.offers(&self.configs(built_in.package(), &name));
             let profiles = offers.profiles.into_iter().map(publish).collect();
             let package = Package::BuiltIn { readiness: readiness.clone(), profiles, unusable: offers.unusable };
             return Ok(offers.settled.then_some(package));
         }
-        let built_in = self.directory.packages();
-        let Some(outside) = self.directory.outside() else {
+        let built_in = self.providers.packages();
+        let Some(external) = self.providers.external() else {
             let refused = outside_group(&name, PackageRef::parse(package), &built_in).err();
             return Ok(Some(Package::Refused(refused.unwrap_or_else(|| Refusal::no_folder(package)))));
         };
-        match outside.admit(&name, package, &built_in) {
+        match external.admit(&name, package, &built_in) {
             Err(refusal) => Ok(Some(Package::Refused(refusal))),
             Ok(group) => {
-                let run = outside.serve(provider, group).await?;
-                Ok(Some(Package::Outside { heartbeat: outside.heartbeat(&name), run }))
+                let run = external.serve(provider, group).await?;
+                Ok(Some(Package::Outside { heartbeat: external.heartbeat(&name), run }))
             }
         }
     }
 
-    /// Ends what runs outside for a ClusterProvider that is gone, goes, or runs something else by now. Gives whether it
-    /// is gone.
-    async fn end_outside(&self, name: &str, gone: bool) -> Result<bool, ReconcileError> {
-        match self.directory.outside().filter(|outside| outside.is_there(name)) {
-            Some(outside) => Ok(outside.remove(name, gone).await? == Removal::Gone),
+    /// Removes the process and identity of an external provider. Returns whether the removal is complete.
+    async fn remove_external(&self, name: &str, deleted: bool) -> Result<bool, ReconcileError> {
+        match self.providers.external().filter(|external| external.has_resources(name)) {
+            Some(external) => Ok(external.remove(name, deleted).await? == Removal::Gone),
             None => Ok(true),
         }
     }
 
     async fn decide(&self, key: &ObjectKey, readiness: &Readiness) -> Result<Option<ProviderPlan>, ReconcileError> {
-        let Some(provider) = self.world.read().providers.get(key).cloned() else { return Ok(None) };
-        let clusters: Vec<ObjectKey> = self.world.read().snapshot.clusters_of_provider(&key.name).cloned().collect();
+        let Some(provider) = self.cache.read().providers.get(key).cloned() else { return Ok(None) };
+        let clusters: Vec<ObjectKey> = self.cache.read().snapshot.clusters_of_provider(&key.name).cloned().collect();
         let package = if is_served(&provider, !clusters.is_empty()) {
             match self.observe(&provider, readiness).await? {
                 Some(package) => package,
                 None => return Ok(None),
             }
         } else {
-            // What is decided next is about the finalizer, whatever the package is.
+            // The next plan only changes the finalizer, so the package does not matter.
             Package::BuiltIn { readiness: readiness.clone(), profiles: Vec::new(), unusable: Vec::new() }
         };
-        let now = self.seams.now();
+        let now = self.env.now();
         Ok(Some(decide_provider(&ProviderObserved { provider: &provider, package, clusters: &clusters, now })))
     }
 
-    /// Ends what may not go on outside: all of it where nobody wants it any more, the process alone where its package may
-    /// not run as things are. Gives whether that is done.
-    async fn end_what_may_not_go_on(&self, key: &ObjectKey) -> Result<bool, ReconcileError> {
-        let provider = self.world.read().providers.get(key).cloned();
-        let Some(provider) = provider else { return self.end_outside(&key.name, true).await };
+    /// Removes an external provider that is no longer needed, or only stops its process if the package is temporarily
+    /// not allowed. Returns whether that is complete.
+    async fn stop_obsolete(&self, key: &ObjectKey) -> Result<bool, ReconcileError> {
+        let provider = self.cache.read().providers.get(key).cloned();
+        let Some(provider) = provider else { return self.remove_external(&key.name, true).await };
         let package = provider.spec.package.as_str();
-        let Some(outside) = self.directory.outside().filter(|_| self.directory.by_package(package).is_none()) else {
-            return self.end_outside(&key.name, false).await;
+        let Some(external) = self.providers.external().filter(|_| self.providers.by_package(package).is_none()) else {
+            return self.remove_external(&key.name, false).await;
         };
-        match outside.admit(&key.name, package, &self.directory.packages()) {
+        match external.admit(&key.name, package, &self.providers.packages()) {
             Ok(_) => Ok(true),
-            Err(refusal) if refusal.keeps() => Ok(outside.halt(&key.name).await? == Removal::Gone),
-            Err(_) => self.end_outside(&key.name, false).await,
+            Err(refusal) if refusal.keeps() => Ok(external.halt(&key.name).await? == Removal::Gone),
+            Err(_) => self.remove_external(&key.name, false).await,
         }
     }
 }
@@ -132,46 +130,46 @@ fn publish(offer: OfferedProfile) -> Profile {
 }
 
 #[async_trait]
-impl Reconcile for Providers {
+impl Reconcile for ProviderController {
     fn name(&self) -> &'static str {
         "clusterproviders"
     }
 
-    /// Whether a provider can work may be asked of a program that takes its time.
-    fn lane(&self, key: &ObjectKey) -> Option<Lane> {
-        let package = self.world.read().providers.get(key).map(|found| found.spec.package.clone())?;
-        let remote = self.directory.by_package(&package).is_some_and(|provider| provider.is_remote());
-        remote.then(|| Lane::new(package, key.name.as_str()))
+    /// Limits providers whose readiness check can run a slow program.
+    fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        let package = self.cache.read().providers.get(key).map(|found| found.spec.package.clone())?;
+        let remote = self.providers.by_package(&package).is_some_and(|provider| provider.is_remote());
+        remote.then(|| ConcurrencyKey::new(package, key.name.as_str()))
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let package = self.world.read().providers.get(key).map(|found| found.spec.package.clone());
-        let built_in = package.and_then(|package| self.directory.by_package(&package));
+        let package = self.cache.read().providers.get(key).map(|found| found.spec.package.clone());
+        let built_in = package.and_then(|package| self.providers.by_package(&package));
         let (readiness, again) = match built_in {
             Some(built_in) => built_in.readiness().await,
             None => (Readiness::Ready, None),
         };
-        if !self.end_what_may_not_go_on(key).await? {
-            return Ok(Next::After(LOOK_AGAIN));
+        if !self.stop_obsolete(key).await? {
+            return Ok(Next::After(STOP_POLL_INTERVAL));
         }
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             let Some(plan) = self.decide(key, &readiness).await? else { return Ok(Next::Change) };
-            if let ProviderPlan::Done { again: Some(beat) } = plan {
-                return Ok(Next::After(again.map_or(beat, |again| again.min(beat))));
+            if let ProviderPlan::Done { again: Some(heartbeat_due) } = plan {
+                return Ok(Next::After(again.map_or(heartbeat_due, |again| again.min(heartbeat_due))));
             }
-            if let ProviderPlan::RemoveFinalizer { told, .. } = &plan {
-                if !self.end_outside(&key.name, true).await? {
-                    return Ok(Next::After(LOOK_AGAIN));
+            if let ProviderPlan::RemoveFinalizer { told: warning, .. } = &plan {
+                if !self.remove_external(&key.name, true).await? {
+                    return Ok(Next::After(STOP_POLL_INTERVAL));
                 }
-                let provider = self.world.read().providers.get(key).cloned();
-                if let (Some(provider), Some(told)) = (provider, told) {
+                let provider = self.cache.read().providers.get(key).cloned();
+                if let (Some(provider), Some(warning)) = (provider, warning) {
                     let reason = EventReason::DeletedByForce;
-                    warn_of(&self.client, &self.seams, provider.as_ref(), reason, told).await?;
+                    emit_warning(&self.client, &self.env, provider.as_ref(), reason, warning).await?;
                 }
             }
             let Some(write) = plan.write() else { break };
             if let Some(written) = execute(&self.client, MANAGER, write).await? {
-                self.world.took(written);
+                self.cache.took(written);
             }
             if matches!(plan, ProviderPlan::RemoveFinalizer { .. }) {
                 break;

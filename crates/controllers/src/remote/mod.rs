@@ -6,7 +6,7 @@ pub(crate) mod prefix_scan;
 pub(crate) mod rbac;
 
 #[cfg(test)]
-pub(crate) use prefix_policy::GuardError;
-pub(crate) use prefix_policy::Guards;
-pub use prefix_policy::take_out;
-pub(crate) use prefix_scan::{Bearer, bearer};
+pub(crate) use prefix_policy::PolicyError;
+pub(crate) use prefix_policy::PrefixPolicies;
+pub use prefix_policy::remove_prefix_policy;
+pub(crate) use prefix_scan::{PrefixConflict, find_prefix_conflict};

@@ -1,5 +1,4 @@
-//! Follows the policy and the binding that keep tenants to their prefixes in one Cluster, so that it is known at once that
-//! somebody changed or deleted them. What is done about it whoever looks at the Cluster decides.
+//! Watches a cluster's name prefix policy and its binding, to detect changes and deletions immediately.
 
 use std::time::Duration;
 
@@ -9,22 +8,22 @@ use kube::api::{ApiResource, DynamicObject, PartialObjectMeta, WatchEvent, Watch
 use kube::{Api, Client, Resource, ResourceExt};
 use tracing::debug;
 
-use crate::framework::chain;
+use crate::framework::error_chain;
 
-/// How long one watch lasts: less than what servers and what lies between cut off.
+/// Server-side watch timeout, below the limits of typical servers and proxies.
 const WATCH_SECS: u32 = 240;
-/// When one is over though nobody says so: the way there may be gone.
-pub(crate) const LIMIT: Duration = Duration::from_secs(WATCH_SECS as u64 + 10);
+/// Client-side watch timeout, in case the connection dies silently.
+pub(crate) const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECS as u64 + 10);
 
-/// Which of the two an event is about.
+/// The object that an event refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Policy,
     Binding,
 }
 
-/// The part and its resourceVersion, with each change from those versions on. Ends when the server ends either watch, or with
-/// the first error: whoever looks at the Cluster next follows both anew.
+/// Streams the resource version of each change after `versions`. The stream ends when either watch ends or fails, and
+/// the next resync restarts both.
 pub(crate) async fn changes(
     admin: &Client,
     name: &str,
@@ -35,7 +34,7 @@ pub(crate) async fn changes(
     Ok(until_one_ends(policies, bindings))
 }
 
-/// What is watched of one kind, as it comes.
+/// Watches the metadata of one named object.
 async fn watch<K: Resource<DynamicType = ()>>(
     admin: &Client,
     name: &str,
@@ -49,37 +48,39 @@ async fn watch<K: Resource<DynamicType = ()>>(
     api.watch_metadata(&params, since).await
 }
 
-/// Both, until either ends: nobody would begin it anew beside the other.
+/// Merges both watches until either ends, because they are only ever restarted together.
 fn until_one_ends<K: ResourceExt + Clone + std::fmt::Debug + Send>(
     policies: impl Stream<Item = Result<WatchEvent<K>, kube::Error>> + Send,
     bindings: impl Stream<Item = Result<WatchEvent<K>, kube::Error>> + Send,
 ) -> impl Stream<Item = (Part, String)> + Send {
     let policies = policies.map(|event| (Part::Policy, Some(event))).chain(ended(Part::Policy));
     let bindings = bindings.map(|event| (Part::Binding, Some(event))).chain(ended(Part::Binding));
-    let told = futures::stream::select(policies, bindings).map(|(part, event)| match event {
+    let changes = futures::stream::select(policies, bindings).map(|(part, event)| match event {
         Some(Ok(WatchEvent::Added(object) | WatchEvent::Modified(object) | WatchEvent::Deleted(object))) => {
             Some(object.resource_version().map(|version| (part, version)))
         }
         Some(Ok(WatchEvent::Bookmark(_))) => Some(None),
-        // Such as a version that the server does not have any more: nothing comes after it.
+        // No events follow an error, such as an expired resource version.
         Some(Ok(WatchEvent::Error(status))) => {
-            debug!(?part, code = status.code, "the watch ends with an error");
+            debug!(?part, code = status.code, "the policy watch ended with an error");
             None
         }
         Some(Err(error)) => {
-            debug!(?part, error = %chain(&error), "the watch broke");
+            debug!(?part, error = %error_chain(&error), "the policy watch failed");
             None
         }
         None => None,
     });
-    told.take_while(|told| std::future::ready(told.is_some())).filter_map(|told| std::future::ready(told.flatten()))
+    changes
+        .take_while(|change| std::future::ready(change.is_some()))
+        .filter_map(|change| std::future::ready(change.flatten()))
 }
 
 fn ended<E>(part: Part) -> impl Stream<Item = (Part, Option<E>)> {
     futures::stream::once(std::future::ready((part, None)))
 }
 
-/// What was last seen of both, as it should be.
+/// The resource versions at which the policy and binding were last known to be correct.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Versions {
     pub(crate) policy: String,
@@ -87,13 +88,13 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
-    /// Whether an object of that version came after what was seen.
-    pub(crate) fn is_news(&self, part: Part, version: &str) -> bool {
+    /// Returns whether `version` is newer than the recorded one.
+    pub(crate) fn is_newer(&self, part: Part, version: &str) -> bool {
         let seen = match part {
             Part::Policy => &self.policy,
             Part::Binding => &self.binding,
         };
-        // Resource versions are numbers that grow (KEP-5504); where they are none, any other one is looked at.
+        // Resource versions are increasing numbers (KEP-5504). If they are not numeric, any difference counts.
         match (seen.parse::<u64>(), version.parse::<u64>()) {
             (Ok(seen), Ok(version)) => version > seen,
             _ => seen != version,
@@ -105,14 +106,14 @@ impl Versions {
 mod tests {
     use super::*;
 
-    /// What is told of watches that tell this and then, if they do not go on, end.
-    async fn told(
+    /// Collects the merged stream. Returns an empty list if the stream does not end.
+    async fn collect_changes(
         policies: Vec<WatchEvent<DynamicObject>>,
-        goes_on: bool,
+        stays_open: bool,
         bindings: Vec<WatchEvent<DynamicObject>>,
     ) -> Vec<(Part, String)> {
         let all = |events: Vec<_>| futures::stream::iter(events.into_iter().map(Ok::<_, kube::Error>));
-        let rest: futures::stream::BoxStream<'static, _> = match goes_on {
+        let rest: futures::stream::BoxStream<'static, _> = match stays_open {
             true => futures::stream::pending().boxed(),
             false => futures::stream::empty().boxed(),
         };
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn both_are_followed_until_either_ends() {
+    async fn merges_watches_until_either_ends() {
         let object = |version: &str| {
             let object = serde_json::json!({"apiVersion": "v1", "kind": "K", "metadata": {"name": "n", "resourceVersion": version}});
             serde_json::from_value::<DynamicObject>(object).expect("an object")
@@ -133,23 +134,27 @@ mod tests {
             serde_json::from_value::<WatchEvent<DynamicObject>>(status).expect("an event")
         };
         let both = vec![(Part::Policy, "8".to_owned()), (Part::Binding, "9".to_owned())];
-        let (changed, gone) = (WatchEvent::Modified(object("8")), WatchEvent::Deleted(object("9")));
-        assert_eq!(told(vec![changed.clone()], false, vec![gone.clone()]).await, both, "one ended");
-        assert_eq!(told(vec![changed.clone(), expired()], true, vec![gone.clone()]).await, both, "an error ends it");
-        assert_eq!(told(vec![changed], true, vec![gone]).await, [], "it goes on");
+        let (changed, deleted) = (WatchEvent::Modified(object("8")), WatchEvent::Deleted(object("9")));
+        assert_eq!(collect_changes(vec![changed.clone()], false, vec![deleted.clone()]).await, both, "one watch ended");
+        assert_eq!(
+            collect_changes(vec![changed.clone(), expired()], true, vec![deleted.clone()]).await,
+            both,
+            "an error ends the stream"
+        );
+        assert_eq!(collect_changes(vec![changed], true, vec![deleted]).await, [], "the stream stays open");
     }
 
     #[test]
-    fn what_came_before_is_no_news() {
+    fn ignores_older_versions() {
         let seen = Versions { policy: "9".to_owned(), binding: "b".to_owned() };
-        for (part, version, expect) in [
+        for (part, version, expected) in [
             (Part::Policy, "8", false),
             (Part::Policy, "9", false),
             (Part::Policy, "10", true),
             (Part::Binding, "b", false),
             (Part::Binding, "a", true),
         ] {
-            assert_eq!(seen.is_news(part, version), expect, "{part:?} {version}");
+            assert_eq!(seen.is_newer(part, version), expected, "{part:?} {version}");
         }
     }
 }

@@ -1,10 +1,9 @@
-//! Keeps the rule of prefixes in force on shared Clusters whose API server is not of this process. What lies there for it
-//! `core` says ([`allotment_core::access::guard`]).
+//! Enforces name prefixes on shared Clusters that this process does not serve, with a ValidatingAdmissionPolicy.
+//! `allotment_core::access` renders the policy.
 //!
 //! # Guarantees
-//! - A process whose term ended puts no older table in force over a newer one: it reads the policy, asks the platform whether it
-//!   may still write, and only then writes, on the state that it read; and who takes over writes each policy once, so that such
-//!   a write is refused.
+//! A former leader never replaces a newer prefix table with an older one. It reads the policy, confirms its leadership,
+//! and then writes conditionally. A new leader rewrites each policy once, so any such write still in flight conflicts.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -27,194 +26,199 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::policy_watch::{self, Versions};
-use crate::cache::World;
-use crate::framework::{Kept, ObjectKey, Seams, Tasks, Whole, caught, chain, is_conflict, is_gone, told};
+use crate::cache::RequestsCache;
+use crate::framework::{
+    DesiredObject, EnsureOutcome, Env, ObjectKey, Tasks, catch_panic, error_chain, is_conflict, is_not_found,
+    redacted_error,
+};
 
 const MANAGER: &str = "allot-prefixes";
-/// How often it is looked whether all of it is still there and as it should be: whoever changes it does not tell.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// How long a server may take to judge by a policy or a table that it stores. Policies are compiled once a second.
-const IN_FORCE_LIMIT: Duration = Duration::from_secs(5);
-const IN_FORCE_LOOK: Duration = Duration::from_millis(20);
-/// How long a server has to judge by a policy that was not there before: another server behind the same address knows nobody
-/// until it has it too, and judges nothing. They follow within milliseconds, and compile once a second.
-const SETTLE: Duration = Duration::from_secs(2);
-const SETTLE_LOOK: Duration = Duration::from_millis(100);
-const STALE: &str = "it judges by an older table";
+/// Interval between drift checks of the policy and its binding.
+pub(crate) const POLICY_RESYNC_INTERVAL: Duration = Duration::from_secs(30);
+/// Timeout for a stored policy to take effect. The API server compiles policies once per second.
+const ENFORCEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+const ENFORCEMENT_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a new policy must be enforced without interruption. Other API server replicas enforce nothing until they
+/// have it. They receive it within milliseconds and compile once per second.
+const SETTLE_PERIOD: Duration = Duration::from_secs(2);
+const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const STALE: &str = "an outdated prefix table is still enforced";
 const GROUP_VERSION: &str = "admissionregistration.k8s.io/v1";
 
-/// Why tenants are not kept to their prefixes.
+/// The reason why name prefixes are not enforced.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum GuardError {
-    /// The server is too old, or this was switched off.
+pub(crate) enum PolicyError {
+    /// The API server is too old or has the API disabled.
     #[error(
-        "its API server does not serve ValidatingAdmissionPolicies ({GROUP_VERSION}, Kubernetes 1.30 or newer), by which \
-         tenants are kept to their prefixes; only dedicated Clusters can be given access to there"
+        "the cluster does not serve ValidatingAdmissionPolicies ({GROUP_VERSION}, Kubernetes 1.30 or newer), \
+         which enforce name prefixes; upgrade it or use a dedicated Cluster"
     )]
     NotServed,
-    /// All others are kept to theirs; who asks is not among them.
+    /// The policy is enforced, but its table has no capacity for this request.
     #[error(transparent)]
     NoRoom(#[from] NoRoom),
-    /// It is not known who lives there.
-    #[error("it is not the Cluster that it was: it was deleted, or made again under its name")]
+    /// The Cluster is not in the cache, so its tenants are unknown.
+    #[error("the Cluster was deleted or recreated")]
     Unknown,
-    /// It stores them, and does not judge by them.
+    /// The API server stores the policy but does not enforce it.
     #[error(
-        "its API server does not refuse by ValidatingAdmissionPolicy {GUARD} within {limit} s: {0}",
-        limit = IN_FORCE_LIMIT.as_secs()
+        "the cluster did not enforce ValidatingAdmissionPolicy {GUARD} within {limit} s: {0}",
+        limit = ENFORCEMENT_TIMEOUT.as_secs()
     )]
-    NotInForce(&'static str),
-    /// A call failed.
-    #[error("what keeps its tenants to their prefixes cannot be put in force")]
+    NotEnforced(&'static str),
+    /// A request to the cluster failed.
+    #[error("failed to install the name prefix policy")]
     Api(#[from] kube::Error),
-    /// The platform does not let this process write any more.
-    #[error(
-        "this process may not write at the moment, and leaves what keeps tenants to their prefixes to the one that may"
-    )]
-    NoTerm(#[source] kube::Error),
+    /// The leadership check failed.
+    #[error("this process cannot confirm its leadership; the leader will update the name prefix policy")]
+    NotLeader(#[source] kube::Error),
 }
 
-impl GuardError {
-    /// What is wrong, for whoever waits for it: without what servers wrote, which may be about others.
-    pub(crate) fn told(&self) -> String {
+impl PolicyError {
+    /// Returns a status message. It omits text from the server, which can mention other tenants.
+    pub(crate) fn redacted(&self) -> String {
         match self {
-            GuardError::Api(error) => format!("{self}: {}", told(error)),
+            PolicyError::Api(error) => format!("{self}: {}", redacted_error(error)),
             other => other.to_string(),
         }
     }
 
-    /// What an AccessRequest that waits for it says.
+    /// Returns the status reason for a blocked AccessRequest.
     pub(crate) fn reason(&self) -> AccessReason {
         match self {
-            GuardError::NoRoom(_) => AccessReason::PrefixTableFull,
+            PolicyError::NoRoom(_) => AccessReason::PrefixTableFull,
             _ => AccessReason::PrefixNotEnforced,
         }
     }
 }
 
-/// What was put in force in one Cluster.
+/// The policy that was last enforced in a cluster.
 #[derive(Clone, Debug)]
-struct Asserted {
+struct EnforcedPolicy {
     table: Table,
     stamp: String,
     versions: Versions,
-    at: Timestamp,
+    checked_at: Timestamp,
 }
 
-/// When to look at a Cluster.
+/// The time of a cluster's next policy check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Due {
-    /// Nobody is to be kept apart there.
+    /// The cluster has no tenants to isolate.
     Never,
-    /// At once.
     Now,
-    /// After that time.
     After(Duration),
 }
 
-type OfCluster = Arc<tokio::sync::Mutex<Option<Asserted>>>;
+type ClusterState = Arc<tokio::sync::Mutex<Option<EnforcedPolicy>>>;
 
-/// What is in force in which Cluster.
-pub(crate) struct Guards {
-    world: Arc<World>,
-    seams: Seams,
-    writer: Writer,
+/// The name prefix policies of all shared Clusters.
+pub(crate) struct PrefixPolicies {
+    cache: Arc<RequestsCache>,
+    env: Env,
+    writer: FencedWriter,
     tasks: Tasks,
-    clusters: Mutex<BTreeMap<String, OfCluster>>,
-    /// Clusters in which policy and binding are followed, by UID, and what ends that.
-    followed: Arc<Mutex<BTreeMap<String, CancellationToken>>>,
+    clusters: Mutex<BTreeMap<String, ClusterState>>,
+    /// Cancellation tokens of the running policy watches, by Cluster UID.
+    watches: Arc<Mutex<BTreeMap<String, CancellationToken>>>,
 }
 
-/// Who writes into Clusters.
-struct Writer {
-    /// The platform's API, which is written to as long as the term holds.
+/// A writer that confirms leadership before it changes a target cluster.
+struct FencedWriter {
+    /// The platform client, which rejects writes after leadership is lost.
     platform: Client,
-    /// Another for each term of each process, once there is something to write.
+    /// A unique ID for this leadership term, generated on first use.
     holder: OnceLock<String>,
 }
 
-impl Writer {
-    /// Fails once the term is over. Asked after what is to be changed was read: whoever comes next reads it later.
-    async fn holds(&self) -> Result<(), GuardError> {
-        // Anybody may ask it, and it stores nothing.
+impl FencedWriter {
+    /// Fails if leadership was lost. Call it after reading the object, so that the next leader's read comes later.
+    async fn confirm_leadership(&self) -> Result<(), PolicyError> {
+        // This POST needs no permissions and stores nothing.
         let review = json!({"spec": {"resourceAttributes": {"verb": "get", "resource": "namespaces", "name": GUARD}}});
         let review: SelfSubjectAccessReview = serde_json::from_value(review).map_err(kube::Error::SerdeError)?;
         let reviews = Api::<SelfSubjectAccessReview>::all(self.platform.clone());
-        reviews.create(&PostParams::default(), &review).await.map_err(GuardError::NoTerm).map(drop)
+        reviews.create(&PostParams::default(), &review).await.map_err(PolicyError::NotLeader).map(drop)
     }
 
-    /// Makes of what was read what it is to be.
-    async fn keep(
+    /// Creates or repairs `object`, given its `existing` state.
+    async fn ensure(
         &self,
         api: &Api<DynamicObject>,
         object: &Value,
-        there: Option<DynamicObject>,
-    ) -> Result<Kept, GuardError> {
-        let whole = Whole { object, members: &["spec"], manager: MANAGER };
-        if whole.differs(there.as_ref())? {
-            self.holds().await?;
+        existing: Option<DynamicObject>,
+    ) -> Result<EnsureOutcome, PolicyError> {
+        let desired = DesiredObject { object, members: &["spec"], manager: MANAGER };
+        if desired.differs(existing.as_ref())? {
+            self.confirm_leadership().await?;
         }
-        Ok(whole.mend(api, there).await?)
+        Ok(desired.repair(api, existing).await?)
     }
 }
 
-impl Guards {
-    /// Guards that write as long as `platform` does, and follow what they wrote in `tasks`.
-    pub(crate) fn new(tasks: Tasks, platform: Client, world: Arc<World>, seams: Seams) -> Self {
-        let writer = Writer { platform, holder: OnceLock::new() };
-        let (clusters, followed) = (Mutex::default(), Arc::default());
-        Guards { world, seams, writer, tasks, clusters, followed }
+impl PrefixPolicies {
+    /// Creates a manager that writes only while `platform` accepts writes, and runs its watches in `tasks`.
+    pub(crate) fn new(tasks: Tasks, platform: Client, cache: Arc<RequestsCache>, env: Env) -> Self {
+        let writer = FencedWriter { platform, holder: OnceLock::new() };
+        let (clusters, watches) = (Mutex::default(), Arc::default());
+        PrefixPolicies { cache, env, writer, tasks, clusters, watches }
     }
 
-    /// Returns once the Cluster keeps all tenants that are known now to their prefixes, the AccessRequest of that UID among them.
-    /// One after another for each Cluster, so that nobody puts an older table in force.
+    /// Waits until the cluster enforces the prefixes of all known tenants, including this AccessRequest.
     pub(crate) async fn admit(
         &self,
         key: &ObjectKey,
         uid: &str,
         admin: &Client,
         access_uid: &str,
-    ) -> Result<(), GuardError> {
+    ) -> Result<(), PolicyError> {
         match self.ensure(key, uid, admin).await? {
             Some(table) => Ok(table.room_for(access_uid)?),
             None => Ok(()),
         }
     }
 
-    /// Returns once the Cluster keeps all tenants that are known now to their prefixes, as far as there is room for them, with
-    /// the table that is in force; none where there is nobody to keep apart.
-    pub(crate) async fn ensure(&self, key: &ObjectKey, uid: &str, admin: &Client) -> Result<Option<Table>, GuardError> {
-        let own = self.of(uid);
-        let mut asserted = own.lock().await;
-        // Read only now: whoever was before put in force what it knew.
-        let neighbours = table(&self.world.read().snapshot, key, uid);
-        let wanted = match neighbours {
-            Neighbours::By(wanted) => wanted,
+    /// Waits until the cluster enforces the prefixes of all known tenants that fit in the table. Returns the table, or
+    /// `None` if there are no tenants to isolate.
+    ///
+    /// Calls for one Cluster are serialized, so an older table never replaces a newer one.
+    pub(crate) async fn ensure(
+        &self,
+        key: &ObjectKey,
+        uid: &str,
+        admin: &Client,
+    ) -> Result<Option<Table>, PolicyError> {
+        let state = self.state_of(uid);
+        let mut enforced = state.lock().await;
+        // Read the cache under the lock, so that the table is at least as new as the previous caller's.
+        let neighbours = table(&self.cache.read().snapshot, key, uid);
+        let desired = match neighbours {
+            Neighbours::By(desired) => desired,
             Neighbours::None => return Ok(None),
-            Neighbours::Unknown => return Err(GuardError::Unknown),
+            Neighbours::Unknown => return Err(PolicyError::Unknown),
         };
-        let now = self.seams.now();
-        if asserted.as_ref().is_some_and(|before| before.table.judges_as(&wanted) && !self.is_due(before.at)) {
-            return Ok(Some(wanted));
+        let now = self.env.now();
+        if enforced.as_ref().is_some_and(|before| before.table.judges_as(&desired) && !self.is_due(before.checked_at)) {
+            return Ok(Some(desired));
         }
-        let last = asserted.take();
-        let (stamp, versions) = self.assert(admin, key, &wanted, last.as_ref()).await?;
-        self.follow(key, uid, admin, versions.clone(), own.clone());
-        *asserted = Some(Asserted { table: wanted.clone(), stamp, versions, at: now });
-        Ok(Some(wanted))
+        let last = enforced.take();
+        let (stamp, versions) = self.install(admin, key, &desired, last.as_ref()).await?;
+        self.watch(key, uid, admin, versions.clone(), state.clone());
+        *enforced = Some(EnforcedPolicy { table: desired.clone(), stamp, versions, checked_at: now });
+        Ok(Some(desired))
     }
 
-    /// When that Cluster is to be looked at.
+    /// Returns when the cluster's policy next needs a check.
     pub(crate) async fn due(&self, key: &ObjectKey, uid: &str) -> Due {
-        let own = self.of(uid);
-        let asserted = own.lock().await;
-        let wanted = table(&self.world.read().snapshot, key, uid).table();
-        match (wanted, asserted.as_ref()) {
+        let state = self.state_of(uid);
+        let enforced = state.lock().await;
+        let desired = table(&self.cache.read().snapshot, key, uid).table();
+        match (desired, enforced.as_ref()) {
             (None, _) => Due::Never,
-            // Nobody is there yet who could be kept to anything.
-            (Some(wanted), None) if wanted.is_empty() => Due::Never,
-            (Some(wanted), Some(before)) if before.table.judges_as(&wanted) && !self.is_due(before.at) => {
-                Due::After(self.seams.until(due(before.at)))
+            // No tenant has access yet.
+            (Some(desired), None) if desired.is_empty() => Due::Never,
+            (Some(desired), Some(before)) if before.table.judges_as(&desired) && !self.is_due(before.checked_at) => {
+                Due::After(self.env.until(due(before.checked_at)))
             }
             (Some(_), _) => Due::Now,
         }
@@ -222,16 +226,16 @@ impl Guards {
 
     pub(crate) fn forget(&self, uid: &str) {
         locked(&self.clusters).remove(uid);
-        if let Some(end) = locked(&self.followed).remove(uid) {
-            end.cancel();
+        if let Some(cancel) = locked(&self.watches).remove(uid) {
+            cancel.cancel();
         }
     }
 
-    fn is_due(&self, at: Timestamp) -> bool {
-        self.seams.now() >= due(at)
+    fn is_due(&self, checked_at: Timestamp) -> bool {
+        self.env.now() >= due(checked_at)
     }
 
-    fn of(&self, uid: &str) -> OfCluster {
+    fn state_of(&self, uid: &str) -> ClusterState {
         let mut clusters = locked(&self.clusters);
         clusters.entry(uid.to_owned()).or_default().clone()
     }
@@ -241,90 +245,88 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn due(at: Timestamp) -> Timestamp {
-    at.saturating_add(LOOK_EVERY).unwrap_or(Timestamp::MAX)
+fn due(checked_at: Timestamp) -> Timestamp {
+    checked_at.saturating_add(POLICY_RESYNC_INTERVAL).unwrap_or(Timestamp::MAX)
 }
 
-impl Guards {
-    /// Puts policy and binding there, or right, and waits until the server judges by them. Gives the stamp, and
-    /// what was seen.
-    async fn assert(
+impl PrefixPolicies {
+    /// Creates or repairs the policy and binding, and waits until they are enforced. Returns the policy's stamp and
+    /// both resource versions.
+    async fn install(
         &self,
         admin: &Client,
         key: &ObjectKey,
         table: &Table,
-        last: Option<&Asserted>,
-    ) -> Result<(String, Versions), GuardError> {
+        last: Option<&EnforcedPolicy>,
+    ) -> Result<(String, Versions), PolicyError> {
         if last.is_none() && !is_served(admin).await? {
-            return Err(GuardError::NotServed);
+            return Err(PolicyError::NotServed);
         }
-        make_namespace(admin).await?;
-        let holder = self.writer.holder.get_or_init(|| self.seams.entropy.uid());
+        ensure_namespace(admin).await?;
+        let holder = self.writer.holder.get_or_init(|| self.env.entropy.uid());
         let spec = |table: &Table, stamp: &str| {
             let [policy, _] = Policy { table, stamp, holder }.objects();
             policy["spec"].clone()
         };
-        let policies = all::<ValidatingAdmissionPolicy>(admin);
-        let there = policies.get_opt(GUARD).await?;
-        let before = serde_json::to_value(&there).map_err(kube::Error::SerdeError)?;
-        // The stamp that is there stays where all else does: then nothing is written.
+        let policies = dynamic_api::<ValidatingAdmissionPolicy>(admin);
+        let existing = policies.get_opt(GUARD).await?;
+        let before = serde_json::to_value(&existing).map_err(kube::Error::SerdeError)?;
+        // Reuse the stamp of an unchanged policy, to avoid a write.
         let same = stamp_of(&before).filter(|stamp| before["spec"] == spec(table, stamp)).map(str::to_owned);
-        let stamp = same.unwrap_or_else(|| self.seams.entropy.uid());
-        // That the table is another one now is what it is there for.
-        let own = last.is_none_or(|last| before["spec"] == spec(&last.table, &last.stamp));
+        let stamp = same.unwrap_or_else(|| self.env.entropy.uid());
+        // An update of our own table is not drift.
+        let unmodified = last.is_none_or(|last| before["spec"] == spec(&last.table, &last.stamp));
 
         let [policy, binding] = Policy { table, stamp: &stamp, holder }.objects();
-        let kept = self.writer.keep(&policies, &policy, there).await?;
-        say(key, &policy, &kept, last.is_some(), own);
-        let mut made = matches!(kept, Kept::Made(_));
-        let policy = kept.object().resource_version().unwrap_or_default();
-        let bindings = all::<ValidatingAdmissionPolicyBinding>(admin);
-        let there = bindings.get_opt(GUARD).await?;
-        let kept = self.writer.keep(&bindings, &binding, there).await?;
-        say(key, &binding, &kept, last.is_some(), false);
-        made |= matches!(kept, Kept::Made(_));
-        let binding = kept.object().resource_version().unwrap_or_default();
-        wait_until_in_force(admin, &stamp, if made { SETTLE } else { Duration::ZERO }).await?;
+        let outcome = self.writer.ensure(&policies, &policy, existing).await?;
+        log_outcome(key, &policy, &outcome, last.is_some(), unmodified);
+        let mut created = matches!(outcome, EnsureOutcome::Made(_));
+        let policy = outcome.object().resource_version().unwrap_or_default();
+        let bindings = dynamic_api::<ValidatingAdmissionPolicyBinding>(admin);
+        let existing = bindings.get_opt(GUARD).await?;
+        let outcome = self.writer.ensure(&bindings, &binding, existing).await?;
+        log_outcome(key, &binding, &outcome, last.is_some(), false);
+        created |= matches!(outcome, EnsureOutcome::Made(_));
+        let binding = outcome.object().resource_version().unwrap_or_default();
+        wait_until_enforced(admin, &stamp, if created { SETTLE_PERIOD } else { Duration::ZERO }).await?;
         Ok((stamp, Versions { policy, binding }))
     }
 
-    /// Has the Cluster looked at as soon as somebody changes policy or binding there. Where that cannot be followed, or not any
-    /// more, the look that comes anyway finds it, and begins to follow again.
-    fn follow(&self, key: &ObjectKey, uid: &str, admin: &Client, versions: Versions, own: OfCluster) {
-        let end = CancellationToken::new();
-        match locked(&self.followed).entry(uid.to_owned()) {
+    /// Enqueues the Cluster when its policy or binding changes. If the watch fails or ends, the periodic resync detects
+    /// any drift and restarts it.
+    fn watch(&self, key: &ObjectKey, uid: &str, admin: &Client, versions: Versions, state: ClusterState) {
+        let cancel = CancellationToken::new();
+        match locked(&self.watches).entry(uid.to_owned()) {
             Entry::Occupied(_) => return,
-            Entry::Vacant(vacant) => vacant.insert(end.clone()),
+            Entry::Vacant(vacant) => vacant.insert(cancel.clone()),
         };
         let (admin, key, uid) = (admin.clone(), key.clone(), uid.to_owned());
-        let (world, followed, ended) = (self.world.clone(), self.followed.clone(), end.clone());
-        let follow = async move {
+        let (cache, watches, cancelled) = (self.cache.clone(), self.watches.clone(), cancel.clone());
+        let watch = async move {
             let changes = match policy_watch::changes(&admin, GUARD, &versions).await {
                 Ok(changes) => changes,
                 Err(error) => {
-                    debug!(cluster = %key, error = %chain(&error), "what keeps tenants to their prefixes cannot be followed");
+                    debug!(cluster = %key, error = %error_chain(&error), "failed to watch the name prefix policy");
                     return;
                 }
             };
             let mut changes = pin!(changes);
             while let Some((part, version)) = changes.next().await {
-                // Who is about to write keeps it until the new versions are known.
-                let mut asserted = own.lock().await;
-                if let Some(asserted) = asserted.as_mut().filter(|last| last.versions.is_news(part, &version)) {
-                    asserted.at = Timestamp::MIN;
-                    world.queues.insides.add(key.clone());
+                // A writer holds this lock until it has recorded the versions of its own writes.
+                let mut enforced = state.lock().await;
+                if let Some(enforced) = enforced.as_mut().filter(|last| last.versions.is_newer(part, &version)) {
+                    enforced.checked_at = Timestamp::MIN;
+                    cache.queues.cleanup.add(key.clone());
                 }
             }
         };
-        let follow = caught(
-            "what keeps tenants to their prefixes in a Cluster",
-            tokio::time::timeout(policy_watch::LIMIT, follow),
-        );
+        let watch =
+            catch_panic("the name prefix policy watch", tokio::time::timeout(policy_watch::WATCH_TIMEOUT, watch));
         self.tasks.spawn(async move {
             tokio::select! {
                 biased;
-                () = ended.cancelled() => {}
-                _ = follow => drop(locked(&followed).remove(&uid)),
+                () = cancelled.cancelled() => {}
+                _ = watch => drop(locked(&watches).remove(&uid)),
             }
         });
     }
@@ -336,12 +338,12 @@ async fn is_served(admin: &Client) -> Result<bool, kube::Error> {
             let served = |name: &str| resources.resources.iter().any(|resource| resource.name == name);
             Ok(served("validatingadmissionpolicies") && served("validatingadmissionpolicybindings"))
         }
-        Err(error) if is_gone(&error) => Ok(false),
+        Err(error) if is_not_found(&error) => Ok(false),
         Err(error) => Err(error),
     }
 }
 
-async fn make_namespace(admin: &Client) -> Result<(), kube::Error> {
+async fn ensure_namespace(admin: &Client) -> Result<(), kube::Error> {
     let namespaces = Api::<Namespace>::all(admin.clone());
     if namespaces.get_metadata_opt(ACCESS_NAMESPACE).await?.is_some() {
         return Ok(());
@@ -356,52 +358,56 @@ async fn make_namespace(admin: &Client) -> Result<(), kube::Error> {
     }
 }
 
-fn all<K: Resource<DynamicType = ()>>(admin: &Client) -> Api<DynamicObject> {
+fn dynamic_api<K: Resource<DynamicType = ()>>(admin: &Client) -> Api<DynamicObject> {
     Api::all_with(admin.clone(), &ApiResource::erase::<K>(&()))
 }
 
-/// Tells of what somebody else changed.
-fn say(key: &ObjectKey, object: &Value, kept: &Kept, known: bool, own: bool) {
+/// Logs the installation of an object or the correction of drift.
+fn log_outcome(key: &ObjectKey, object: &Value, outcome: &EnsureOutcome, was_installed: bool, unmodified: bool) {
     let kind = object["kind"].as_str().unwrap_or_default();
-    match kept {
-        Kept::Made(_) if known => {
-            warn!(cluster = %key, kind, name = GUARD, "somebody deleted what keeps tenants to their prefixes; it is back");
+    match outcome {
+        EnsureOutcome::Made(_) if was_installed => {
+            warn!(cluster = %key, kind, name = GUARD, "recreated the deleted name prefix policy");
         }
-        Kept::Mended(mended) if !own && !mended.members.is_empty() => {
-            warn!(cluster = %key, kind, name = GUARD, "what keeps tenants to their prefixes was another; it is right again");
+        EnsureOutcome::Mended(repair) if !unmodified && !repair.members.is_empty() => {
+            warn!(cluster = %key, kind, name = GUARD, "repaired the modified name prefix policy");
         }
-        Kept::Made(_) => info!(cluster = %key, kind, name = GUARD, "tenants are kept to their prefixes by it"),
-        Kept::Mended(..) | Kept::Same(_) => {}
+        EnsureOutcome::Made(_) => info!(cluster = %key, kind, name = GUARD, "installed the name prefix policy"),
+        EnsureOutcome::Mended(..) | EnsureOutcome::Same(_) => {}
     }
 }
 
-/// Asks for what the policy refuses until it does so with that stamp, for so long on end.
-async fn wait_until_in_force(admin: &Client, stamp: &str, settle: Duration) -> Result<(), GuardError> {
+/// Sends dry-run probes until the policy with this stamp has rejected them continuously for `settle`.
+async fn wait_until_enforced(admin: &Client, stamp: &str, settle: Duration) -> Result<(), PolicyError> {
     let probe: Namespace = serde_json::from_value(probe()).map_err(kube::Error::SerdeError)?;
     let params = PostParams { dry_run: true, ..params() };
     let namespaces = Api::<Namespace>::all(admin.clone());
-    let begin = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let mut since = None;
     loop {
-        let said = match namespaces.create(&params, &probe).await {
-            Ok(_) => Some("it refuses nothing"),
+        let failure = match namespaces.create(&params, &probe).await {
+            Ok(_) => Some("the probe request was admitted"),
             Err(kube::Error::Api(status)) => match in_force(&status.message) {
                 Some(seen) if seen == stamp => None,
                 Some(_) => Some(STALE),
                 None => {
-                    debug!(code = status.code, message = status.message, "the probe is refused by something else");
-                    Some("something else refuses what the policy is asked with")
+                    debug!(
+                        code = status.code,
+                        message = status.message,
+                        "another admission check rejected the probe request"
+                    );
+                    Some("another admission check rejected the probe request")
                 }
             },
             Err(error) => return Err(error.into()),
         };
-        let pause = match said {
+        let pause = match failure {
             None if since.get_or_insert_with(tokio::time::Instant::now).elapsed() >= settle => return Ok(()),
-            None => SETTLE_LOOK,
-            Some(said) if begin.elapsed() >= IN_FORCE_LIMIT => return Err(GuardError::NotInForce(said)),
+            None => SETTLE_POLL_INTERVAL,
+            Some(failure) if started.elapsed() >= ENFORCEMENT_TIMEOUT => return Err(PolicyError::NotEnforced(failure)),
             Some(_) => {
                 since = None;
-                IN_FORCE_LOOK
+                ENFORCEMENT_POLL_INTERVAL
             }
         };
         tokio::time::sleep(pause).await;
@@ -412,19 +418,21 @@ fn params() -> PostParams {
     PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() }
 }
 
-/// Takes policy and binding out of a Cluster that outlives its place on the platform.
+/// Deletes the name prefix policy and its binding from a cluster that the platform stops managing.
 ///
 /// # Errors
-/// The server does not answer, or refuses.
-pub async fn take_out(admin: &Client) -> Result<(), kube::Error> {
-    // The binding first: then nobody is judged by a half of it.
-    gone(Api::<ValidatingAdmissionPolicyBinding>::all(admin.clone()).delete(GUARD, &DeleteParams::default()).await)?;
-    gone(Api::<ValidatingAdmissionPolicy>::all(admin.clone()).delete(GUARD, &DeleteParams::default()).await)
+/// Fails if a request to the cluster fails.
+pub async fn remove_prefix_policy(admin: &Client) -> Result<(), kube::Error> {
+    // Delete the binding first, so that it never refers to a missing policy.
+    ignore_not_found(
+        Api::<ValidatingAdmissionPolicyBinding>::all(admin.clone()).delete(GUARD, &DeleteParams::default()).await,
+    )?;
+    ignore_not_found(Api::<ValidatingAdmissionPolicy>::all(admin.clone()).delete(GUARD, &DeleteParams::default()).await)
 }
 
-fn gone<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
-    match answer {
-        Err(error) if !is_gone(&error) => Err(error),
+fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
+        Err(error) if !is_not_found(&error) => Err(error),
         _ => Ok(()),
     }
 }

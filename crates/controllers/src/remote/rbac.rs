@@ -1,4 +1,4 @@
-//! The inside of a Cluster, as far as an AccessRequest has to do with it: read, changed, asked for tokens.
+//! Reads and changes the ServiceAccounts and RBAC objects of AccessRequests in a target cluster, and issues tokens.
 
 use std::collections::BTreeSet;
 
@@ -17,33 +17,32 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::access::MANAGER;
-use crate::framework::{ReconcileError, is_conflict, is_gone};
+use crate::framework::{ReconcileError, is_conflict, is_not_found};
 
-/// Reads what lies in the Cluster for the AccessRequest of that UID, and which of `namespaces` exist. `endpoint` is where
-/// the Cluster is reached.
+/// Reads an AccessRequest's objects and checks which of `namespaces` exist. `endpoint` is copied into the result.
 pub(crate) async fn read(
     cluster: &Client,
     request_uid: &str,
     namespaces: &BTreeSet<String>,
     endpoint: String,
 ) -> Result<InsideState, kube::Error> {
-    let own = format!("{ACCESS_REQUEST}={request_uid}");
-    let lists = objects(cluster, &own);
+    let selector = format!("{ACCESS_REQUEST}={request_uid}");
+    let lists = objects(cluster, &selector);
     let api = Api::<Namespace>::all(cluster.clone());
-    let looks = namespaces.iter().map(|name| {
+    let lookups = namespaces.iter().map(|name| {
         let api = &api;
         async move { Ok::<_, kube::Error>(api.get_metadata_opt(name).await?.map(|_| name.clone())) }
     });
-    let (objects, found) = futures::future::try_join(lists, try_join_all(looks)).await?;
+    let (objects, found) = futures::future::try_join(lists, try_join_all(lookups)).await?;
     Ok(InsideState { objects, namespaces: found.into_iter().flatten().collect(), endpoint, ..InsideState::default() })
 }
 
-/// Reads what lies in the Cluster for any AccessRequest.
+/// Reads the objects of all AccessRequests.
 pub(crate) async fn read_all(cluster: &Client) -> Result<Vec<Value>, kube::Error> {
     objects(cluster, ACCESS_REQUEST).await
 }
 
-/// Every object of the kinds that access consists of, by label.
+/// Lists the ServiceAccounts, roles and bindings that match a label selector.
 async fn objects(cluster: &Client, labels: &str) -> Result<Vec<Value>, kube::Error> {
     let params = ListParams::default().labels(labels);
     let lists = futures::future::try_join5(
@@ -66,7 +65,7 @@ where
         .into_iter()
         .map(|item| {
             let mut value = serde_json::to_value(item).map_err(kube::Error::SerdeError)?;
-            // Items of lists do not say what they are.
+            // List items have no type information.
             value["apiVersion"] = K::api_version(&()).into();
             value["kind"] = K::kind(&()).into();
             Ok(value)
@@ -74,21 +73,20 @@ where
         .collect()
 }
 
-/// Makes the changes in their order. Creations that stand side by side are made at once, since none of
-/// them needs another but the namespace that it lies in.
+/// Applies the changes in order. Adjacent creates run concurrently, because they depend only on their namespace.
 pub(crate) async fn change(cluster: &Client, changes: &[Change]) -> Result<(), kube::Error> {
     let mut rest = changes;
     while let Some(first) = rest.first() {
-        let alike = |change: &&Change| same_stage(first, change);
-        let count = rest.iter().take_while(alike).count();
+        let concurrent = |change: &&Change| same_stage(first, change);
+        let count = rest.iter().take_while(concurrent).count();
         let (stage, later) = rest.split_at(count.max(1));
-        try_join_all(stage.iter().map(|change| one(cluster, change))).await?;
+        try_join_all(stage.iter().map(|change| apply_change(cluster, change))).await?;
         rest = later;
     }
     Ok(())
 }
 
-/// Whether two changes may be made at the same time.
+/// Returns whether two changes can run concurrently.
 fn same_stage(first: &Change, other: &Change) -> bool {
     match (first, other) {
         (Change::Create(first), Change::Create(other)) => {
@@ -98,29 +96,29 @@ fn same_stage(first: &Change, other: &Change) -> bool {
     }
 }
 
-async fn one(cluster: &Client, change: &Change) -> Result<(), kube::Error> {
+async fn apply_change(cluster: &Client, change: &Change) -> Result<(), kube::Error> {
     match change {
         Change::Delete { api_version, kind, key, uid } => {
             let api = dynamic(cluster, api_version, kind, &key.namespace);
-            let this_one = Preconditions { uid: Some(uid.clone()), resource_version: None };
-            match api.delete(&key.name, &DeleteParams::default().preconditions(this_one)).await {
-                Err(error) if !is_gone(&error) => Err(error),
+            let preconditions = Preconditions { uid: Some(uid.clone()), resource_version: None };
+            match api.delete(&key.name, &DeleteParams::default().preconditions(preconditions)).await {
+                Err(error) if !is_not_found(&error) => Err(error),
                 _ => Ok(()),
             }
         }
         Change::Apply(value) => {
             let (api, object) = parse(cluster, value)?;
             let name = object.metadata.name.clone().unwrap_or_default();
-            // Force: the rights inside are what was asked for, whoever changed them.
+            // Force the apply, to revert any changes that other managers made to the permissions.
             api.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(&object)).await.map(drop)
         }
         Change::Create(value) => {
             let (api, object) = parse(cluster, value)?;
-            // Not applied: who finds something of that name there must not make it its own.
+            // Create instead of apply, so that an existing object with this name is never adopted.
             let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
             match api.create(&params, &object).await {
                 Err(error) if is_conflict(&error) && value["kind"] == "Namespace" => Ok(()),
-                answer => answer.map(drop),
+                response => response.map(drop),
             }
         }
     }
@@ -134,7 +132,7 @@ fn parse(cluster: &Client, value: &Value) -> Result<(Api<DynamicObject>, Dynamic
     Ok((api, object))
 }
 
-/// The kinds that access consists of; there are no others, so that none has to be discovered.
+/// Returns the API for one of the fixed set of kinds that access uses, without discovery.
 fn dynamic(cluster: &Client, api_version: &str, kind: &str, namespace: &str) -> Api<DynamicObject> {
     let resource = match kind {
         "Namespace" => ApiResource::erase::<Namespace>(&()),
@@ -155,19 +153,23 @@ fn dynamic(cluster: &Client, api_version: &str, kind: &str, namespace: &str) -> 
     }
 }
 
-/// A token and when it ends. It has no `Debug`, so that it is shown nowhere.
+/// A token and its expiration time. It does not implement `Debug`, so it cannot be logged by accident.
 pub(crate) struct Token {
     pub(crate) token: String,
     pub(crate) expires: Timestamp,
 }
 
-/// Asks the Cluster for a token of that ServiceAccount; the lifetime may turn out otherwise.
-pub(crate) async fn mint(cluster: &Client, account: &ObjectKey, lifetime_secs: i64) -> Result<Token, ReconcileError> {
+/// Requests a token for a ServiceAccount. The server can choose a different lifetime.
+pub(crate) async fn issue_token(
+    cluster: &Client,
+    account: &ObjectKey,
+    lifetime_secs: i64,
+) -> Result<Token, ReconcileError> {
     let accounts = Api::<ServiceAccount>::namespaced(cluster.clone(), &account.namespace);
     let spec = Some(TokenRequestSpec { expiration_seconds: Some(lifetime_secs), ..TokenRequestSpec::default() });
     let request = TokenRequest { spec, ..TokenRequest::default() };
-    let answer = accounts.create_token_request(&account.name, &PostParams::default(), &request).await?;
-    let status = answer.status.unwrap_or_default();
+    let response = accounts.create_token_request(&account.name, &PostParams::default(), &request).await?;
+    let status = response.status.unwrap_or_default();
     match (status.token, status.expiration_timestamp) {
         (Some(token), Some(expires)) => Ok(Token { token, expires: expires.0 }),
         _ => Err(ReconcileError::NoToken { account: account.clone() }),

@@ -1,8 +1,7 @@
-//! ClusterRequests, and the spares that Purposes keep for them: carries out what `allotment_core::requests`
-//! decides.
+//! Controllers for ClusterRequests and spare Clusters. They apply the plans of `allotment_core::requests`.
 
 mod scheduler;
 mod spares;
 
-pub(crate) use scheduler::{Choosing, Scheduler};
-pub(crate) use spares::Spares;
+pub(crate) use scheduler::{Scheduler, SchedulingLock};
+pub(crate) use spares::SparesController;

@@ -1,9 +1,9 @@
-//! The scheduler: from a ClusterRequest to room on a Cluster, a Grant and an answer.
+//! The scheduler: assigns each ClusterRequest to a Cluster, then writes its Grant and status.
 //!
 //! # Guarantees
-//! The writes that choose or make a Cluster are decided one request after another, each on what the one before left
-//! behind, and those that only join others are carried out together; all other writes run side by side. Another instance
-//! at the same time is met by compare-and-swap. Whose write is refused holds nobody else up.
+//! Writes that select or create a Cluster are decided in sequence, each on the result of the previous one. Requests
+//! that join existing Clusters are written as a batch, and all other writes run concurrently. Conditional writes
+//! protect against a second scheduler. A request whose write is rejected does not block other requests.
 
 mod batch;
 
@@ -17,36 +17,34 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use kube::Client;
 
-use crate::cache::World;
-use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute};
-use batch::Line;
+use crate::cache::RequestsCache;
+use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, execute};
+use batch::Batch;
 
 const MANAGER: &str = "allot-scheduler";
-/// Writes of one pass. A request that makes its own Cluster takes seven; more means that something
-/// flaps, and others are let in between.
-const MOST_STEPS: usize = 16;
+/// Maximum steps per reconcile. A request that creates its own Cluster needs seven.
+const MAX_STEPS: usize = 16;
 
-/// Held while a Cluster is chosen or made, so that each choice sees what the one before it left behind.
-pub(crate) type Choosing = Arc<tokio::sync::Mutex<()>>;
+/// A lock held while a Cluster is selected or created, so that each decision sees the result of the previous one.
+pub(crate) type SchedulingLock = Arc<tokio::sync::Mutex<()>>;
 
-/// The controller of ClusterRequests.
+/// The controller for ClusterRequests.
 pub(crate) struct Scheduler {
     client: Client,
-    world: Arc<World>,
-    seams: Seams,
-    choosing: Choosing,
-    line: Line,
+    cache: Arc<RequestsCache>,
+    env: Env,
+    scheduling_lock: SchedulingLock,
+    batch: Batch,
 }
 
 impl Scheduler {
-    /// A scheduler over that API.
-    pub(crate) fn new(client: Client, world: Arc<World>, seams: Seams, choosing: Choosing) -> Self {
-        Scheduler { client, world, seams, choosing, line: Line::default() }
+    pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, env: Env, scheduling_lock: SchedulingLock) -> Self {
+        Scheduler { client, cache, env, scheduling_lock, batch: Batch::default() }
     }
 
     fn decide(&self, key: &ObjectKey) -> Plan {
-        let mut texts = proposals(self.seams.entropy.as_ref());
-        decide_request(&self.world.read().snapshot, key, self.seams.now(), &mut texts)
+        let mut names = proposals(self.env.entropy.as_ref());
+        decide_request(&self.cache.read().snapshot, key, self.env.now(), &mut names)
     }
 
     /// Carries a write out; false if its effect is known only once the watch tells of it.
@@ -54,24 +52,23 @@ impl Scheduler {
         let written = execute(&self.client, MANAGER, write).await?;
         let seen = written.is_some();
         if let Some(written) = written {
-            self.world.took(written);
+            self.cache.took(written);
         }
         Ok(seen)
     }
 
-    /// Does all writes that choose or make a Cluster for a request, with nobody else choosing meanwhile; and on the way
-    /// the same for all that wait for their turn.
-    async fn choose(&self, key: &ObjectKey) -> Result<(), ReconcileError> {
-        let _place = self.line.enter(key);
-        let _choosing = self.choosing.lock().await;
+    /// Selects or creates a Cluster for `key` under the scheduling lock, together with the other waiting requests.
+    async fn schedule(&self, key: &ObjectKey) -> Result<(), ReconcileError> {
+        let _membership = self.batch.join(key);
+        let _guard = self.scheduling_lock.lock().await;
         let mut failed = BTreeSet::new();
-        for _ in 0..MOST_STEPS {
-            // Decided anew each time: those before may have changed the answer, or done this one's writes.
+        for _ in 0..MAX_STEPS {
+            // An earlier batch may have changed the outcome or already scheduled this request.
             if !self.decide(key).chooses() {
                 return Ok(());
             }
-            let mut texts = proposals(self.seams.entropy.as_ref());
-            let steps = self.world.choose(self.line.served_with(key), &failed, self.seams.now(), &mut texts);
+            let mut names = proposals(self.env.entropy.as_ref());
+            let steps = self.cache.schedule(self.batch.scheduled_with(key), &failed, self.env.now(), &mut names);
             if steps.is_empty() {
                 return Ok(());
             }
@@ -81,10 +78,10 @@ impl Scheduler {
                 match written {
                     Ok(true) => {}
                     written if step.requests().contains(key) => own = written,
-                    // It finds out in its own turn. Until then the others go on without it, since the same write again
-                    // would most likely have the same end.
+                    // The same write would probably fail again, so continue without these requests. Each will see the
+                    // error in its own reconcile.
                     Ok(false) | Err(_) => {
-                        step.requests().iter().for_each(|request| self.line.leave_out(request));
+                        step.requests().iter().for_each(|request| self.batch.exclude(request));
                         failed.extend(step.requests().iter().cloned());
                     }
                 }
@@ -97,16 +94,16 @@ impl Scheduler {
     }
 
     async fn pass(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             let plan = self.decide(key);
             match (&plan, plan.write()) {
-                (_, Some(_)) if plan.chooses() => self.choose(key).await?,
+                (_, Some(_)) if plan.chooses() => self.schedule(key).await?,
                 (plan, Some(write)) => {
                     if !self.write(write).await? || matches!(plan, Plan::RemoveFinalizer(_)) {
                         return Ok(Next::Change);
                     }
                 }
-                (Plan::Done { again: Some(at) }, None) => return Ok(Next::After(self.seams.until(*at))),
+                (Plan::Done { again: Some(at) }, None) => return Ok(Next::After(self.env.until(*at))),
                 (_, None) => return Ok(Next::Change),
             }
         }
@@ -121,11 +118,11 @@ impl Reconcile for Scheduler {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let done = self.pass(key).await;
-        if done.as_ref().is_err_and(ReconcileError::is_refusal) {
-            self.world.was_refused(key);
+        let result = self.pass(key).await;
+        if result.as_ref().is_err_and(ReconcileError::is_permanent_rejection) {
+            self.cache.mark_rejected(key);
         }
-        done
+        result
     }
 }
 

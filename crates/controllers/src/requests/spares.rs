@@ -1,4 +1,4 @@
-//! The spare Clusters of Purposes: makes those that are missing. Those that are too many go as idle Clusters do.
+//! Creates the spare Clusters that a Purpose asks for. Surplus spares are deleted like other idle Clusters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,59 +7,58 @@ use allotment_core::requests::{PurposePlan, decide_purpose, proposals};
 use async_trait::async_trait;
 use kube::Client;
 
-use super::Choosing;
-use crate::cache::World;
-use crate::framework::{Next, ObjectKey, Reconcile, ReconcileError, Seams, execute};
+use super::SchedulingLock;
+use crate::cache::RequestsCache;
+use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, execute};
 
 const MANAGER: &str = "allot-spares";
-/// Writes of one pass, two a spare; requests that wait are let in between.
-const MOST_STEPS: usize = 8;
+/// Maximum steps per reconcile. Each spare needs two.
+const MAX_STEPS: usize = 8;
 
-/// The controller of what `warm` of a Purpose asks for.
-pub(crate) struct Spares {
+/// The controller for `Purpose.spec.warm`.
+pub(crate) struct SparesController {
     client: Client,
-    world: Arc<World>,
-    seams: Seams,
-    choosing: Choosing,
+    cache: Arc<RequestsCache>,
+    env: Env,
+    scheduling_lock: SchedulingLock,
 }
 
-impl Spares {
-    /// A controller over that API.
-    pub(crate) fn new(client: Client, world: Arc<World>, seams: Seams, choosing: Choosing) -> Self {
-        Spares { client, world, seams, choosing }
+impl SparesController {
+    pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, env: Env, scheduling_lock: SchedulingLock) -> Self {
+        SparesController { client, cache, env, scheduling_lock }
     }
 
     fn decide(&self, key: &ObjectKey) -> PurposePlan {
-        let mut texts = proposals(self.seams.entropy.as_ref());
-        decide_purpose(&self.world.read().snapshot, &key.name, self.seams.now(), &mut texts)
+        let mut names = proposals(self.env.entropy.as_ref());
+        decide_purpose(&self.cache.read().snapshot, &key.name, self.env.now(), &mut names)
     }
 }
 
 #[async_trait]
-impl Reconcile for Spares {
+impl Reconcile for SparesController {
     fn name(&self) -> &'static str {
         "purposes"
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             let mut plan = self.decide(key);
-            let mut _choosing = None;
+            let mut _guard = None;
             if matches!(plan, PurposePlan::RecordSpareName(_) | PurposePlan::CreateSpare(_)) {
-                _choosing = Some(self.choosing.lock().await);
+                _guard = Some(self.scheduling_lock.lock().await);
                 // Whoever chose before may have changed what is missing.
                 plan = self.decide(key);
             }
             let write = match &plan {
                 PurposePlan::Done { again } => {
-                    return Ok(again.map_or(Next::Change, |at| Next::After(self.seams.until(at))));
+                    return Ok(again.map_or(Next::Change, |at| Next::After(self.env.until(at))));
                 }
                 PurposePlan::RecordSpareName(write)
                 | PurposePlan::CreateSpare(write)
                 | PurposePlan::WriteStatus(write) => write,
             };
             match execute(&self.client, MANAGER, write).await? {
-                Some(written) => self.world.took(written),
+                Some(written) => self.cache.took(written),
                 None => return Ok(Next::Change),
             }
         }

@@ -1,3 +1,3 @@
-//! Who runs control planes.
+//! Runtimes that host control planes.
 
 pub mod logical;

@@ -1,4 +1,4 @@
-//! A catalog of profiles with dates, its controller, and an API that takes every status, while days pass.
+//! Tests of the expiry timer with the profile controller, a mock API server and simulated time.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -15,89 +15,97 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::*;
-use crate::catalog::Profiles;
-use crate::catalog::cached::Followed;
-use crate::framework::{Next, Reconcile, ReconcileError, Tasks, still, work};
+use crate::catalog::ProfileController;
+use crate::catalog::cached::Entry;
+use crate::framework::{Next, Reconcile, ReconcileError, Tasks, fixed_env, run_controller};
 
 const PROFILES: i64 = 100;
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// What may pass between a date and the look.
-const SOON: SignedDuration = SignedDuration::from_secs(1);
+/// Maximum delay between an expiration date and the reconcile.
+const TOLERANCE: SignedDuration = SignedDuration::from_secs(1);
 
-/// A clock on the wall that goes as fast as tokio's, and can be set.
+/// An adjustable wall clock that advances with tokio's clock.
 #[derive(Debug)]
-struct Wall {
+struct WallClock {
     start: Instant,
     set_ahead_secs: AtomicI64,
 }
 
-impl Clock for Wall {
+impl Clock for WallClock {
     fn now(&self) -> Timestamp {
-        let passed = SignedDuration::try_from(self.start.elapsed()).expect("days");
+        let passed = SignedDuration::try_from(self.start.elapsed()).expect("elapsed time fits");
         let ahead = SignedDuration::from_secs(self.set_ahead_secs.load(Ordering::Relaxed));
         Timestamp::UNIX_EPOCH + passed + ahead
     }
 }
 
-/// The controller, and when it looked at which private profile.
-struct Counted {
-    profiles: Profiles,
-    clock: Arc<Wall>,
-    looks: Arc<Mutex<BTreeMap<ObjectKey, Vec<Timestamp>>>>,
+/// A profile controller that records when each private profile is reconciled.
+struct Recorder {
+    profiles: ProfileController,
+    clock: Arc<WallClock>,
+    reconciles: Arc<Mutex<BTreeMap<ObjectKey, Vec<Timestamp>>>>,
 }
 
 #[async_trait]
-impl Reconcile for Counted {
+impl Reconcile for Recorder {
     fn name(&self) -> &'static str {
         "counted"
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         if !key.namespace.is_empty() {
-            self.looks.lock().expect("nobody panicked").entry(key.clone()).or_default().push(self.clock.now());
+            self.reconciles
+                .lock()
+                .expect("lock is not poisoned")
+                .entry(key.clone())
+                .or_default()
+                .push(self.clock.now());
         }
         self.profiles.reconcile(key).await
     }
 }
 
-struct Scene {
-    world: Arc<CatalogWorld>,
-    clock: Arc<Wall>,
-    looks: Arc<Mutex<BTreeMap<ObjectKey, Vec<Timestamp>>>>,
+struct Fixture {
+    cache: Arc<CatalogCache>,
+    clock: Arc<WallClock>,
+    reconciles: Arc<Mutex<BTreeMap<ObjectKey, Vec<Timestamp>>>>,
 }
 
-impl Scene {
-    /// A hundred private profiles that are at rest, each with a version of its own that expires at another time of the
-    /// next day, and that a Shoot uses so that it stays.
-    async fn begin(tasks: &Tasks) -> Scene {
-        let clock = Arc::new(Wall { start: Instant::now(), set_ahead_secs: AtomicI64::new(0) });
-        let (world, seams) = (Arc::new(CatalogWorld::default()), Seams { clock: clock.clone(), ..still() });
-        world.seen(Followed::<Offer>::of(Stored::<CloudProfile>::Read(serde_json::from_value(parent()).expect("one"))));
+impl Fixture {
+    /// Starts with a hundred converged private profiles. Each has a version that expires at a different time within a
+    /// day, and a Shoot that keeps the version from being removed.
+    async fn start(tasks: &Tasks) -> Fixture {
+        let clock = Arc::new(WallClock { start: Instant::now(), set_ahead_secs: AtomicI64::new(0) });
+        let (cache, env) = (Arc::new(CatalogCache::default()), Env { clock: clock.clone(), ..fixed_env() });
+        cache.seen(Entry::<Offer>::new(Stored::<CloudProfile>::Read(
+            serde_json::from_value(parent()).expect("valid CloudProfile"),
+        )));
         for number in 0..PROFILES {
             let private = serde_json::from_value(private(number, date(number))).expect("a profile");
-            world.seen(Followed::<KeptProfile>::of(Stored::Read(private)));
+            cache.seen(Entry::<KeptProfile>::new(Stored::Read(private)));
             let shoot = serde_json::from_value(shoot(number)).expect("a Shoot");
-            world.seen(Followed::<KeptShoot>::of(Stored::<Shoot>::Read(shoot)));
+            cache.seen(Entry::<KeptShoot>::new(Stored::<Shoot>::Read(shoot)));
         }
-        let looks = Arc::<Mutex<_>>::default();
-        let profiles = Profiles::new(Client::new(tower::service_fn(answer), "default"), world.clone(), seams.clone());
-        let counted = Counted { profiles, clock: clock.clone(), looks: looks.clone() };
-        tasks.spawn(keep_dates(world.clone(), seams));
-        tasks.spawn(work(Arc::new(counted), world.queue.clone(), 16));
-        let scene = Scene { world, clock, looks };
+        let reconciles = Arc::<Mutex<_>>::default();
+        let profiles =
+            ProfileController::new(Client::new(tower::service_fn(respond), "default"), cache.clone(), env.clone());
+        let recorder = Recorder { profiles, clock: clock.clone(), reconciles: reconciles.clone() };
+        tasks.spawn(run_expiry_timer(cache.clone(), env));
+        tasks.spawn(run_controller(Arc::new(recorder), cache.queue.clone(), 16));
+        let fixture = Fixture { cache, clock, reconciles };
         tokio::time::sleep(MINUTE).await;
-        assert_eq!(scene.looks().len(), usize::try_from(PROFILES).expect("few"));
-        scene
+        assert_eq!(fixture.reconciles().len(), usize::try_from(PROFILES).expect("count fits"));
+        fixture
     }
 
-    /// The looks since this was asked last.
-    fn looks(&self) -> BTreeMap<ObjectKey, Vec<Timestamp>> {
-        std::mem::take(&mut *self.looks.lock().expect("nobody panicked"))
+    /// Returns the reconciles since the previous call.
+    fn reconciles(&self) -> BTreeMap<ObjectKey, Vec<Timestamp>> {
+        std::mem::take(&mut *self.reconciles.lock().expect("lock is not poisoned"))
     }
 }
 
-/// All of a day's dates, hours after its begin.
+/// Returns the expiration date of a profile. All dates fall within the first day.
 fn date(number: i64) -> Timestamp {
     Timestamp::UNIX_EPOCH + SignedDuration::from_hours(2) + SignedDuration::from_secs(number * 700)
 }
@@ -132,8 +140,8 @@ fn shoot(number: i64) -> Value {
     object
 }
 
-/// An API that takes every status, and answers with metadata of the next version.
-async fn answer(request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
+/// Accepts every status write and responds with the next resource version.
+async fn respond(request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
     let (parts, body) = request.into_parts();
     let mut object: Value = serde_json::from_slice(&body.collect_bytes().await?)?;
     if parts.uri.path().ends_with("/status") {
@@ -148,54 +156,54 @@ async fn answer(request: Request<Body>) -> Result<Response<Body>, tower::BoxErro
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_day_passes_and_each_profile_is_looked_at_once_when_its_date_comes() {
+async fn reconciles_each_profile_once_at_its_date() {
     let tasks = Tasks::default();
-    let scene = Scene::begin(&tasks).await;
+    let fixture = Fixture::start(&tasks).await;
     tokio::time::sleep(DAY).await;
-    let looks = scene.looks();
+    let reconciles = fixture.reconciles();
     for number in 0..PROFILES {
-        let (due, at) = (date(number), looks.get(&key(number)).cloned().unwrap_or_default());
-        assert!(at.len() == 1 && due <= at[0] && at[0] <= due + SOON, "due {due}, looked at {at:?}");
+        let (due, at) = (date(number), reconciles.get(&key(number)).cloned().unwrap_or_default());
+        assert!(at.len() == 1 && due <= at[0] && at[0] <= due + TOLERANCE, "due {due}, reconciled at {at:?}");
     }
-    assert_eq!(scene.world.dates.earliest(), None);
+    assert_eq!(fixture.cache.dates.earliest(), None);
     tasks.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_is_set_past_dates_is_noticed_and_what_is_not_due_yet_waits() {
+async fn notices_wall_clock_jumps() {
     let tasks = Tasks::default();
-    let scene = Scene::begin(&tasks).await;
+    let fixture = Fixture::start(&tasks).await;
     let past = date(PROFILES / 2) + SignedDuration::from_secs(1);
-    let ahead = past.duration_since(scene.clock.now());
-    scene.clock.set_ahead_secs.store(ahead.as_secs(), Ordering::Relaxed);
+    let ahead = past.duration_since(fixture.clock.now());
+    fixture.clock.set_ahead_secs.store(ahead.as_secs(), Ordering::Relaxed);
     tokio::time::sleep(15 * MINUTE + Duration::from_secs(1)).await;
-    let (looks, now) = (scene.looks(), scene.clock.now());
+    let (reconciles, now) = (fixture.reconciles(), fixture.clock.now());
     for number in 0..PROFILES {
-        let times = looks.get(&key(number)).map_or(0, Vec::len);
+        let times = reconciles.get(&key(number)).map_or(0, Vec::len);
         assert_eq!(times, usize::from(date(number) <= now), "p{number}, due {}", date(number));
     }
     tasks.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_date_that_is_set_earlier_wakes_earlier_and_one_that_goes_does_not() {
+async fn tracks_changed_and_removed_dates() {
     let tasks = Tasks::default();
-    let scene = Scene::begin(&tasks).await;
-    let soon = scene.clock.now() + SignedDuration::from_secs(300);
+    let fixture = Fixture::start(&tasks).await;
+    let soon = fixture.clock.now() + SignedDuration::from_secs(300);
     let mut changed = private(7, soon);
     (changed["metadata"]["resourceVersion"], changed["metadata"]["generation"]) = (json!("9"), json!(2));
-    scene.world.seen(Followed::<KeptProfile>::of(Stored::Read(serde_json::from_value(changed).expect("a profile"))));
-    let mut gone = private(0, date(0));
-    gone["metadata"]["resourceVersion"] = json!("9");
-    let gone = Stored::Read(serde_json::from_value(gone).expect("a profile"));
-    scene.world.watched(kube::runtime::watcher::Event::Delete(Followed::<KeptProfile>::of(gone)));
+    fixture.cache.seen(Entry::<KeptProfile>::new(Stored::Read(serde_json::from_value(changed).expect("a profile"))));
+    let mut deleted = private(0, date(0));
+    deleted["metadata"]["resourceVersion"] = json!("9");
+    let deleted = Stored::Read(serde_json::from_value(deleted).expect("a profile"));
+    fixture.cache.watched(kube::runtime::watcher::Event::Delete(Entry::<KeptProfile>::new(deleted)));
     tokio::time::sleep(MINUTE).await;
-    let known = scene.looks();
-    assert!(known.contains_key(&key(7)) && known.contains_key(&key(0)), "{known:?}");
+    let initial = fixture.reconciles();
+    assert!(initial.contains_key(&key(7)) && initial.contains_key(&key(0)), "{initial:?}");
     tokio::time::sleep(5 * MINUTE).await;
-    let looks = scene.looks();
-    assert_eq!(looks.keys().collect::<Vec<_>>(), [&key(7)]);
-    assert!(looks[&key(7)].iter().all(|at| soon <= *at && *at <= soon + SOON), "{looks:?}, due {soon}");
-    assert_eq!(scene.world.dates.earliest(), Some(date(1)));
+    let reconciles = fixture.reconciles();
+    assert_eq!(reconciles.keys().collect::<Vec<_>>(), [&key(7)]);
+    assert!(reconciles[&key(7)].iter().all(|at| soon <= *at && *at <= soon + TOLERANCE), "{reconciles:?}, due {soon}");
+    assert_eq!(fixture.cache.dates.earliest(), Some(date(1)));
     tasks.stop().await;
 }

@@ -1,9 +1,9 @@
-//! What provider `existing` writes into a cluster: whose it is, and nothing else; and how all that is the platform's goes
-//! out again.
+//! Claims an existing cluster for one Cluster, and removes the platform's objects when it is released.
 //!
 //! # Guarantees
-//! Only what bears the platform's labels goes, and ClusterRoleBindings under tenants' prefixes: with the rule of prefixes goes what
-//! kept these rights within bounds. Namespaces that were made for AccessRequests stay, since they hold what their tenants made.
+//! Release deletes only objects with the platform's labels, and ClusterRoleBindings with a tenant's prefix. Those
+//! bindings would be unrestricted without the name prefix policy. Namespaces created for AccessRequests are kept,
+//! because they hold the tenants' data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,32 +16,32 @@ use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Client, Resource, ResourceExt};
 
-use crate::framework::{is_conflict, is_gone};
-use crate::providers::Order;
+use crate::framework::{is_conflict, is_not_found};
+use crate::providers::ClusterContext;
 use crate::remote;
 use crate::remote::rbac;
 
 const MANAGER: &str = "allot-existing";
-/// ConfigMap in namespace `allot-access` that says whose the cluster is.
+/// The ConfigMap in `allot-access` that names the owning Cluster.
 const CLAIM: &str = "allot-cluster";
 const UID: &str = "clusterUID";
 const CLUSTER: &str = "cluster";
 
-/// Whose the cluster is.
-pub(super) async fn read_claim(cluster: &Client, order: &Order) -> Result<Claim, kube::Error> {
+/// Reads the cluster's claim.
+pub(super) async fn read_claim(cluster: &Client, context: &ClusterContext) -> Result<Claim, kube::Error> {
     let maps = Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE);
     let Some(map) = maps.get_opt(CLAIM).await? else { return Ok(Claim::Free) };
-    let said = |key: &str| map.data.as_ref().and_then(|data| data.get(key)).cloned().unwrap_or_default();
-    if said(UID) == order.uid {
+    let value = |key: &str| map.data.as_ref().and_then(|data| data.get(key)).cloned().unwrap_or_default();
+    if value(UID) == context.uid {
         return Ok(Claim::Ours);
     }
-    Ok(Claim::Others { whose: format!("that of Cluster {} (UID {})", said(CLUSTER), said(UID)) })
+    Ok(Claim::Others { whose: format!("that of Cluster {} (UID {})", value(CLUSTER), value(UID)) })
 }
 
-/// Says that it is that Cluster, unless something is said there.
-pub(super) async fn write_claim(cluster: &Client, order: &Order) -> Result<(), kube::Error> {
+/// Claims the cluster, unless it already has a claim.
+pub(super) async fn write_claim(cluster: &Client, context: &ClusterContext) -> Result<(), kube::Error> {
     let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let labels = Some(BTreeMap::from([(CLUSTER_UID.to_owned(), order.uid.clone())]));
+    let labels = Some(BTreeMap::from([(CLUSTER_UID.to_owned(), context.uid.clone())]));
     let namespace = Namespace {
         metadata: ObjectMeta {
             name: Some(ACCESS_NAMESPACE.to_owned()),
@@ -50,79 +50,84 @@ pub(super) async fn write_claim(cluster: &Client, order: &Order) -> Result<(), k
         },
         ..Namespace::default()
     };
-    unless_there(Api::<Namespace>::all(cluster.clone()).create(&params, &namespace).await)?;
-    let said = [(UID, order.uid.clone()), (CLUSTER, format!("{}/{}", order.namespace, order.name))];
+    ignore_conflict(Api::<Namespace>::all(cluster.clone()).create(&params, &namespace).await)?;
+    let data = [(UID, context.uid.clone()), (CLUSTER, format!("{}/{}", context.namespace, context.name))];
     let map = ConfigMap {
         metadata: ObjectMeta { name: Some(CLAIM.to_owned()), labels, ..ObjectMeta::default() },
-        data: Some(said.map(|(key, text)| (key.to_owned(), text)).into()),
+        data: Some(data.map(|(key, text)| (key.to_owned(), text)).into()),
         ..ConfigMap::default()
     };
-    unless_there(Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE).create(&params, &map).await)
+    ignore_conflict(Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE).create(&params, &map).await)
 }
 
-/// What is left of tenants in a cluster that is left.
+/// The tenant objects found when a cluster is released.
 #[derive(Debug, Default)]
-pub(super) struct OfTenants {
-    /// ClusterRoleBindings of theirs, which were taken out.
+pub(super) struct TenantObjects {
+    /// ClusterRoleBindings, which were deleted.
     pub(super) bindings: BTreeSet<String>,
-    /// Namespaces of theirs, which stay.
+    /// Namespaces, which were kept.
     pub(super) namespaces: BTreeSet<String>,
 }
 
-/// Takes out what the platform made, unless the cluster is another Cluster's by now. Tenants had those prefixes.
-pub(super) async fn leave(
+/// Removes the platform's objects, unless another Cluster has claimed the cluster. `prefixes` are the tenants'
+/// prefixes.
+pub(super) async fn release(
     cluster: &Client,
-    order: &Order,
+    context: &ClusterContext,
     prefixes: &BTreeSet<String>,
-) -> Result<OfTenants, kube::Error> {
-    match read_claim(cluster, order).await? {
-        Claim::Others { .. } => Ok(OfTenants::default()),
-        Claim::NotRead | Claim::Free | Claim::Ours => take_out(cluster, order, prefixes).await,
+) -> Result<TenantObjects, kube::Error> {
+    match read_claim(cluster, context).await? {
+        Claim::Others { .. } => Ok(TenantObjects::default()),
+        Claim::NotRead | Claim::Free | Claim::Ours => remove_platform_objects(cluster, context, prefixes).await,
     }
 }
 
-/// Takes out all that is the platform's: identities, rights, the namespace that was made for them; last, whose it is.
-async fn take_out(cluster: &Client, order: &Order, prefixes: &BTreeSet<String>) -> Result<OfTenants, kube::Error> {
+/// Removes identities, permissions and the prefix policy, and finally the claim and its namespace.
+async fn remove_platform_objects(
+    cluster: &Client,
+    context: &ClusterContext,
+    prefixes: &BTreeSet<String>,
+) -> Result<TenantObjects, kube::Error> {
     let objects = rbac::read_all(cluster).await?;
     rbac::change(cluster, &removal_of_leftovers(objects, &BTreeSet::new())).await?;
-    // While the rule is still in force: what makes them anew meanwhile loses the right to.
+    // Unbind while the policy is still enforced. A tenant that recreates bindings then loses the permission to do so.
     let bindings = unbind(cluster, prefixes).await?;
-    let namespaces = names_under::<Namespace>(cluster, prefixes).await?;
-    remote::take_out(cluster).await?;
+    let namespaces = names_with_prefix::<Namespace>(cluster, prefixes).await?;
+    remote::remove_prefix_policy(cluster).await?;
     let maps = Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE);
-    let ours = |labels: &BTreeMap<String, String>| labels.get(CLUSTER_UID) == Some(&order.uid);
+    let ours = |labels: &BTreeMap<String, String>| labels.get(CLUSTER_UID) == Some(&context.uid);
     if let Some(map) = maps.get_opt(CLAIM).await?.filter(|map| ours(map.labels())) {
-        gone(maps.delete(CLAIM, &this_one(map.uid())).await)?;
+        ignore_not_found(maps.delete(CLAIM, &with_uid(map.uid())).await)?;
     }
     let all = Api::<Namespace>::all(cluster.clone());
     if let Some(namespace) = all.get_opt(ACCESS_NAMESPACE).await?.filter(|found| ours(found.labels())) {
-        gone(all.delete(ACCESS_NAMESPACE, &this_one(namespace.uid())).await)?;
+        ignore_not_found(all.delete(ACCESS_NAMESPACE, &with_uid(namespace.uid())).await)?;
     }
-    Ok(OfTenants { bindings, namespaces })
+    Ok(TenantObjects { bindings, namespaces })
 }
 
-/// Takes out all ClusterRoleBindings under those prefixes. Their accounts are kept to names no longer, and may have rights in
-/// their own namespaces only.
+/// Deletes all ClusterRoleBindings with these prefixes. Without the policy, tenants may keep only namespaced
+/// permissions.
 async fn unbind(cluster: &Client, prefixes: &BTreeSet<String>) -> Result<BTreeSet<String>, kube::Error> {
     let all = Api::<ClusterRoleBinding>::all(cluster.clone());
     let mut unbound = BTreeSet::new();
     loop {
-        let found = names_under::<ClusterRoleBinding>(cluster, prefixes).await?;
-        // One that a finalizer holds gives rights no less.
+        let found = names_with_prefix::<ClusterRoleBinding>(cluster, prefixes).await?;
+        // Repeat until none is left: a binding held by a finalizer still grants permissions.
         if found.is_empty() {
             return Ok(unbound);
         }
         for name in found {
-            let free = Patch::Merge(serde_json::json!({"metadata": {"finalizers": null}}));
-            gone(all.patch(&name, &PatchParams::default(), &free).await.map(drop))?;
-            gone(all.delete(&name, &DeleteParams::default()).await)?;
+            let remove_finalizers = Patch::Merge(serde_json::json!({"metadata": {"finalizers": null}}));
+            ignore_not_found(all.patch(&name, &PatchParams::default(), &remove_finalizers).await.map(drop))?;
+            ignore_not_found(all.delete(&name, &DeleteParams::default()).await)?;
             unbound.insert(name);
         }
     }
 }
 
-/// Names of the objects of that kind that begin with one of the prefixes.
-async fn names_under<K>(cluster: &Client, prefixes: &BTreeSet<String>) -> Result<BTreeSet<String>, kube::Error>
+/// Lists the names of the objects of kind `K` that start with one of the prefixes.
+async fn names_with_prefix<K>(cluster: &Client, prefixes: &BTreeSet<String>) -> Result<BTreeSet<String>, kube::Error>
 where
     K: Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
 {
@@ -134,20 +139,20 @@ where
     Ok(names.filter(|name| prefixes.iter().any(|prefix| owns(prefix, name))).collect())
 }
 
-fn this_one(uid: Option<String>) -> DeleteParams {
+fn with_uid(uid: Option<String>) -> DeleteParams {
     DeleteParams::default().preconditions(Preconditions { uid, resource_version: None })
 }
 
-fn unless_there<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
-    match answer {
+fn ignore_conflict<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
         Err(error) if !is_conflict(&error) => Err(error),
         _ => Ok(()),
     }
 }
 
-fn gone<T>(answer: Result<T, kube::Error>) -> Result<(), kube::Error> {
-    match answer {
-        Err(error) if !is_gone(&error) => Err(error),
+fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
+        Err(error) if !is_not_found(&error) => Err(error),
         _ => Ok(()),
     }
 }

@@ -1,18 +1,17 @@
-//! Provider `existing`: a Cluster is one that is there, and a ProviderConfig says where. Creating takes it, deleting takes
-//! our objects out and leaves it.
+//! The `existing` provider: a Cluster adopts the running cluster that its ProviderConfig points to. Deleting the
+//! Cluster removes the platform's objects and leaves the cluster running.
 //!
 //! # Flow
-//! What a ProviderConfig stands for is looked at as long as that is there ([`Provider::look`]): its kubeconfig, then the
-//! cluster. Everything else works with what was seen last, so that a cluster that does not answer holds nobody up.
-//! A Cluster is recorded (which cluster it is), and then written into the cluster (whose it is), before anything else is
-//! made there.
+//! [`Provider::look`] periodically reads each ProviderConfig's kubeconfig and probes its cluster. Other operations use
+//! the last probe result, so an unresponsive cluster does not block them. Adoption records the cluster's identity and
+//! then writes a claim to the cluster, before anything else is created there.
 //!
 //! # Guarantees
-//! No admin rights are given on a cluster that is not the one that was recorded. Removal ends with the record, so that a
-//! crash in between is taken up again.
+//! Admin access is granted only to the recorded cluster. Removal deletes the record last, so an interrupted removal
+//! resumes.
 //!
 //! # Caveats
-//! Of a Cluster without its ProviderConfig the cluster is looked at when the Cluster changes, not by the clock.
+//! A Cluster whose ProviderConfig was deleted is probed only when the Cluster changes.
 
 mod claim;
 
@@ -35,136 +34,145 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 use tokio::time::timeout;
 
-use super::connection::Reach;
-use super::secret_ref::Place;
+use super::connection::ClusterConnection;
+use super::secret_ref::SecretKeyRef;
 use super::{
-    AdminAccess, Config, ConfigSettings, EXISTING, Health, Looked, OfferedProfile, OfferedVersion, Offers, Order,
-    Provider, ProviderError, Removal,
+    AdminAccess, ClusterContext, Config, ConfigSettings, EXISTING, Health, OfferedProfile, OfferedVersion, Offers,
+    ProbeOutcome, Provider, ProviderError, Removal,
 };
-use crate::framework::{Seams, chain, warn_of};
-use claim::OfTenants;
+use crate::framework::{Env, emit_warning, error_chain};
+use claim::TenantObjects;
 use record::{Record, Records};
 
-/// Steps of one pass: taking a cluster takes five.
-const MOST_STEPS: usize = 8;
-/// Shortest lifetime of a token that kube-apiserver takes (`ValidateTokenRequest` of
+/// Maximum steps per call. Adopting a cluster needs five.
+const MAX_STEPS: usize = 8;
+/// Minimum token lifetime that kube-apiserver accepts (`ValidateTokenRequest` in
 /// k8s.io/kubernetes/pkg/apis/authentication/validation).
-const SHORTEST_TOKEN_SECS: i64 = 600;
-/// How long it may take to take our objects out, before it is tried again.
-const REMOVAL_LIMIT: Duration = Duration::from_secs(20);
-/// Most names of either kind that an Event has room for: it takes 1024 bytes.
-const MOST_NAMES: usize = 5;
+const MIN_TOKEN_LIFETIME_SECS: i64 = 600;
+/// Timeout for one attempt to remove the platform's objects.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum names per list in an Event, whose message is limited to 1024 bytes.
+const MAX_NAMES_PER_EVENT: usize = 5;
 
 /// The provider `builtin:existing`.
 pub struct Existing {
     platform: Client,
     secrets: Api<Secret>,
     records: Records,
-    seams: Seams,
-    /// By name of the ProviderConfig.
-    reaches: Mutex<BTreeMap<String, Arc<Reach>>>,
+    env: Env,
+    /// Connections by ProviderConfig name.
+    connections: Mutex<BTreeMap<String, Arc<ClusterConnection>>>,
 }
 
 impl std::fmt::Debug for Existing {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Existing").field("reaches", &self.reaches).finish_non_exhaustive()
+        formatter.debug_struct("Existing").field("connections", &self.connections).finish_non_exhaustive()
     }
 }
 
 impl Existing {
-    /// A provider whose kubeconfigs and records lie behind `platform`.
-    pub fn new(platform: Client, seams: Seams) -> Self {
+    /// Creates a provider that reads kubeconfigs and stores records through `platform`.
+    pub fn new(platform: Client, env: Env) -> Self {
         let secrets = Api::<Secret>::namespaced(platform.clone(), PLANES_NAMESPACE);
         let records = Records::new(secrets.clone());
-        Existing { platform, secrets, records, seams, reaches: Mutex::default() }
+        Existing { platform, secrets, records, env, connections: Mutex::default() }
     }
 
-    fn reach(&self, config: &str) -> Arc<Reach> {
-        let mut reaches = self.reaches.lock().unwrap_or_else(PoisonError::into_inner);
-        reaches.entry(config.to_owned()).or_default().clone()
+    fn connection(&self, config: &str) -> Arc<ClusterConnection> {
+        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        connections.entry(config.to_owned()).or_default().clone()
     }
 
-    /// The way to a Cluster's cluster, and where its kubeconfig lies. Where there is no ProviderConfig any more, nobody
-    /// else looks at the cluster.
-    async fn way(&self, order: &Order, record: Option<&Record>) -> Result<(Arc<Reach>, Option<Place>), ProviderError> {
-        let reach = self.reach(&order.profile);
-        match order.config.as_ref().map(|config| &config.settings) {
+    /// Returns a Cluster's connection and kubeconfig reference. Probes the cluster if its ProviderConfig was deleted,
+    /// because there are no periodic probes then.
+    async fn connect(
+        &self,
+        context: &ClusterContext,
+        record: Option<&Record>,
+    ) -> Result<(Arc<ClusterConnection>, Option<SecretKeyRef>), ProviderError> {
+        let connection = self.connection(&context.profile);
+        match context.config.as_ref().map(|config| &config.settings) {
             Some(ConfigSettings::Existing(spec)) => {
-                let place = Place::of(&spec.kubeconfig_ref).ok();
-                // After a start: a Cluster that does well is not to be told otherwise for a moment.
-                if let Some(place) = place.as_ref().filter(|_| reach.sight() == Sight::NotLooked) {
-                    reach.look(&self.secrets, place).await?;
+                let secret_ref = SecretKeyRef::of(&spec.kubeconfig_ref).ok();
+                // Probe first after a restart, so that a healthy Cluster is not briefly reported as unhealthy.
+                if let Some(secret_ref) = secret_ref.as_ref().filter(|_| connection.last_probe() == Sight::NotLooked) {
+                    connection.probe(&self.secrets, secret_ref).await?;
                 }
-                Ok((reach, place))
+                Ok((connection, secret_ref))
             }
             _ => {
-                let place = record.map(|record| record.place.clone());
-                match &place {
-                    Some(place) => {
-                        reach.look(&self.secrets, place).await?;
+                let secret_ref = record.map(|record| record.secret_ref.clone());
+                match &secret_ref {
+                    Some(secret_ref) => {
+                        connection.probe(&self.secrets, secret_ref).await?;
                     }
                     None => {
                         let message = format!(
-                            "there is no ProviderConfig {:?} of ClusterProvider {:?}; make it again",
-                            order.profile, order.provider
+                            "ProviderConfig {:?} of ClusterProvider {:?} does not exist; recreate it",
+                            context.profile, context.provider
                         );
-                        reach.not_usable(message);
+                        connection.not_usable(message);
                     }
                 }
-                Ok((reach, place))
+                Ok((connection, secret_ref))
             }
         }
     }
 
-    /// Whether the Cluster is there and not being deleted, by a read that no cache answers.
-    async fn is_wanted(&self, order: &Order) -> Result<bool, ProviderError> {
-        let there = self.cluster(order).await?;
-        Ok(there.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_none()))
+    /// Confirms with a live read that the Cluster exists and is not terminating.
+    async fn is_active(&self, context: &ClusterContext) -> Result<bool, ProviderError> {
+        let live = self.cluster(context).await?;
+        Ok(live.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_none()))
     }
 
-    /// The Cluster, while it is there, by a read that no cache answers.
-    async fn cluster(&self, order: &Order) -> Result<Option<Cluster>, ProviderError> {
-        let there = Api::<Cluster>::namespaced(self.platform.clone(), &order.namespace).get_opt(&order.name).await?;
-        Ok(there.filter(|cluster| cluster.uid().as_deref() == Some(&order.uid)))
+    /// Reads the Cluster from the API server, bypassing the cache.
+    async fn cluster(&self, context: &ClusterContext) -> Result<Option<Cluster>, ProviderError> {
+        let live = Api::<Cluster>::namespaced(self.platform.clone(), &context.namespace).get_opt(&context.name).await?;
+        Ok(live.filter(|cluster| cluster.uid().as_deref() == Some(&context.uid)))
     }
 
-    /// Tells of what stays of tenants in a cluster that was left.
-    async fn tell_of_tenants(&self, order: &Order, left: &OfTenants) -> Result<(), ProviderError> {
-        let OfTenants { bindings, namespaces } = left;
+    /// Emits an Event that lists the tenant objects of a released cluster.
+    async fn report_tenant_objects(
+        &self,
+        context: &ClusterContext,
+        objects: &TenantObjects,
+    ) -> Result<(), ProviderError> {
+        let TenantObjects { bindings, namespaces } = objects;
         if bindings.is_empty() && namespaces.is_empty() {
             return Ok(());
         }
-        if let Some(cluster) = self.cluster(order).await? {
+        if let Some(cluster) = self.cluster(context).await? {
             let message = format!(
-                "the cluster was left: nothing keeps ServiceAccounts of its tenants to their prefixes any more, so ClusterRoleBindings \
-                 with these were deleted ({}); namespaces stay, with what is in them ({}): delete those that nobody needs",
-                some_of(bindings),
-                some_of(namespaces)
+                "the cluster was released and name prefixes are no longer enforced, so the tenants' \
+                 ClusterRoleBindings were deleted ({}); their namespaces were kept ({}): delete those that are \
+                 no longer needed",
+                summarize(bindings),
+                summarize(namespaces)
             );
-            warn_of(&self.platform, &self.seams, &cluster, EventReason::LeftBehind, &message).await?;
+            emit_warning(&self.platform, &self.env, &cluster, EventReason::LeftBehind, &message).await?;
         }
         Ok(())
     }
 
-    /// Tells of what was left in a cluster that could not be reached.
-    async fn leave_behind(&self, order: &Order, why: &str) -> Result<(), ProviderError> {
-        if let Some(cluster) = self.cluster(order).await? {
+    /// Emits an Event for objects left in an unreachable cluster.
+    async fn report_leftovers(&self, context: &ClusterContext, cause: &str) -> Result<(), ProviderError> {
+        if let Some(cluster) = self.cluster(context).await? {
             let message = format!(
-                "deleted by force: what the platform made in the cluster (namespace allot-access, objects labelled \
-                 cluster.openmcp.cloud/access-request) is left there: {why}"
+                "deleted by force: the platform's objects (namespace allot-access, objects labelled \
+                 cluster.openmcp.cloud/access-request) remain in the cluster: {cause}"
             );
-            warn_of(&self.platform, &self.seams, &cluster, EventReason::LeftBehind, &message).await?;
+            emit_warning(&self.platform, &self.env, &cluster, EventReason::LeftBehind, &message).await?;
         }
         Ok(())
     }
 }
 
-/// Some of the names, and how many there are beside these.
-fn some_of(names: &BTreeSet<String>) -> String {
-    let first = names.iter().take(MOST_NAMES).map(String::as_str).collect::<Vec<_>>().join(", ");
+/// Formats the first few names and the number of remaining ones.
+fn summarize(names: &BTreeSet<String>) -> String {
+    let first = names.iter().take(MAX_NAMES_PER_EVENT).map(String::as_str).collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => "none".to_owned(),
-        count if count > MOST_NAMES => format!("{first} and {} more", count - MOST_NAMES),
+        count if count > MAX_NAMES_PER_EVENT => format!("{first} and {} more", count - MAX_NAMES_PER_EVENT),
         _ => first,
     }
 }
@@ -187,14 +195,14 @@ impl Provider for Existing {
         let mut offers = Offers::default();
         for config in configs {
             let ConfigSettings::Existing(spec) = &config.settings else { continue };
-            let sight = self.reach(&config.name).sight();
+            let sight = self.connection(&config.name).last_probe();
             let versions = match &sight {
                 Sight::NotLooked => {
                     offers.settled = false;
                     Vec::new()
                 }
                 Sight::Seen(seen) => vec![OfferedVersion { version: seen.version.clone(), deprecated: false }],
-                // It is published all the same, for the Cluster that it may be; nothing new can be made of it.
+                // Publish the profile for any existing Cluster, but without versions so that no new one uses it.
                 Sight::NotUsable { .. } | Sight::Unreachable { .. } | Sight::Refused { .. } => Vec::new(),
             };
             if let Some((_, message)) = sight.trouble() {
@@ -212,130 +220,132 @@ impl Provider for Existing {
         offers
     }
 
-    async fn look(&self, config: &Config) -> Result<Looked, ProviderError> {
-        let ConfigSettings::Existing(spec) = &config.settings else { return Ok(Looked::default()) };
-        let reach = self.reach(&config.name);
-        match Place::of(&spec.kubeconfig_ref) {
-            // Whoever serves a Cluster may have looked before, and tells nobody.
-            Ok(place) => {
-                let looked = reach.look(&self.secrets, &place).await?;
-                Ok(Looked { changed: reach.tell(), ..looked })
+    async fn look(&self, config: &Config) -> Result<ProbeOutcome, ProviderError> {
+        let ConfigSettings::Existing(spec) = &config.settings else { return Ok(ProbeOutcome::default()) };
+        let connection = self.connection(&config.name);
+        match SecretKeyRef::of(&spec.kubeconfig_ref) {
+            // A Cluster reconcile may have probed in between, so compare with the last reported result.
+            Ok(secret_ref) => {
+                let outcome = connection.probe(&self.secrets, &secret_ref).await?;
+                Ok(ProbeOutcome { changed: connection.take_changed(), ..outcome })
             }
-            // That is mended in the ProviderConfig, which tells when it changes.
+            // Only a change to the ProviderConfig can fix this, and that triggers a new probe.
             Err(message) => {
-                reach.not_usable(message);
-                Ok(Looked { changed: reach.tell(), again: None })
+                connection.not_usable(message);
+                Ok(ProbeOutcome { changed: connection.take_changed(), again: None })
             }
         }
     }
 
     fn forget(&self, config: &str) {
-        self.reaches.lock().unwrap_or_else(PoisonError::into_inner).remove(config);
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner).remove(config);
     }
 
-    async fn ensure(&self, order: &Order) -> Result<Health, ProviderError> {
-        let mut record = self.records.read(order).await?;
-        let (reach, place) = self.way(order, record.as_ref()).await?;
-        let (sight, client) = reach.view();
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let mut record = self.records.read(context).await?;
+        let (connection, secret_ref) = self.connect(context, record.as_ref()).await?;
+        let (sight, client) = connection.view();
         let mut claim = Claim::NotRead;
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             let taken = record.as_ref().map(|record| record.identity.as_str());
             let observed =
-                ExistingObserved { asked: &order.version, going: order.going, sight: &sight, taken, claim: &claim };
+                ExistingObserved { asked: &context.version, going: context.going, sight: &sight, taken, claim: &claim };
             let plan = decide_existing(&observed);
-            let (Some((client, _)), Some(place)) = (&client, &place) else {
+            let (Some((client, _)), Some(secret_ref)) = (&client, &secret_ref) else {
                 return Ok(match plan {
                     ExistingPlan::Say(health) => health,
-                    _ => Health::Progressing { message: "the cluster is being looked at".to_owned() },
+                    _ => Health::Progressing { message: "the cluster is being probed".to_owned() },
                 });
             };
             match plan {
                 ExistingPlan::Say(health) => {
-                    let moved = record.as_ref().filter(|record| record.place != *place);
+                    let moved = record.as_ref().filter(|record| record.secret_ref != *secret_ref);
                     if let (Some(record), Health::Healthy { .. }) = (moved, &health) {
-                        self.records.write(order, &Record { place: place.clone(), ..record.clone() }).await?;
+                        self.records
+                            .write(context, &Record { secret_ref: secret_ref.clone(), ..record.clone() })
+                            .await?;
                     }
                     return Ok(health);
                 }
-                ExistingPlan::ReadClaim => match claim::read_claim(client, order).await {
+                ExistingPlan::ReadClaim => match claim::read_claim(client, context).await {
                     Ok(read) => claim = read,
                     Err(error) => return Ok(unreachable(&error)),
                 },
                 ExistingPlan::Take { identity } => {
-                    let taken = Record { identity, place: place.clone() };
-                    self.records.write(order, &taken).await?;
-                    // A view that lags may take a Cluster for one that is to be made although it is gone. Once the
-                    // record is there, whoever deletes the Cluster from now on finds it.
-                    if !self.is_wanted(order).await? {
-                        self.records.delete(order).await?;
-                        let message = "the Cluster was deleted before its cluster was taken".to_owned();
+                    let adopted = Record { identity, secret_ref: secret_ref.clone() };
+                    self.records.write(context, &adopted).await?;
+                    // A stale cache can show a deleted Cluster. Check after writing the record, because any later
+                    // deletion will find the record.
+                    if !self.is_active(context).await? {
+                        self.records.delete(context).await?;
+                        let message = "the Cluster was deleted before the existing cluster was adopted".to_owned();
                         return Ok(Health::Progressing { message });
                     }
-                    record = Some(taken);
+                    record = Some(adopted);
                 }
-                ExistingPlan::Claim => match claim::write_claim(client, order).await {
+                ExistingPlan::Claim => match claim::write_claim(client, context).await {
                     Ok(()) => claim = Claim::NotRead,
                     Err(error) => return Ok(unreachable(&error)),
                 },
             }
         }
-        Ok(Health::Progressing { message: "the cluster is being taken".to_owned() })
+        Ok(Health::Progressing { message: "the cluster is being adopted".to_owned() })
     }
 
-    async fn observe(&self, order: &Order) -> Result<Health, ProviderError> {
-        let record = self.records.read(order).await?;
-        let (reach, _) = self.way(order, record.as_ref()).await?;
-        let (sight, client) = reach.view();
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let record = self.records.read(context).await?;
+        let (connection, _) = self.connect(context, record.as_ref()).await?;
+        let (sight, client) = connection.view();
         let taken = record.as_ref().map(|record| record.identity.as_str());
         let claim = match (&sight, client) {
-            (Sight::Seen(_), Some((client, _))) => match claim::read_claim(&client, order).await {
+            (Sight::Seen(_), Some((client, _))) => match claim::read_claim(&client, context).await {
                 Ok(claim) => claim,
                 Err(error) => return Ok(unreachable(&error)),
             },
             _ => Claim::NotRead,
         };
         let observed =
-            ExistingObserved { asked: &order.version, going: order.going, sight: &sight, taken, claim: &claim };
+            ExistingObserved { asked: &context.version, going: context.going, sight: &sight, taken, claim: &claim };
         match decide_existing(&observed) {
             ExistingPlan::Say(health) => Ok(health),
             ExistingPlan::ReadClaim | ExistingPlan::Take { .. } | ExistingPlan::Claim => {
-                Ok(Health::Progressing { message: "the cluster is not taken yet".to_owned() })
+                Ok(Health::Progressing { message: "the cluster has not been adopted yet".to_owned() })
             }
         }
     }
 
-    async fn remove(&self, order: &Order) -> Result<Removal, ProviderError> {
-        let Some(record) = self.records.read(order).await? else { return Ok(Removal::Gone) };
-        let (reach, _) = self.way(order, Some(&record)).await?;
-        let (sight, client) = reach.view();
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        let Some(record) = self.records.read(context).await? else { return Ok(Removal::Gone) };
+        let (connection, _) = self.connect(context, Some(&record)).await?;
+        let (sight, client) = connection.view();
         let mut failed = None;
         loop {
             let leaving = ExistingLeaving {
                 sight: &sight,
                 taken: &record.identity,
                 failed: failed.as_deref(),
-                forced: order.forced,
+                forced: context.forced,
             };
             match decide_existing_removal(&leaving) {
                 ExistingRemoval::Wait => return Ok(Removal::Going),
                 ExistingRemoval::TakeOut => {
                     let Some((client, _)) = &client else { return Ok(Removal::Going) };
-                    let prefixes = self.cluster(order).await?.as_ref().map(kept_prefixes).unwrap_or_default();
-                    match timeout(REMOVAL_LIMIT, claim::leave(client, order, &prefixes)).await {
-                        Ok(Ok(of_tenants)) => {
-                            self.tell_of_tenants(order, &of_tenants).await?;
-                            self.records.delete(order).await?;
+                    let prefixes = self.cluster(context).await?.as_ref().map(kept_prefixes).unwrap_or_default();
+                    match timeout(REMOVAL_TIMEOUT, claim::release(client, context, &prefixes)).await {
+                        Ok(Ok(tenant_objects)) => {
+                            self.report_tenant_objects(context, &tenant_objects).await?;
+                            self.records.delete(context).await?;
                             return Ok(Removal::Gone);
                         }
-                        Ok(Err(error)) => failed = Some(chain(&error)),
-                        // What there is much of takes more than one try.
-                        Err(_) if !order.forced => return Ok(Removal::Going),
-                        Err(_) => failed = Some(format!("it takes longer than {} s", REMOVAL_LIMIT.as_secs())),
+                        Ok(Err(error)) => failed = Some(error_chain(&error)),
+                        // Removing many objects can take several attempts.
+                        Err(_) if !context.forced => return Ok(Removal::Going),
+                        Err(_) => failed = Some(format!("timed out after {} s", REMOVAL_TIMEOUT.as_secs())),
                     }
                 }
                 ExistingRemoval::LeaveBehind { why } => {
-                    self.leave_behind(order, &why).await?;
-                    self.records.delete(order).await?;
+                    self.report_leftovers(context, &why).await?;
+                    self.records.delete(context).await?;
                     return Ok(Removal::Gone);
                 }
                 ExistingRemoval::Say { reason, message } => return Ok(Removal::Waiting { reason, message }),
@@ -343,25 +353,25 @@ impl Provider for Existing {
         }
     }
 
-    async fn admin_access(&self, order: &Order) -> Result<AdminAccess, ProviderError> {
-        let absent = || ProviderError::Absent { namespace: order.namespace.clone(), name: order.name.clone() };
-        let record = self.records.read(order).await?.ok_or_else(absent)?;
-        let (reach, _) = self.way(order, Some(&record)).await?;
-        let (sight, client) = reach.view();
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
+        let record = self.records.read(context).await?.ok_or_else(absent)?;
+        let (connection, _) = self.connect(context, Some(&record)).await?;
+        let (sight, client) = connection.view();
         let Sight::Seen(seen) = &sight else {
             let (_, message) = sight.trouble().unwrap_or((ClusterConditionReason::NotHealthy, ""));
             return Err(ProviderError::Unreachable(message.to_owned()));
         };
         if seen.identity != record.identity {
-            let message = "the ProviderConfig leads to another cluster than before".to_owned();
+            let message = "the ProviderConfig now points to a different cluster than the adopted one".to_owned();
             return Err(ProviderError::Unreachable(message));
         }
         let (client, endpoint) = client.ok_or_else(absent)?;
-        Ok(AdminAccess { client, endpoint, shortest_token_secs: SHORTEST_TOKEN_SECS })
+        Ok(AdminAccess { client, endpoint, shortest_token_secs: MIN_TOKEN_LIFETIME_SECS })
     }
 }
 
-/// What is said of a cluster that was seen and does not answer now.
+/// Returns the health of a cluster that passed its last probe but failed a request.
 fn unreachable(error: &kube::Error) -> Health {
-    Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message: chain(error) }
+    Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message: error_chain(error) }
 }

@@ -1,5 +1,4 @@
-//! ProviderConfigs of groups that providers of other processes bring: which Secrets they name. All else about them is
-//! the providers'.
+//! Watches the ProviderConfigs of external providers, only to learn which Secrets they reference.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,31 +13,30 @@ use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::framework::{ObjectKey, Queue, Tasks, caught, chain};
+use crate::framework::{ObjectKey, Queue, Tasks, catch_panic, error_chain};
 
-/// The version of every group's ProviderConfigs.
+/// The API version of ProviderConfigs in every group.
 const VERSION: &str = "v1alpha1";
-/// How long to wait after a watch broke. Until a provider has brought its definitions there is nothing to watch.
-const TRY_AGAIN: Duration = Duration::from_secs(2);
-/// How long to wait after they could not be taken in.
-const AFTER_PANIC: Duration = Duration::from_secs(30);
-/// Objects of one list call.
-const PAGE: u32 = 500;
+/// Delay after a failed watch. Watches fail until the provider has installed its CRDs.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// Delay before restarting a watch that panicked.
+const PANIC_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+const PAGE_SIZE: u32 = 500;
 
-/// What is known of the ProviderConfigs of one group.
+/// The ProviderConfigs of one API group.
 #[derive(Debug, Default)]
 struct Group {
-    /// By name: the ClusterProvider that it belongs to, and the Secrets that it names.
+    /// The ClusterProvider and referenced Secrets, by ProviderConfig name.
     configs: BTreeMap<String, (String, BTreeSet<String>)>,
-    /// The same of a list that is not complete yet.
+    /// Entries of the relist in progress.
     incoming: Option<BTreeMap<String, (String, BTreeSet<String>)>>,
-    /// Whether they were all seen once, so that what is not here is not there.
+    /// Whether the initial list has completed.
     listed: bool,
-    /// The ClusterProviders that asked before.
+    /// ClusterProviders to enqueue when the initial list completes.
     waiting: BTreeSet<String>,
 }
 
-/// Groups that are followed.
+/// The watched groups.
 #[derive(Debug, Default)]
 struct State {
     groups: BTreeMap<String, (Arc<Mutex<Group>>, CancellationToken)>,
@@ -46,56 +44,56 @@ struct State {
     group_of: BTreeMap<String, String>,
 }
 
-/// The ProviderConfigs of all groups of providers outside.
-pub(super) struct FollowedConfigs {
+/// The ProviderConfig watches of all external providers.
+pub(super) struct ConfigWatches {
     tasks: Tasks,
     client: Client,
     providers: Arc<Queue<ObjectKey>>,
     state: Mutex<State>,
 }
 
-impl FollowedConfigs {
-    /// Nothing yet. Providers whose Secrets change are put into that queue.
+impl ConfigWatches {
+    /// Creates an empty set of watches. Providers whose Secret references change are added to `providers`.
     pub(super) fn new(tasks: Tasks, client: Client, providers: Arc<Queue<ObjectKey>>) -> Self {
-        FollowedConfigs { tasks, client, providers, state: Mutex::default() }
+        ConfigWatches { tasks, client, providers, state: Mutex::default() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The Secrets that the ProviderConfigs of a ClusterProvider name; from now on they are followed. Nothing where that is not
-    /// known yet: the ClusterProvider is woken once it is.
-    pub(super) fn follow(&self, provider: &str, group: &str) -> Option<BTreeSet<String>> {
+    /// Returns the Secrets that a provider's ProviderConfigs reference, starting a watch if needed. Returns `None`
+    /// until the watch has synced, and enqueues the provider then.
+    pub(super) fn referenced_secrets(&self, provider: &str, group: &str) -> Option<BTreeSet<String>> {
         let mut state = self.state();
         let before = state.group_of.insert(provider.to_owned(), group.to_owned());
         if before.is_some_and(|before| before != group) {
             state.drop_unused();
         }
-        let (known, _) = state.groups.entry(group.to_owned()).or_insert_with(|| self.begin(group));
-        lock(known).secrets_of(provider)
+        let (cached, _) = state.groups.entry(group.to_owned()).or_insert_with(|| self.start_watch(group));
+        lock(cached).secrets_of(provider)
     }
 
-    /// Follows no more for that ClusterProvider.
+    /// Stops watching on behalf of `provider`.
     pub(super) fn forget(&self, provider: &str) {
         let mut state = self.state();
         state.group_of.remove(provider);
         state.drop_unused();
     }
 
-    fn begin(&self, group: &str) -> (Arc<Mutex<Group>>, CancellationToken) {
-        let (known, stop) = (Arc::new(Mutex::new(Group::default())), CancellationToken::new());
+    fn start_watch(&self, group: &str) -> (Arc<Mutex<Group>>, CancellationToken) {
+        let (cached, stop) = (Arc::new(Mutex::new(Group::default())), CancellationToken::new());
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, VERSION, "ProviderConfig"));
         let api = Api::<DynamicObject>::all_with(self.client.clone(), &resource);
-        let (sink, providers, stopped) = (known.clone(), self.providers.clone(), stop.clone());
+        let (sink, providers, stopped) = (cached.clone(), self.providers.clone(), stop.clone());
         self.tasks.spawn(async move {
             tokio::select! {
                 biased;
                 () = stopped.cancelled() => {}
-                () = follow_again(api, sink, providers) => {}
+                () = supervise_watch(api, sink, providers) => {}
             }
         });
-        (known, stop)
+        (cached, stop)
     }
 }
 
@@ -116,40 +114,44 @@ fn lock(group: &Mutex<Group>) -> MutexGuard<'_, Group> {
     group.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Follows for ever. What one of them holds is its provider's, and must harm no other group: after a panic all are listed anew.
-async fn follow_again(api: Api<DynamicObject>, known: Arc<Mutex<Group>>, providers: Arc<Queue<ObjectKey>>) {
+/// Runs the watch and restarts it after a panic. One provider's objects must not affect other groups.
+async fn supervise_watch(api: Api<DynamicObject>, cached: Arc<Mutex<Group>>, providers: Arc<Queue<ObjectKey>>) {
     loop {
-        caught("ProviderConfigs of a provider outside", follow(api.clone(), known.clone(), providers.clone())).await;
-        tokio::time::sleep(AFTER_PANIC).await;
+        catch_panic(
+            "the ProviderConfigs of an external provider",
+            watch(api.clone(), cached.clone(), providers.clone()),
+        )
+        .await;
+        tokio::time::sleep(PANIC_RETRY_INTERVAL).await;
     }
 }
 
-async fn follow(api: Api<DynamicObject>, known: Arc<Mutex<Group>>, providers: Arc<Queue<ObjectKey>>) {
+async fn watch(api: Api<DynamicObject>, cached: Arc<Mutex<Group>>, providers: Arc<Queue<ObjectKey>>) {
     loop {
-        let config = watcher::Config::default().page_size(PAGE);
+        let config = watcher::Config::default().page_size(PAGE_SIZE);
         let mut events = std::pin::pin!(watcher::watcher(api.clone(), config));
         while let Some(event) = events.next().await {
             match event {
                 Ok(event) => {
-                    let changed = lock(&known).take(event);
+                    let changed = lock(&cached).apply_event(event);
                     changed.into_iter().for_each(|provider| providers.add(ObjectKey::cluster_wide(provider)));
                 }
                 Err(error) => {
-                    if is_undefined(&error) {
-                        let changed = lock(&known).take_none();
+                    if is_crd_missing(&error) {
+                        let changed = lock(&cached).apply_empty_list();
                         changed.into_iter().for_each(|provider| providers.add(ObjectKey::cluster_wide(provider)));
                     }
-                    debug!(error = %chain(&error), "ProviderConfigs cannot be followed yet");
+                    debug!(error = %error_chain(&error), "failed to watch ProviderConfigs, retrying");
                     break;
                 }
             }
         }
-        tokio::time::sleep(TRY_AGAIN).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// Whether there is no such kind: nothing is of it.
-fn is_undefined(error: &watcher::Error) -> bool {
+/// Returns whether the list failed because the CRD is not installed.
+fn is_crd_missing(error: &watcher::Error) -> bool {
     matches!(error, watcher::Error::InitialListFailed(kube::Error::Api(status)) if status.code == 404)
 }
 
@@ -159,18 +161,18 @@ impl Group {
             self.waiting.insert(provider.to_owned());
             return None;
         }
-        let own = self.configs.values().filter(|(of, _)| of == provider);
+        let own = self.configs.values().filter(|(owner, _)| owner == provider);
         Some(own.flat_map(|(_, secrets)| secrets.iter().cloned()).collect())
     }
 
-    /// Takes in that there are none.
-    fn take_none(&mut self) -> BTreeSet<String> {
+    /// Records that the group has no ProviderConfigs.
+    fn apply_empty_list(&mut self) -> BTreeSet<String> {
         self.incoming = Some(BTreeMap::new());
-        self.take(Event::InitDone)
+        self.apply_event(Event::InitDone)
     }
 
-    /// Takes in what the watch says; gives the ClusterProviders whose Secrets changed.
-    fn take(&mut self, event: Event<DynamicObject>) -> BTreeSet<String> {
+    /// Applies a watch event. Returns the ClusterProviders whose Secret references changed.
+    fn apply_event(&mut self, event: Event<DynamicObject>) -> BTreeSet<String> {
         match event {
             Event::Apply(object) => {
                 let (name, entry) = read(&object);
@@ -191,9 +193,9 @@ impl Group {
                 let before = std::mem::replace(&mut self.configs, after);
                 self.listed = true;
                 let names: BTreeSet<&String> = before.keys().chain(self.configs.keys()).collect();
-                let mut woken = std::mem::take(&mut self.waiting);
-                woken.extend(names.into_iter().flat_map(|name| changed(before.get(name), self.configs.get(name))));
-                woken
+                let mut affected = std::mem::take(&mut self.waiting);
+                affected.extend(names.into_iter().flat_map(|name| changed(before.get(name), self.configs.get(name))));
+                affected
             }
         }
     }
@@ -231,32 +233,36 @@ mod tests {
     }
 
     #[test]
-    fn until_the_first_list_is_there_nothing_is_known_and_who_asked_is_woken() {
+    fn enqueues_waiting_providers_after_initial_list() {
         let mut group = Group::default();
         assert_eq!(group.secrets_of("p"), None);
-        group.take(Event::Init);
-        group.take(Event::InitApply(config("a", "q", "s")));
-        assert_eq!(group.secrets_of("q"), None, "of half a list nothing is known");
-        assert_eq!(group.take(Event::InitDone), names(&["p", "q"]));
+        group.apply_event(Event::Init);
+        group.apply_event(Event::InitApply(config("a", "q", "s")));
+        assert_eq!(group.secrets_of("q"), None, "a partial list is not used");
+        assert_eq!(group.apply_event(Event::InitDone), names(&["p", "q"]));
         assert_eq!((group.secrets_of("p"), group.secrets_of("q")), (Some(names(&[])), Some(names(&["s"]))));
-        // Where the kind is not defined, there are none.
+        // A missing CRD means that there are no ProviderConfigs.
         let mut group = Group::default();
         assert_eq!(group.secrets_of("p"), None);
-        assert_eq!((group.take_none(), group.secrets_of("p")), (names(&["p"]), Some(names(&[]))));
+        assert_eq!((group.apply_empty_list(), group.secrets_of("p")), (names(&["p"]), Some(names(&[]))));
     }
 
     #[test]
-    fn whose_secrets_changed_is_woken() {
+    fn enqueues_providers_whose_secrets_changed() {
         let mut group = Group::default();
-        assert_eq!(group.take(Event::Apply(config("a", "p", "s"))), names(&["p"]));
-        assert_eq!(group.take(Event::Apply(config("a", "p", "s"))), names(&[]), "nothing changed");
-        assert_eq!(group.take(Event::Apply(config("a", "q", "s"))), names(&["p", "q"]), "it changed hands");
-        group.take(Event::Init);
-        group.take(Event::InitApply(config("a", "q", "s")));
-        group.take(Event::InitApply(config("b", "r", "s")));
-        assert_eq!(group.take(Event::InitDone), names(&["r"]));
-        assert_eq!(group.take(Event::Delete(config("a", "q", "s"))), names(&["q"]));
-        group.take(Event::Init);
-        assert_eq!(group.take(Event::InitDone), names(&["r"]), "what a relist does not have is gone");
+        assert_eq!(group.apply_event(Event::Apply(config("a", "p", "s"))), names(&["p"]));
+        assert_eq!(group.apply_event(Event::Apply(config("a", "p", "s"))), names(&[]), "nothing changed");
+        assert_eq!(
+            group.apply_event(Event::Apply(config("a", "q", "s"))),
+            names(&["p", "q"]),
+            "the config moved to another provider"
+        );
+        group.apply_event(Event::Init);
+        group.apply_event(Event::InitApply(config("a", "q", "s")));
+        group.apply_event(Event::InitApply(config("b", "r", "s")));
+        assert_eq!(group.apply_event(Event::InitDone), names(&["r"]));
+        assert_eq!(group.apply_event(Event::Delete(config("a", "q", "s"))), names(&["q"]));
+        group.apply_event(Event::Init);
+        assert_eq!(group.apply_event(Event::InitDone), names(&["r"]), "a relist removes missing configs");
     }
 }

@@ -1,5 +1,6 @@
-//! Which Secrets in `allot-system` say themselves which provider may read them. What a ProviderConfig names is not
-//! enough: its kind is defined by the provider that would read.
+//! Tracks which Secrets in `allot-system` are labelled as readable by a provider.
+//!
+//! A reference from a ProviderConfig is not enough to grant access, because the provider itself defines that kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,100 +14,98 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use tracing::debug;
 
-use crate::framework::{ObjectKey, Queue, Tasks, chain};
+use crate::framework::{ObjectKey, Queue, Tasks, error_chain};
 
-/// How long to wait after a watch broke.
-const TRY_AGAIN: Duration = Duration::from_secs(2);
-/// Objects of one list call.
-const PAGE: u32 = 500;
+/// Delay after a failed watch.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+const PAGE_SIZE: u32 = 500;
 
-/// The Secrets that bear [`READ_BY`]. Nothing but their names and labels is kept.
+/// A metadata-only watch of the Secrets with the [`READ_BY`] label.
 pub(super) struct Consents {
     tasks: Tasks,
     client: Client,
     providers: Arc<Queue<ObjectKey>>,
-    known: Arc<Mutex<Known>>,
+    state: Arc<Mutex<State>>,
 }
 
-/// What is known of them.
 #[derive(Debug, Default)]
-struct Known {
-    begun: bool,
+struct State {
+    started: bool,
     listed: bool,
-    /// The ClusterProviders that were judged before all were known.
-    early: BTreeSet<String>,
-    /// By Secret: the ClusterProvider that may read it.
+    /// ClusterProviders to enqueue when the initial list completes.
+    waiting: BTreeSet<String>,
+    /// The ClusterProvider that may read each Secret.
     readers: BTreeMap<String, String>,
-    /// The same of a list that is not complete yet.
+    /// Entries of the relist in progress.
     incoming: BTreeMap<String, String>,
 }
 
-/// The Secrets that ProviderConfigs name, by what they say themselves.
+/// A provider's referenced Secrets, split by whether it may read them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Readable {
-    /// Those that the provider may read.
-    pub(super) open: BTreeSet<String>,
-    /// Those that do not name it; empty until all are known.
-    pub(super) closed: BTreeSet<String>,
-    /// Whether all are known; if not, the ClusterProvider is woken once they are.
-    pub(super) known: bool,
+    /// Secrets labelled for the provider.
+    pub(super) allowed: BTreeSet<String>,
+    /// Secrets not labelled for the provider. Empty until the watch has synced.
+    pub(super) denied: BTreeSet<String>,
+    /// Whether the watch has synced. If not, the provider is enqueued when it has.
+    pub(super) synced: bool,
 }
 
 impl Consents {
-    /// Nothing yet. Providers whose Secrets change are put into that queue.
+    /// Creates the tracker. Providers whose access changes are added to `providers`.
     pub(super) fn new(tasks: Tasks, client: Client, providers: Arc<Queue<ObjectKey>>) -> Self {
-        Consents { tasks, client, providers, known: Arc::default() }
+        Consents { tasks, client, providers, state: Arc::default() }
     }
 
-    /// What a ClusterProvider may read of the Secrets that its ProviderConfigs name; from now on they are followed.
-    pub(super) fn judge(&self, provider: &str, named: BTreeSet<String>) -> Readable {
-        let mut known = lock(&self.known);
-        if !known.begun {
-            known.begun = true;
+    /// Checks which of the `referenced` Secrets a provider may read. The first call starts the watch.
+    pub(super) fn authorize(&self, provider: &str, referenced: BTreeSet<String>) -> Readable {
+        let mut state = lock(&self.state);
+        if !state.started {
+            state.started = true;
             let secrets = Api::<PartialObjectMeta<Secret>>::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
-            self.tasks.spawn(follow(secrets, self.known.clone(), self.providers.clone()));
+            self.tasks.spawn(watch(secrets, self.state.clone(), self.providers.clone()));
         }
-        if !known.listed {
-            known.early.insert(provider.to_owned());
+        if !state.listed {
+            state.waiting.insert(provider.to_owned());
         }
-        known.judge(provider, named)
+        state.authorize(provider, referenced)
     }
 }
 
-fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
-    known.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn follow(secrets: Api<PartialObjectMeta<Secret>>, known: Arc<Mutex<Known>>, providers: Arc<Queue<ObjectKey>>) {
+async fn watch(secrets: Api<PartialObjectMeta<Secret>>, state: Arc<Mutex<State>>, providers: Arc<Queue<ObjectKey>>) {
     loop {
-        let config = watcher::Config::default().labels(READ_BY).page_size(PAGE);
+        let config = watcher::Config::default().labels(READ_BY).page_size(PAGE_SIZE);
         let mut events = std::pin::pin!(watcher::watcher(secrets.clone(), config));
         while let Some(event) = events.next().await {
             match event {
                 Ok(event) => {
-                    let changed = lock(&known).take(event);
+                    let changed = lock(&state).apply_event(event);
                     changed.into_iter().for_each(|provider| providers.add(ObjectKey::cluster_wide(provider)));
                 }
                 Err(error) => {
-                    debug!(error = %chain(&error), "Secrets that providers read cannot be followed yet");
+                    debug!(error = %error_chain(&error), "failed to watch provider Secrets, retrying");
                     break;
                 }
             }
         }
-        tokio::time::sleep(TRY_AGAIN).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-impl Known {
-    fn judge(&self, provider: &str, named: BTreeSet<String>) -> Readable {
-        let (open, closed): (BTreeSet<String>, BTreeSet<String>) =
-            named.into_iter().partition(|name| self.readers.get(name).is_some_and(|reader| reader == provider));
-        let closed = if self.listed { closed } else { BTreeSet::new() };
-        Readable { open, closed, known: self.listed }
+impl State {
+    fn authorize(&self, provider: &str, referenced: BTreeSet<String>) -> Readable {
+        let (allowed, denied): (BTreeSet<String>, BTreeSet<String>) =
+            referenced.into_iter().partition(|name| self.readers.get(name).is_some_and(|reader| reader == provider));
+        let denied = if self.listed { denied } else { BTreeSet::new() };
+        Readable { allowed, denied, synced: self.listed }
     }
 
-    /// Takes in what the watch says; gives the ClusterProviders that may read more or less than before.
-    fn take(&mut self, event: Event<PartialObjectMeta<Secret>>) -> BTreeSet<String> {
+    /// Applies a watch event. Returns the ClusterProviders whose access changed.
+    fn apply_event(&mut self, event: Event<PartialObjectMeta<Secret>>) -> BTreeSet<String> {
         let read = |secret: &PartialObjectMeta<Secret>| {
             (secret.name_any(), secret.labels().get(READ_BY).cloned().unwrap_or_default())
         };
@@ -133,12 +132,12 @@ impl Known {
                 let after = std::mem::take(&mut self.incoming);
                 let before = std::mem::replace(&mut self.readers, after);
                 self.listed = true;
-                // Rare, and a pass that changes nothing writes nothing.
-                let early = std::mem::take(&mut self.early);
-                return before.into_values().chain(self.readers.values().cloned()).chain(early).collect();
+                // Enqueue all providers. Relists are rare, and a reconcile without changes writes nothing.
+                let waiting = std::mem::take(&mut self.waiting);
+                return before.into_values().chain(self.readers.values().cloned()).chain(waiting).collect();
             }
         };
-        debug!(secret = name, "who may read it changed");
+        debug!(secret = name, "a provider Secret changed");
         let changed = before != after;
         before.into_iter().chain(after).filter(|_| changed).collect()
     }
@@ -153,7 +152,7 @@ mod tests {
     fn secret(name: &str, reader: &str) -> PartialObjectMeta<Secret> {
         serde_json::from_value(json!({"apiVersion": "v1", "kind": "Secret",
             "metadata": {"name": name, "labels": {READ_BY: reader}}, "data": {"key": "c2VjcmV0"}}))
-        .expect("a Secret's metadata")
+        .expect("valid metadata")
     }
 
     fn names(set: &[&str]) -> BTreeSet<String> {
@@ -161,38 +160,38 @@ mod tests {
     }
 
     #[test]
-    fn a_provider_reads_the_secrets_that_name_it_and_no_other() {
-        let mut known = Known::default();
-        let judge = |known: &Known, provider: &str| {
-            let Readable { open, closed, .. } = known.judge(provider, names(&["mine", "theirs", "unmarked"]));
-            (open, closed)
+    fn allows_only_secrets_labelled_for_the_provider() {
+        let mut state = State::default();
+        let authorize = |state: &State, provider: &str| {
+            let Readable { allowed, denied, .. } = state.authorize(provider, names(&["mine", "theirs", "unmarked"]));
+            (allowed, denied)
         };
-        assert_eq!(judge(&known, "p"), (names(&[]), names(&[])), "nothing is known yet");
-        known.take(Event::Init);
-        known.take(Event::InitApply(secret("mine", "p")));
-        known.take(Event::InitApply(secret("theirs", "q")));
-        known.take(Event::InitApply(secret("unnamed", "p")));
-        assert_eq!(judge(&known, "p"), (names(&[]), names(&[])), "half a list counts for nothing");
-        known.early.insert("early".to_owned());
-        assert!(!known.judge("p", names(&[])).known);
+        assert_eq!(authorize(&state, "p"), (names(&[]), names(&[])), "the watch has not synced");
+        state.apply_event(Event::Init);
+        state.apply_event(Event::InitApply(secret("mine", "p")));
+        state.apply_event(Event::InitApply(secret("theirs", "q")));
+        state.apply_event(Event::InitApply(secret("unnamed", "p")));
+        assert_eq!(authorize(&state, "p"), (names(&[]), names(&[])), "a partial list is not used");
+        state.waiting.insert("early".to_owned());
+        assert!(!state.authorize("p", names(&[])).synced);
         assert_eq!(
-            known.take(Event::InitDone),
+            state.apply_event(Event::InitDone),
             names(&["early", "p", "q"]),
-            "who was judged too early is judged again"
+            "providers that were checked before the sync are enqueued"
         );
-        assert!(known.judge("p", names(&[])).known);
-        assert_eq!(judge(&known, "p"), (names(&["mine"]), names(&["theirs", "unmarked"])));
-        assert_eq!(judge(&known, "q"), (names(&["theirs"]), names(&["mine", "unmarked"])));
-        assert_eq!(judge(&known, ""), (names(&[]), names(&["mine", "theirs", "unmarked"])));
+        assert!(state.authorize("p", names(&[])).synced);
+        assert_eq!(authorize(&state, "p"), (names(&["mine"]), names(&["theirs", "unmarked"])));
+        assert_eq!(authorize(&state, "q"), (names(&["theirs"]), names(&["mine", "unmarked"])));
+        assert_eq!(authorize(&state, ""), (names(&[]), names(&["mine", "theirs", "unmarked"])));
 
-        assert_eq!(known.take(Event::Apply(secret("mine", "p"))), names(&[]), "nothing changed");
-        assert_eq!(known.take(Event::Apply(secret("mine", "q"))), names(&["p", "q"]));
-        assert_eq!(judge(&known, "p").0, names(&[]));
-        // What loses the label leaves the watch.
-        assert_eq!(known.take(Event::Delete(secret("mine", "q"))), names(&["q"]));
-        assert_eq!(judge(&known, "q").0, names(&["theirs"]));
-        known.take(Event::Init);
-        assert_eq!(known.take(Event::InitDone), names(&["p", "q"]));
-        assert_eq!(judge(&known, "q").0, names(&[]), "what a relist does not have is not open");
+        assert_eq!(state.apply_event(Event::Apply(secret("mine", "p"))), names(&[]), "nothing changed");
+        assert_eq!(state.apply_event(Event::Apply(secret("mine", "q"))), names(&["p", "q"]));
+        assert_eq!(authorize(&state, "p").0, names(&[]));
+        // The watch reports a removed label as a deletion.
+        assert_eq!(state.apply_event(Event::Delete(secret("mine", "q"))), names(&["q"]));
+        assert_eq!(authorize(&state, "q").0, names(&["theirs"]));
+        state.apply_event(Event::Init);
+        assert_eq!(state.apply_event(Event::InitDone), names(&["p", "q"]));
+        assert_eq!(authorize(&state, "q").0, names(&[]), "a relist revokes access to missing Secrets");
     }
 }

@@ -1,11 +1,13 @@
-//! Asks providers of other processes for admin access to their Clusters, through a Secret that each has for that, and keeps the
-//! answers in memory for as long as they hold. When to ask is decided in `allotment_core::providers`.
+//! The admin credential exchange with external providers.
+//!
+//! The platform requests a credential by annotating the provider's exchange Secret, and the provider responds in the
+//! Secret's data. Credentials are cached in memory until they expire. `allotment_core::providers` decides when to ask.
 //!
 //! # Guarantees
-//! - What a provider answered, asked or not, is taken out of the Secret as soon as it was seen, with the question: all that was
-//!   seen by one write, so that it does not stay the longer the more is asked.
-//! - A Cluster that refuses an answer as unknown (401) is asked for anew.
-//! - Questions are bounded: 64 at once for each provider, one for each Cluster.
+//! - Every response, even an unsolicited one, is removed from the Secret with its request as soon as it is seen. One
+//!   write removes all of them, so they do not stay longer under load.
+//! - A credential that the cluster rejects with 401 is requested again.
+//! - At most 64 requests are open per provider, and one per Cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,111 +25,116 @@ use serde_json::{Map, Value, json};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use crate::framework::{Queue, Seams, Synced, caught_at_once, chain, follow, is_conflict, is_gone};
-use crate::providers::circuit_breaker::guarded;
-use crate::providers::kubeconfig::ForeignKubeconfig;
+use crate::framework::{Env, Queue, Synced, catch_panic_sync, error_chain, is_conflict, is_not_found, run_watch};
+use crate::providers::circuit_breaker::with_circuit_breaker;
+use crate::providers::kubeconfig::UntrustedKubeconfig;
 use crate::providers::{AdminAccess, Endpoint, KubeconfigFault, ProviderError};
 
 const MANAGER: &str = "allot-providers";
-/// What is said of a provider that has not answered.
-const SILENT: &str = "did not answer within 30 s, and is asked again later";
-/// How soon answers are taken out again where the Secret was written meanwhile: while much is asked that is no failure, and
-/// is not waited for longer and longer.
-const CLEAR_AGAIN: Duration = Duration::from_millis(50);
-/// How long it is remembered that nobody answered for a Cluster.
-const FORGET_AFTER: SignedDuration = SignedDuration::from_secs(600);
+const NO_RESPONSE: &str = "did not respond within 30 s; the request will be retried";
+/// Delay before clearing the Secret again after a conflict. Conflicts are normal under load, so they do not back off.
+const CONFLICT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long an unanswered request is remembered.
+const FAILURE_TTL: SignedDuration = SignedDuration::from_secs(600);
 
-/// Where providers are asked.
-pub(super) struct Desk {
+/// The credential requests and cached credentials of all external providers.
+pub(super) struct CredentialExchange {
     client: Client,
-    seams: Seams,
-    /// By ClusterProvider, then UID of the Cluster.
-    places: Mutex<BTreeMap<String, BTreeMap<String, Place>>>,
+    env: Env,
+    /// Entries by ClusterProvider and Cluster UID.
+    entries: Mutex<BTreeMap<String, BTreeMap<String, Entry>>>,
     changed: Notify,
-    /// Answers and questions to take out of the Secrets: by ClusterProvider, UIDs of Clusters.
-    seen: Mutex<BTreeMap<String, BTreeSet<String>>>,
-    /// The ClusterProviders whose Secrets hold any of these.
+    /// Cluster UIDs whose request and response must be removed from the Secret, by ClusterProvider.
+    to_clear: Mutex<BTreeMap<String, BTreeSet<String>>>,
+    /// ClusterProviders whose Secret needs clearing.
     clearing: Queue<String>,
 }
 
-/// What is known of admin access to one Cluster.
+/// The credential state of one Cluster.
 #[derive(Default)]
-struct Place {
-    sitting: Sitting,
-    /// Until when the open question asks.
+struct Entry {
+    state: Sitting,
+    /// The expiration time that the open request asks for.
     until: Option<Timestamp>,
-    held: Option<Held>,
-    /// What was wrong with the last answer, where it could not be used.
+    credential: Option<Credential>,
+    /// The reason why the last response was unusable.
     fault: Option<String>,
 }
 
-struct Held {
-    /// Its calls end in time, and fail at once for a while after one that did not: the provider says where it leads.
+struct Credential {
+    /// A client with a timeout and circuit breaker, because the provider chooses the address.
     client: Client,
     endpoint: Endpoint,
-    /// The Cluster did not know the credential.
-    refused: Arc<AtomicBool>,
+    /// Set when the cluster rejects the credential.
+    rejected: Arc<AtomicBool>,
 }
 
-impl Place {
-    /// Whether anything is lost if this is forgotten.
-    fn is_of_use(&self, now: Timestamp) -> bool {
-        match self.sitting {
+impl Entry {
+    /// Returns whether the entry is still worth keeping.
+    fn is_live(&self, now: Timestamp) -> bool {
+        match self.state {
             Sitting::Nothing => false,
             Sitting::Asked { at, .. } => now < at.saturating_add(ANSWER_LIMIT).unwrap_or(Timestamp::MAX),
             Sitting::Answered { until } => now < until,
-            Sitting::Silent { since, .. } => now < since.saturating_add(FORGET_AFTER).unwrap_or(Timestamp::MAX),
+            Sitting::Silent { since, .. } => now < since.saturating_add(FAILURE_TTL).unwrap_or(Timestamp::MAX),
         }
     }
 
-    fn sitting(&self) -> Sitting {
-        match (&self.held, self.sitting) {
-            (Some(held), Sitting::Answered { .. }) if held.refused.load(Ordering::Relaxed) => Sitting::Nothing,
+    fn state(&self) -> Sitting {
+        match (&self.credential, self.state) {
+            (Some(credential), Sitting::Answered { .. }) if credential.rejected.load(Ordering::Relaxed) => {
+                Sitting::Nothing
+            }
             (None, Sitting::Answered { .. }) => Sitting::Nothing,
-            (_, sitting) => sitting,
+            (_, state) => state,
         }
     }
 }
 
-impl Desk {
-    pub(super) fn new(client: Client, seams: Seams) -> Self {
-        Desk {
+impl CredentialExchange {
+    pub(super) fn new(client: Client, env: Env) -> Self {
+        CredentialExchange {
             client,
-            seams,
-            places: Mutex::default(),
+            env,
+            entries: Mutex::default(),
             changed: Notify::new(),
-            seen: Mutex::default(),
+            to_clear: Mutex::default(),
             clearing: Queue::default(),
         }
     }
 
-    fn places(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, Place>>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, Entry>>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn secrets(&self) -> Api<Secret> {
         Api::namespaced(self.client.clone(), PLANES_NAMESPACE)
     }
 
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<String>>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    fn to_clear(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<String>>> {
+        self.to_clear.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has answer and question of that Cluster taken out of the Secret.
-    fn take_out(&self, provider: &str, uid: &str) {
-        self.seen().entry(provider.to_owned()).or_default().insert(uid.to_owned());
+    /// Schedules the removal of a Cluster's request and response from the Secret.
+    fn schedule_clear(&self, provider: &str, uid: &str) {
+        self.to_clear().entry(provider.to_owned()).or_default().insert(uid.to_owned());
         self.clearing.add(provider.to_owned());
     }
 
-    /// Forgets a ClusterProvider that is gone.
+    /// Drops all state of a removed ClusterProvider.
     pub(super) fn forget(&self, provider: &str) {
-        self.places().remove(provider);
-        self.seen().remove(provider);
+        self.entries().remove(provider);
+        self.to_clear().remove(provider);
     }
 
-    /// Admin access to the Cluster of that UID. Waits while the provider may still answer; a caller that gives up
-    /// earlier leaves the question as it is, and finds the answer when it comes again.
-    pub(super) async fn ask(&self, provider: &str, uid: &str, alive: bool) -> Result<AdminAccess, ProviderError> {
+    /// Returns admin access to a Cluster, waiting for the provider if needed. If the caller cancels, the request stays
+    /// open and a later call gets its response.
+    pub(super) async fn admin_access(
+        &self,
+        provider: &str,
+        uid: &str,
+        alive: bool,
+    ) -> Result<AdminAccess, ProviderError> {
         let unanswered =
             |what: &str| ProviderError::Unanswered { provider: provider.to_owned(), what: what.to_owned() };
         loop {
@@ -135,12 +142,11 @@ impl Desk {
             changed.as_mut().enable();
             match self.step(provider, uid, alive) {
                 (DeskStep::Use, Some(access)) => return Ok(access),
-                (DeskStep::Use, None) => return Err(unanswered("gave an answer that is gone")),
+                (DeskStep::Use, None) => return Err(unanswered("returned a credential that is no longer available")),
                 (DeskStep::Ask { until, .. }, _) => {
-                    let question = json!({ (format!("{ADMIN_PREFIX}{uid}")): until.to_string() });
-                    if let Err(error) = self.patch(provider, &json!({ "metadata": { "annotations": question } })).await
-                    {
-                        self.places().entry(provider.to_owned()).or_default().remove(uid);
+                    let request = json!({ (format!("{ADMIN_PREFIX}{uid}")): until.to_string() });
+                    if let Err(error) = self.patch(provider, &json!({ "metadata": { "annotations": request } })).await {
+                        self.entries().entry(provider.to_owned()).or_default().remove(uid);
                         return Err(error.into());
                     }
                 }
@@ -152,78 +158,83 @@ impl Desk {
                     }
                 }
                 (DeskStep::GiveUp { .. }, _) => {
-                    self.take_out(provider, uid);
-                    return Err(unanswered(SILENT));
+                    self.schedule_clear(provider, uid);
+                    return Err(unanswered(NO_RESPONSE));
                 }
-                (DeskStep::Later(_), _) => return Err(unanswered(&self.why(provider, uid))),
-                (DeskStep::Full, _) => return Err(unanswered("has as many questions open as it may have")),
-                (DeskStep::Dead, _) => return Err(unanswered("has no heartbeat, and is not asked")),
+                (DeskStep::Later(_), _) => return Err(unanswered(&self.failure_message(provider, uid))),
+                (DeskStep::Full, _) => return Err(unanswered("has too many open credential requests")),
+                (DeskStep::Dead, _) => return Err(unanswered("has no heartbeat, so no credential was requested")),
             }
         }
     }
 
-    /// Why there is no answer, while it is not asked for again.
-    fn why(&self, provider: &str, uid: &str) -> String {
-        let places = self.places();
-        let fault = places.get(provider).and_then(|of_provider| of_provider.get(uid)?.fault.clone());
-        let told = fault.map(|fault| format!("gave an answer that cannot be used: {fault}; it is asked again later"));
-        told.unwrap_or_else(|| SILENT.to_owned())
+    /// Describes why the last request failed.
+    fn failure_message(&self, provider: &str, uid: &str) -> String {
+        let entries = self.entries();
+        let fault = entries.get(provider).and_then(|clusters| clusters.get(uid)?.fault.clone());
+        let message = fault
+            .map(|fault| format!("returned a credential that cannot be used: {fault}; the request will be retried"));
+        message.unwrap_or_else(|| NO_RESPONSE.to_owned())
     }
 
-    /// Decides, and notes what was decided; with the access where it is to be used.
+    /// Decides and records the next step. Also returns the credential if the step is to use it.
     fn step(&self, provider: &str, uid: &str, alive: bool) -> (DeskStep, Option<AdminAccess>) {
-        let now = self.seams.now();
-        let mut places = self.places();
-        let of_provider = places.entry(provider.to_owned()).or_default();
-        of_provider.retain(|other, known| {
-            let keep = other == uid || known.is_of_use(now);
-            if !keep && matches!(known.sitting, Sitting::Asked { .. }) {
-                // Whoever asked does not wait any more: the question goes, and gives its place to another one.
-                self.take_out(provider, other);
+        let now = self.env.now();
+        let mut entries = self.entries();
+        let clusters = entries.entry(provider.to_owned()).or_default();
+        clusters.retain(|other, entry| {
+            let keep = other == uid || entry.is_live(now);
+            if !keep && matches!(entry.state, Sitting::Asked { .. }) {
+                // The request was abandoned. Remove it to free its slot.
+                self.schedule_clear(provider, other);
             }
             keep
         });
-        let open = of_provider.values().filter(|place| matches!(place.sitting, Sitting::Asked { .. })).count();
-        let place = of_provider.entry(uid.to_owned()).or_default();
-        let step = decide_desk(place.sitting(), open, alive, now);
+        let open = clusters.values().filter(|entry| matches!(entry.state, Sitting::Asked { .. })).count();
+        let entry = clusters.entry(uid.to_owned()).or_default();
+        let step = decide_desk(entry.state(), open, alive, now);
         match step {
             DeskStep::Use => {
-                let access =
-                    place.held.as_ref().map(|held| AdminAccess::foreign(held.client.clone(), held.endpoint.clone()));
+                let access = entry
+                    .credential
+                    .as_ref()
+                    .map(|credential| AdminAccess::foreign(credential.client.clone(), credential.endpoint.clone()));
                 return (step, access);
             }
             DeskStep::Ask { until, failures } => {
-                *place = Place {
-                    sitting: Sitting::Asked { at: now, failures },
+                *entry = Entry {
+                    state: Sitting::Asked { at: now, failures },
                     until: Some(until),
-                    held: None,
+                    credential: None,
                     fault: None,
                 };
             }
             DeskStep::GiveUp { failures } => {
-                place.sitting = Sitting::Silent { since: now, failures };
-                place.until = None;
+                entry.state = Sitting::Silent { since: now, failures };
+                entry.until = None;
             }
             DeskStep::Wait(_) | DeskStep::Later(_) | DeskStep::Full | DeskStep::Dead => {}
         }
         (step, None)
     }
 
-    /// Follows the Secrets, and takes out of them what was seen. Ends when it is dropped.
-    pub(super) async fn keep(self: Arc<Self>) {
-        let seen = self.clone();
+    /// Watches and clears the exchange Secrets until the future is dropped.
+    pub(super) async fn run(self: Arc<Self>) {
+        let exchange = self.clone();
         let api = self.secrets();
-        let follows = follow(api, ADMIN_DESK, Synced::default(), move |event| match event {
-            Event::Apply(secret) | Event::InitApply(secret) => seen.see(&secret),
+        let watch = run_watch(api, ADMIN_DESK, Synced::default(), move |event| match event {
+            Event::Apply(secret) | Event::InitApply(secret) => exchange.process(&secret),
             Event::Delete(_) | Event::Init | Event::InitDone => {}
         });
-        let clears = async {
+        let clear_loop = async {
             loop {
                 let provider = self.clearing.take().await;
                 match self.clear(&provider).await {
-                    Err(error) if is_conflict(&error) => self.clearing.add_after(provider.clone(), CLEAR_AGAIN),
+                    Err(error) if is_conflict(&error) => {
+                        self.clearing.add_after(provider.clone(), CONFLICT_RETRY_INTERVAL)
+                    }
                     Err(error) => {
-                        debug!(provider, error = %chain(&error), "cannot take out answers, trying again");
+                        debug!(provider, error = %error_chain(&error), "failed to clear the credential exchange Secret, retrying");
                         self.clearing.retry(provider.clone());
                     }
                     Ok(()) => self.clearing.succeeded(&provider),
@@ -231,87 +242,92 @@ impl Desk {
                 self.clearing.done(&provider);
             }
         };
-        futures::future::join(follows, clears).await;
+        futures::future::join(watch, clear_loop).await;
     }
 
-    /// Takes in what a provider wrote, and has it taken out.
-    fn see(&self, secret: &Secret) {
+    /// Caches the responses in `secret` and schedules their removal.
+    fn process(&self, secret: &Secret) {
         let name = secret.name_any();
         let Some(provider) = name.strip_prefix("access-").filter(|provider| admin_desk(provider) == name) else {
             return;
         };
-        let now = self.seams.now();
-        let mut places = self.places();
-        let of_provider = places.entry(provider.to_owned()).or_default();
-        for (uid, answer) in secret.data.iter().flatten() {
-            self.take_out(provider, uid);
-            let Some(place) = of_provider.get_mut(uid) else { continue };
-            let (Sitting::Asked { failures, .. }, Some(until)) = (place.sitting, place.until) else { continue };
-            let read = caught_at_once("an answer of a provider", || held(&answer.0));
+        let now = self.env.now();
+        let mut entries = self.entries();
+        let clusters = entries.entry(provider.to_owned()).or_default();
+        for (uid, response) in secret.data.iter().flatten() {
+            self.schedule_clear(provider, uid);
+            let Some(entry) = clusters.get_mut(uid) else { continue };
+            let (Sitting::Asked { failures, .. }, Some(until)) = (entry.state, entry.until) else { continue };
+            let read = catch_panic_sync("a provider's credential", || parse_credential(&response.0));
             match read.unwrap_or(Err(KubeconfigFault::Unreadable)) {
-                Ok(held) => {
-                    *place = Place { sitting: Sitting::Answered { until }, until: None, held: Some(held), fault: None };
+                Ok(credential) => {
+                    *entry = Entry {
+                        state: Sitting::Answered { until },
+                        until: None,
+                        credential: Some(credential),
+                        fault: None,
+                    };
                 }
                 Err(fault) => {
-                    // Not what stands in it: that would be a credential.
-                    warn!(provider, cluster = %uid, error = %chain(&fault), "the provider's answer cannot be used");
+                    // Never log the response itself: it is a credential.
+                    warn!(provider, cluster = %uid, error = %error_chain(&fault), "the provider returned a credential that cannot be used");
                     let failures = failures.saturating_add(1);
-                    let fault = Some(chain(&fault));
-                    *place =
-                        Place { sitting: Sitting::Silent { since: now, failures }, until: None, held: None, fault };
+                    let fault = Some(error_chain(&fault));
+                    *entry =
+                        Entry { state: Sitting::Silent { since: now, failures }, until: None, credential: None, fault };
                 }
             }
         }
-        // Questions that nobody waits for, of a process before this one or of long ago.
-        for asked in secret.annotations().iter().filter(|(key, _)| key.starts_with(ADMIN_PREFIX)) {
-            let (key, until) = asked;
+        // Remove expired requests without a waiter, such as those of an earlier process.
+        for annotation in secret.annotations().iter().filter(|(key, _)| key.starts_with(ADMIN_PREFIX)) {
+            let (key, until) = annotation;
             let uid = key.strip_prefix(ADMIN_PREFIX).unwrap_or_default();
-            let over = until.parse::<Timestamp>().map_or(true, |until| until <= now);
-            let waited_for = of_provider.get(uid).is_some_and(|place| matches!(place.sitting, Sitting::Asked { .. }));
-            if over && !waited_for {
-                self.take_out(provider, uid);
+            let expired = until.parse::<Timestamp>().map_or(true, |until| until <= now);
+            let waited_for = clusters.get(uid).is_some_and(|entry| matches!(entry.state, Sitting::Asked { .. }));
+            if expired && !waited_for {
+                self.schedule_clear(provider, uid);
             }
         }
-        drop(places);
+        drop(entries);
         self.changed.notify_waiters();
     }
 
-    /// Takes all answers that were seen, and their questions, out of the Secret as it was read, so that one that is asked anew
-    /// meanwhile stays.
+    /// Removes the processed responses and their requests from the Secret. The write is conditional, so a request that
+    /// is renewed concurrently survives.
     ///
     /// # Errors
-    /// A call failed, or the Secret was written between the read and the write; to be tried again.
+    /// Fails if a request fails or the Secret changes between the read and the write. The caller should retry.
     async fn clear(&self, provider: &str) -> Result<(), kube::Error> {
-        // What is seen from now on is for the next time.
-        let uids = self.seen().remove(provider).unwrap_or_default();
-        let cleared = self.clear_of(provider, &uids).await;
+        // Responses that arrive from here on are cleared by the next call.
+        let uids = self.to_clear().remove(provider).unwrap_or_default();
+        let cleared = self.clear_entries(provider, &uids).await;
         if cleared.is_err() {
-            self.seen().entry(provider.to_owned()).or_default().extend(uids);
+            self.to_clear().entry(provider.to_owned()).or_default().extend(uids);
         }
         cleared
     }
 
-    async fn clear_of(&self, provider: &str, uids: &BTreeSet<String>) -> Result<(), kube::Error> {
+    async fn clear_entries(&self, provider: &str, uids: &BTreeSet<String>) -> Result<(), kube::Error> {
         if uids.is_empty() {
             return Ok(());
         }
         let Some(read) = self.secrets().get_metadata_opt(&admin_desk(provider)).await? else { return Ok(()) };
-        let (mut answers, mut questions) = (Map::new(), Map::new());
+        let (mut responses, mut requests) = (Map::new(), Map::new());
         {
-            // Looked at after the read: who asks notes that first, and writes after.
-            let places = self.places();
-            let of_provider = places.get(provider);
+            // Check after the read: a requester updates its entry before it writes the Secret.
+            let entries = self.entries();
+            let clusters = entries.get(provider);
             for uid in uids {
-                let place = of_provider.and_then(|of_provider| of_provider.get(uid));
-                answers.insert(uid.clone(), Value::Null);
-                if !place.is_some_and(|place| matches!(place.sitting, Sitting::Asked { .. })) {
-                    questions.insert(format!("{ADMIN_PREFIX}{uid}"), Value::Null);
+                let entry = clusters.and_then(|clusters| clusters.get(uid));
+                responses.insert(uid.clone(), Value::Null);
+                if !entry.is_some_and(|entry| matches!(entry.state, Sitting::Asked { .. })) {
+                    requests.insert(format!("{ADMIN_PREFIX}{uid}"), Value::Null);
                 }
             }
         }
-        let metadata = json!({"resourceVersion": read.resource_version(), "annotations": questions});
-        match self.patch(provider, &json!({"data": answers, "metadata": metadata})).await {
-            Err(error) if !is_gone(&error) => Err(error),
+        let metadata = json!({"resourceVersion": read.resource_version(), "annotations": requests});
+        match self.patch(provider, &json!({"data": responses, "metadata": metadata})).await {
+            Err(error) if !is_not_found(&error) => Err(error),
             _ => Ok(()),
         }
     }
@@ -322,12 +338,12 @@ impl Desk {
     }
 }
 
-fn held(answer: &[u8]) -> Result<Held, KubeconfigFault> {
-    let text = std::str::from_utf8(answer).map_err(|_| KubeconfigFault::Unreadable)?;
-    let kubeconfig = ForeignKubeconfig::read(text)?;
-    let refused = Arc::new(AtomicBool::new(false));
-    let client = guarded(kubeconfig.client_noting(refused.clone())?, Arc::default());
-    Ok(Held { client, endpoint: kubeconfig.endpoint(), refused })
+fn parse_credential(response: &[u8]) -> Result<Credential, KubeconfigFault> {
+    let text = std::str::from_utf8(response).map_err(|_| KubeconfigFault::Unreadable)?;
+    let kubeconfig = UntrustedKubeconfig::read(text)?;
+    let rejected = Arc::new(AtomicBool::new(false));
+    let client = with_circuit_breaker(kubeconfig.client_with_rejection_flag(rejected.clone())?, Arc::default());
+    Ok(Credential { client, endpoint: kubeconfig.endpoint(), rejected })
 }
 
 #[cfg(test)]
@@ -338,19 +354,18 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::framework::still;
+    use crate::framework::fixed_env;
 
     const UID: &str = "1111";
 
-    /// An API server that keeps the Secret of provider `p`: its version, the question about one Cluster, and what happens to it
-    /// right after it was read.
+    /// The state of a mock exchange Secret for provider `p`. It can simulate a request that arrives just after a read.
     #[derive(Default)]
     struct Stored {
         version: u64,
-        question: Option<String>,
-        asked_after_a_read: Option<String>,
-        /// What was taken out of its data, by each write that was taken.
-        taken_out: Vec<Vec<String>>,
+        open_request: Option<String>,
+        request_after_read: Option<String>,
+        /// The data keys that each successful write removed.
+        removed: Vec<Vec<String>>,
     }
 
     fn serve(stored: Arc<Mutex<Stored>>) -> Client {
@@ -359,91 +374,92 @@ mod tests {
             async move {
                 let (parts, body) = request.into_parts();
                 let body = body.collect_bytes().await.expect("a body");
-                let mut stored = stored.lock().expect("nobody panicked");
+                let mut stored = stored.lock().expect("lock is not poisoned");
                 if parts.method == Method::PATCH {
                     let patch: Value = serde_json::from_slice(&body).expect("JSON");
-                    let told = &patch["metadata"]["resourceVersion"];
-                    let stale = told.as_str().is_some_and(|told| told.parse() != Ok(stored.version));
+                    let version = &patch["metadata"]["resourceVersion"];
+                    let stale = version.as_str().is_some_and(|version| version.parse() != Ok(stored.version));
                     if stale {
                         let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 409,
                             "reason": "Conflict", "message": "it was changed"});
-                        let answer = Response::builder().status(409).body(Body::from(status.to_string().into_bytes()));
-                        return Ok::<_, tower::BoxError>(answer.expect("an answer"));
+                        let response =
+                            Response::builder().status(409).body(Body::from(status.to_string().into_bytes()));
+                        return Ok::<_, tower::BoxError>(response.expect("a response"));
                     }
                     stored.version += 1;
                     let data = patch["data"].as_object().into_iter().flatten();
-                    stored.taken_out.push(data.filter(|(_, to)| to.is_null()).map(|(uid, _)| uid.clone()).collect());
+                    stored.removed.push(data.filter(|(_, to)| to.is_null()).map(|(uid, _)| uid.clone()).collect());
                     let annotations = patch["metadata"]["annotations"].as_object();
                     if annotations.is_some_and(|given| given.contains_key(&format!("{ADMIN_PREFIX}{UID}"))) {
-                        stored.question = None;
+                        stored.open_request = None;
                     }
                 }
                 let metadata = json!({"name": "access-p", "resourceVersion": stored.version.to_string()});
-                let answer =
+                let response =
                     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata});
-                if let Some(until) = stored.asked_after_a_read.take().filter(|_| parts.method == Method::GET) {
-                    (stored.question, stored.version) = (Some(until), stored.version + 1);
+                if let Some(until) = stored.request_after_read.take().filter(|_| parts.method == Method::GET) {
+                    (stored.open_request, stored.version) = (Some(until), stored.version + 1);
                 }
-                Ok(Response::new(Body::from(answer.to_string().into_bytes())))
+                Ok(Response::new(Body::from(response.to_string().into_bytes())))
             }
         });
         Client::new(service, "default")
     }
 
     #[tokio::test]
-    async fn a_question_that_is_asked_anew_while_the_last_one_is_taken_out_stays() {
+    async fn clearing_preserves_a_concurrent_request() {
         let stored = Stored {
             version: 1,
-            question: Some("old".into()),
-            asked_after_a_read: Some("new".into()),
+            open_request: Some("old".into()),
+            request_after_read: Some("new".into()),
             ..Stored::default()
         };
         let stored = Arc::new(Mutex::new(stored));
-        let desk = Desk::new(serve(stored.clone()), still());
-        let question = || stored.lock().expect("nobody panicked").question.clone();
-        desk.take_out("p", UID);
-        assert!(desk.clear("p").await.is_err_and(|error| is_conflict(&error)));
-        assert_eq!(question().as_deref(), Some("new"));
-        desk.clear("p").await.expect("nobody else writes");
-        assert_eq!(question(), None);
+        let exchange = CredentialExchange::new(serve(stored.clone()), fixed_env());
+        let open_request = || stored.lock().expect("lock is not poisoned").open_request.clone();
+        exchange.schedule_clear("p", UID);
+        assert!(exchange.clear("p").await.is_err_and(|error| is_conflict(&error)));
+        assert_eq!(open_request().as_deref(), Some("new"));
+        exchange.clear("p").await.expect("no conflict");
+        assert_eq!(open_request(), None);
     }
 
     #[tokio::test]
-    async fn all_that_was_seen_is_taken_out_by_one_write_and_nothing_is_forgotten_by_one_that_came_too_late() {
-        let stored = Stored { version: 1, asked_after_a_read: Some("new".into()), ..Stored::default() };
+    async fn clears_in_one_write_and_retries_after_conflict() {
+        let stored = Stored { version: 1, request_after_read: Some("new".into()), ..Stored::default() };
         let stored = Arc::new(Mutex::new(stored));
-        let desk = Desk::new(serve(stored.clone()), still());
+        let exchange = CredentialExchange::new(serve(stored.clone()), fixed_env());
         let uids: Vec<String> = (0..100).map(|number| format!("u{number:03}")).collect();
-        uids.iter().for_each(|uid| desk.take_out("p", uid));
-        desk.take_out("q", "other");
-        assert!(desk.clear("p").await.is_err_and(|error| is_conflict(&error)));
-        desk.take_out("p", "later");
-        desk.clear("p").await.expect("nobody else writes");
-        desk.clear("p").await.expect("there is nothing to do");
-        let expect: Vec<String> = std::iter::once("later".to_owned()).chain(uids).collect();
-        assert_eq!(stored.lock().expect("nobody panicked").taken_out, [expect]);
+        uids.iter().for_each(|uid| exchange.schedule_clear("p", uid));
+        exchange.schedule_clear("q", "other");
+        assert!(exchange.clear("p").await.is_err_and(|error| is_conflict(&error)));
+        exchange.schedule_clear("p", "later");
+        exchange.clear("p").await.expect("no conflict");
+        exchange.clear("p").await.expect("clearing nothing succeeds");
+        let expected: Vec<String> = std::iter::once("later".to_owned()).chain(uids).collect();
+        assert_eq!(stored.lock().expect("lock is not poisoned").removed, [expected]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_server_that_takes_calls_and_says_nothing_holds_nobody_up_for_long() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("an address");
-        let server = format!("https://{}", listener.local_addr().expect("its address"));
+    async fn unresponsive_cluster_times_out_then_fails_fast() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("bind to loopback");
+        let server = format!("https://{}", listener.local_addr().expect("local address"));
         let authority = CertificateAuthority::new("a", RandomKeys.generate().expect("a key"), 1_800_000_000, 86_400);
         let kubeconfig = Kubeconfig {
             name: "c".to_owned(),
             server,
-            ca_pem: Some(authority.expect("an authority").certificate().to_pem()),
+            ca_pem: Some(authority.expect("valid CA").certificate().to_pem()),
             tls_server_name: None,
             namespace: None,
             user: KubeconfigUser::Token("t".to_owned().into()),
         };
-        let held = held(kubeconfig.to_yaml().as_bytes()).expect("it can be used");
-        let secrets = Api::<Secret>::namespaced(held.client, "default");
-        let begin = Instant::now();
-        secrets.get("a").await.expect_err("nobody answers");
-        assert!(begin.elapsed() <= crate::providers::circuit_breaker::CALL_LIMIT, "{:?}", begin.elapsed());
-        let begin = Instant::now();
-        secrets.get("a").await.expect_err("it is left alone");
-        assert_eq!(begin.elapsed(), std::time::Duration::ZERO, "the next call ends at once");
+        let credential = parse_credential(kubeconfig.to_yaml().as_bytes()).expect("valid kubeconfig");
+        let secrets = Api::<Secret>::namespaced(credential.client, "default");
+        let started = Instant::now();
+        secrets.get("a").await.expect_err("the request times out");
+        assert!(started.elapsed() <= crate::providers::circuit_breaker::REQUEST_TIMEOUT, "{:?}", started.elapsed());
+        let started = Instant::now();
+        secrets.get("a").await.expect_err("the circuit breaker is open");
+        assert_eq!(started.elapsed(), std::time::Duration::ZERO, "the second request fails immediately");
     }
 }

@@ -1,5 +1,4 @@
-//! Runs the images of providers where the platform's API is that of a Kubernetes: a Deployment each, whose start is the same
-//! as that of an executable.
+//! Runs provider images as Deployments on a Kubernetes cluster, with the same startup contract as executables.
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
@@ -9,13 +8,13 @@ use async_trait::async_trait;
 use kube::Client;
 use serde_json::Value;
 
-use super::{RunOrder, Runner, RunnerError, Told, objects};
+use super::{RunSpec, Runner, RunnerError, StateCallback, objects};
 
-/// Runs images as Deployments in `allot-system`.
+/// A runner that creates Deployments in `allot-system`.
 pub struct Deployments {
     client: Client,
     environment: String,
-    /// What was applied for each ClusterProvider since this process began.
+    /// The objects that this process last applied, by ClusterProvider.
     applied: Mutex<std::collections::BTreeMap<String, Vec<Value>>>,
 }
 
@@ -26,7 +25,7 @@ impl fmt::Debug for Deployments {
 }
 
 impl Deployments {
-    /// Deployments by that client, for the landscape of that name.
+    /// Creates a runner for the landscape named `environment`.
     pub fn new(client: Client, environment: String) -> Self {
         Deployments { client, environment, applied: Mutex::default() }
     }
@@ -47,41 +46,41 @@ impl Runner for Deployments {
         match package {
             PackageRef::Image(_) => Ok(()),
             PackageRef::Executable(path) | PackageRef::BuiltIn(path) => Err(Refusal::not_allowed(format!(
-                "\"{path}\" would be an executable, which runs on an embedded server (`allot up`) only; name an image \
-                 with its registry here"
+                "\"{path}\" is an executable, which can run on an embedded server (`allot up`) only; specify an \
+                 image with its registry instead"
             ))),
         }
     }
 
-    fn tell(&self, _told: Told) {}
+    fn tell(&self, _callback: StateCallback) {}
 
-    async fn ensure(&self, order: &RunOrder) -> Result<Run, RunnerError> {
+    async fn ensure(&self, spec: &RunSpec) -> Result<Run, RunnerError> {
         let deployed = Deployed {
-            provider: &order.provider,
-            image: &order.package,
-            pull_secrets: &order.pull_secrets,
+            provider: &spec.provider,
+            image: &spec.package,
+            pull_secrets: &spec.pull_secrets,
             environment: &self.environment,
         };
-        let wanted = deployment_objects(&deployed);
-        if self.applied().get(&order.provider) == Some(&wanted) {
+        let desired = deployment_objects(&deployed);
+        if self.applied().get(&spec.provider) == Some(&desired) {
             return Ok(Run::Running);
         }
-        for object in &wanted {
-            objects::apply(&self.client, object).await.map_err(failed("start", &order.provider))?;
+        for object in &desired {
+            objects::apply(&self.client, object).await.map_err(failed("start", &spec.provider))?;
         }
-        self.applied().insert(order.provider.clone(), wanted);
+        self.applied().insert(spec.provider.clone(), desired);
         Ok(Run::Running)
     }
 
     async fn end(&self, provider: &str) -> Result<Removal, RunnerError> {
         let deployed = Deployed { provider, image: "", pull_secrets: &[], environment: &self.environment };
-        // As long as a Pod of it ends, nothing else acts under its name.
+        // Removal completes only after the Pods have terminated, so two instances never share an identity.
         self.applied().remove(provider);
-        let mut left = false;
+        let mut remaining = false;
         for object in deployment_objects(&deployed).iter().rev() {
-            left |= !objects::delete(&self.client, object).await.map_err(failed("stop", provider))?;
+            remaining |= !objects::delete(&self.client, object).await.map_err(failed("stop", provider))?;
         }
-        Ok(if left { Removal::Going } else { Removal::Gone })
+        Ok(if remaining { Removal::Going } else { Removal::Gone })
     }
 
     async fn forget(&self, _provider: &str) -> Result<(), RunnerError> {

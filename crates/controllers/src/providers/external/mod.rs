@@ -1,10 +1,10 @@
-//! Providers of other processes: what the platform makes for them, who runs them, and whether they live. What they are and may
-//! do is decided in `allotment_core::providers`.
+//! External providers: their identities, processes and heartbeats. `allotment_core::providers` defines their
+//! permissions.
 //!
 //! # Flow
-//! `Outside::serve` makes a ClusterProvider's identity (rights follow the Secrets that its ProviderConfigs name and that say so themselves), then has its
-//! package run by the [`Runner`]. `Outside::remove` ends the process first, then takes its rights, and its Lease last: while
-//! that is there, there may be something to take away.
+//! `ExternalProviders::serve` creates a provider's identity and starts its package through the [`Runner`]. The identity
+//! can read the Secrets that its ProviderConfigs reference and that are labelled for it. `ExternalProviders::remove`
+//! stops the process, revokes the permissions and deletes the Lease last, so the Lease marks an unfinished cleanup.
 
 mod configs;
 mod consents;
@@ -26,71 +26,71 @@ use serde_json::Value;
 use tracing::debug;
 
 use super::{AdminAccess, ProviderError};
-use crate::cache::World;
-use crate::framework::{ObjectKey, ReconcileError, Seams, Tasks, chain, warn_of};
-use configs::FollowedConfigs;
+use crate::cache::RequestsCache;
+use crate::framework::{Env, ObjectKey, ReconcileError, Tasks, emit_warning, error_chain};
+use configs::ConfigWatches;
 use consents::{Consents, Readable};
-use credentials::Desk;
+use credentials::CredentialExchange;
 pub use deployment::Deployments;
 
-/// Secrets that one Event names.
-const MOST_TOLD: usize = 8;
+/// Maximum number of Secret names in one Event.
+const MAX_SECRETS_PER_EVENT: usize = 8;
 
-/// What is to run for a ClusterProvider.
+/// The package to run for a ClusterProvider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunOrder {
+pub struct RunSpec {
     /// The ClusterProvider's name.
     pub provider: String,
-    /// Its `spec.package`.
+    /// The ClusterProvider's `spec.package`.
     pub package: String,
-    /// The Secrets in `allot-system` by which its image is pulled.
+    /// The image pull Secrets in `allot-system`.
     pub pull_secrets: Vec<String>,
 }
 
-/// Called with the name of a ClusterProvider whose process does otherwise than before.
-pub type Told = Arc<dyn Fn(&str) + Send + Sync>;
+/// A callback that receives the name of a ClusterProvider whose process changed state.
+pub type StateCallback = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// Why a package could not be run or ended, whose turn it was not.
+/// A platform-side failure to start or stop an external provider.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {what} the process of ClusterProvider {provider}")]
 pub struct RunnerError {
-    /// `start`, `stop`
+    /// The operation: `start` or `stop`.
     pub what: &'static str,
     /// The ClusterProvider.
     pub provider: String,
-    /// What went wrong.
+    /// The cause.
     #[source]
     pub source: Box<dyn std::error::Error + Send + Sync>,
 }
 
-/// Who runs packages outside this process. Every method can be called again at any time.
+/// A launcher for external providers. All methods must be idempotent.
 #[async_trait]
 pub trait Runner: Debug + Send + Sync + 'static {
-    /// Whether that package may run here, as of now.
+    /// Checks whether this runner can currently run `package`.
     ///
     /// # Errors
-    /// It may not; says why and what to do.
+    /// Returns the cause and the fix if it cannot.
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal>;
 
-    /// Whom to tell when a process begins, fails or ends.
-    fn tell(&self, told: Told);
+    /// Sets the callback to invoke when a process starts, fails or exits.
+    fn tell(&self, callback: StateCallback);
 
-    /// Has it run, and says how it does.
-    async fn ensure(&self, order: &RunOrder) -> Result<Run, RunnerError>;
+    /// Starts the provider if needed and returns its state.
+    async fn ensure(&self, spec: &RunSpec) -> Result<Run, RunnerError>;
 
-    /// Ends what runs for that ClusterProvider. What it kept stays, for when it runs again.
+    /// Stops the provider. Its data is kept for a later start.
     async fn end(&self, provider: &str) -> Result<Removal, RunnerError>;
 
-    /// Takes away what was kept for a ClusterProvider that is gone, after it ended.
+    /// Deletes the data of a stopped provider whose ClusterProvider was deleted.
     async fn forget(&self, provider: &str) -> Result<(), RunnerError>;
 }
 
-/// Runs nothing.
+/// A runner that rejects every package.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Nowhere;
+pub struct NoopRunner;
 
 #[async_trait]
-impl Runner for Nowhere {
+impl Runner for NoopRunner {
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal> {
         Err(match package {
             PackageRef::Image(image) => Refusal::needs_kubernetes(image),
@@ -98,9 +98,9 @@ impl Runner for Nowhere {
         })
     }
 
-    fn tell(&self, _told: Told) {}
+    fn tell(&self, _callback: StateCallback) {}
 
-    async fn ensure(&self, _order: &RunOrder) -> Result<Run, RunnerError> {
+    async fn ensure(&self, _spec: &RunSpec) -> Result<Run, RunnerError> {
         Ok(Run::Running)
     }
 
@@ -113,51 +113,51 @@ impl Runner for Nowhere {
     }
 }
 
-/// The providers of other processes.
-pub struct Outside {
+/// The manager of all external providers.
+pub struct ExternalProviders {
     client: Client,
-    world: Arc<World>,
-    seams: Seams,
+    cache: Arc<RequestsCache>,
+    env: Env,
     runner: Arc<dyn Runner>,
-    configs: FollowedConfigs,
+    configs: ConfigWatches,
     consents: Consents,
-    desk: Arc<Desk>,
-    /// What was applied for each ClusterProvider since this process began.
+    exchange: Arc<CredentialExchange>,
+    /// The objects that this process last applied, by ClusterProvider.
     applied: Mutex<BTreeMap<String, Vec<Value>>>,
-    /// The Secrets that were told of last, which a ClusterProvider may not read.
-    closed: Mutex<BTreeMap<String, BTreeSet<String>>>,
+    /// The denied Secrets that were last reported, by ClusterProvider.
+    denied: Mutex<BTreeMap<String, BTreeSet<String>>>,
 }
 
-impl Debug for Outside {
+impl Debug for ExternalProviders {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Outside").field("runner", &self.runner).finish_non_exhaustive()
+        formatter.debug_struct("ExternalProviders").field("runner", &self.runner).finish_non_exhaustive()
     }
 }
 
-impl Outside {
-    /// Providers that `runner` runs. What they are asked for and what they answer is followed in `tasks`.
+impl ExternalProviders {
+    /// Creates a manager that starts providers through `runner` and runs its watches in `tasks`.
     pub(crate) fn new(
         tasks: &Tasks,
         client: Client,
-        world: Arc<World>,
-        seams: Seams,
+        cache: Arc<RequestsCache>,
+        env: Env,
         runner: Arc<dyn Runner>,
     ) -> Arc<Self> {
-        let queue = world.queues.providers.clone();
+        let queue = cache.queues.providers.clone();
         runner.tell(Arc::new(move |provider: &str| queue.add(ObjectKey::cluster_wide(provider))));
-        let desk = Arc::new(Desk::new(client.clone(), seams.clone()));
-        tasks.spawn(desk.clone().keep());
-        let configs = FollowedConfigs::new(tasks.clone(), client.clone(), world.queues.providers.clone());
-        let consents = Consents::new(tasks.clone(), client.clone(), world.queues.providers.clone());
-        let (applied, closed) = (Mutex::default(), Mutex::default());
-        Arc::new(Outside { client, world, seams, runner, configs, consents, desk, applied, closed })
+        let exchange = Arc::new(CredentialExchange::new(client.clone(), env.clone()));
+        tasks.spawn(exchange.clone().run());
+        let configs = ConfigWatches::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
+        let consents = Consents::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
+        let (applied, denied) = (Mutex::default(), Mutex::default());
+        Arc::new(ExternalProviders { client, cache, env, runner, configs, consents, exchange, applied, denied })
     }
 
     fn applied(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Value>>> {
         self.applied.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The API group of a ClusterProvider whose package runs outside this process.
+    /// Checks that a package can run as an external provider, and returns its API group.
     pub(crate) fn admit(&self, provider: &str, package: &str, built_in: &[&str]) -> Result<String, Refusal> {
         let read = PackageRef::parse(package);
         let group = outside_group(provider, read, built_in)?;
@@ -165,117 +165,119 @@ impl Outside {
         Ok(group)
     }
 
-    /// What the Lease of that ClusterProvider says.
+    /// Returns the provider's heartbeat, read from its Lease.
     pub(crate) fn heartbeat(&self, provider: &str) -> Heartbeat {
-        let lease = self.world.read().lease_of(provider);
-        Heartbeat::read(lease.as_ref().and_then(|lease| lease.spec.as_ref()), self.seams.now())
+        let lease = self.cache.read().lease_of(provider);
+        Heartbeat::read(lease.as_ref().and_then(|lease| lease.spec.as_ref()), self.env.now())
     }
 
-    /// Whether there is, or may be, anything outside that was made for that ClusterProvider.
-    pub(crate) fn is_there(&self, provider: &str) -> bool {
-        self.world.read().lease_of(provider).is_some() || self.applied().contains_key(provider)
+    /// Returns whether objects or a process may exist for the provider.
+    pub(crate) fn has_resources(&self, provider: &str) -> bool {
+        self.cache.read().lease_of(provider).is_some() || self.applied().contains_key(provider)
     }
 
-    /// Makes the identity of a ClusterProvider as far as it is not there, and has its package run.
+    /// Ensures that the provider's identity exists and its package is running.
     pub(crate) async fn serve(&self, provider: &ClusterProvider, group: String) -> Result<Run, ReconcileError> {
         let name = provider.name_any();
-        let lease_is_there = self.world.read().lease_of(&name).is_some();
-        let followed = self.configs.follow(&name, &group);
-        let configs_are_known = followed.is_some();
-        let Readable { open: secrets, closed, known } = self.consents.judge(&name, followed.unwrap_or_default());
-        let is_known = configs_are_known && known;
-        self.tell_of_closed(provider, closed).await;
+        let has_lease = self.cache.read().lease_of(&name).is_some();
+        let referenced = self.configs.referenced_secrets(&name, &group);
+        let configs_synced = referenced.is_some();
+        let Readable { allowed: secrets, denied, synced } =
+            self.consents.authorize(&name, referenced.unwrap_or_default());
+        let all_synced = configs_synced && synced;
+        self.report_denied_secrets(provider, denied).await;
         let profiles = provider.status.iter().flat_map(|status| &status.profiles);
         let fulfils_access = profiles.into_iter().any(|profile| profile.access_by == Some(AccessBy::Provider));
-        let mut wanted = OutsideIdentity { provider: name.clone(), group, secrets, fulfils_access }.objects();
-        if lease_is_there && !is_known {
-            // It may run since before this process began: the Secrets that it was let to stay its until it is known which.
-            wanted.retain(|object| !(object["kind"] == "Role" && object["metadata"]["namespace"] == SYSTEM_NAMESPACE));
+        let mut desired = OutsideIdentity { provider: name.clone(), group, secrets, fulfils_access }.objects();
+        if has_lease && !all_synced {
+            // The provider may predate this process. Keep its access to Secrets until the watches have synced.
+            desired.retain(|object| !(object["kind"] == "Role" && object["metadata"]["namespace"] == SYSTEM_NAMESPACE));
         }
-        let as_applied = self.applied().get(&name) == Some(&wanted);
-        if !(as_applied && lease_is_there) {
-            for object in &wanted {
+        let up_to_date = self.applied().get(&name) == Some(&desired);
+        if !(up_to_date && has_lease) {
+            for object in &desired {
                 objects::apply(&self.client, object).await?;
             }
-            self.applied().insert(name.clone(), wanted);
+            self.applied().insert(name.clone(), desired);
         }
         let pull_secrets = provider.spec.package_pull_secret.iter().map(|secret| secret.name.clone()).collect();
-        let order = RunOrder { provider: name, package: provider.spec.package.clone(), pull_secrets };
-        let run = self.runner.ensure(&order).await?;
+        let run_spec = RunSpec { provider: name, package: provider.spec.package.clone(), pull_secrets };
+        let run = self.runner.ensure(&run_spec).await?;
         if matches!(run, Run::Failed { .. }) {
-            // It may be its identity that somebody took away: by the next pass all of it is made again.
-            self.applied().remove(&order.provider);
+            // The identity may have been deleted, so reapply it in the next reconcile.
+            self.applied().remove(&run_spec.provider);
         }
         Ok(run)
     }
 
-    /// Ends a ClusterProvider's process, and leaves all else of it: it may run again.
+    /// Stops the provider's process but keeps its identity and data.
     pub(crate) async fn halt(&self, provider: &str) -> Result<Removal, ReconcileError> {
         Ok(self.runner.end(provider).await?)
     }
 
-    /// Tells operators once of Secrets that they named in ProviderConfigs and that the provider may not read.
-    async fn tell_of_closed(&self, provider: &ClusterProvider, closed: BTreeSet<String>) {
+    /// Emits an Event when ProviderConfigs newly reference a Secret that the provider may not read.
+    async fn report_denied_secrets(&self, provider: &ClusterProvider, denied: BTreeSet<String>) {
         let name = provider.name_any();
         let before = {
-            let mut told = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
-            if closed.is_empty() { told.remove(&name) } else { told.insert(name.clone(), closed.clone()) }
+            let mut reported = self.denied.lock().unwrap_or_else(PoisonError::into_inner);
+            if denied.is_empty() { reported.remove(&name) } else { reported.insert(name.clone(), denied.clone()) }
         };
         let before = before.unwrap_or_default();
-        let Some(secret) = closed.iter().find(|secret| !before.contains(*secret)) else { return };
-        let all: Vec<&str> = closed.iter().map(String::as_str).take(MOST_TOLD).collect();
+        let Some(secret) = denied.iter().find(|secret| !before.contains(*secret)) else { return };
+        let all: Vec<&str> = denied.iter().map(String::as_str).take(MAX_SECRETS_PER_EVENT).collect();
         let text = format!(
-            "its ProviderConfigs name Secrets in {SYSTEM_NAMESPACE} that do not say that it may read them: {}; let it by \
-             kubectl label secret {secret} -n {SYSTEM_NAMESPACE} {READ_BY}={name}, one ClusterProvider for each Secret",
+            "ProviderConfigs reference Secrets in {SYSTEM_NAMESPACE} that are not shared with this provider: {}; \
+             run kubectl label secret {secret} -n {SYSTEM_NAMESPACE} {READ_BY}={name} (each Secret can be shared \
+             with one ClusterProvider)",
             all.join(", ")
         );
-        let told = warn_of(&self.client, &self.seams, provider, EventReason::SecretNotShared, &text).await;
-        if let Err(error) = told {
-            debug!(error = %chain(&error), provider = name, "cannot tell of Secrets that it may not read");
+        let result = emit_warning(&self.client, &self.env, provider, EventReason::SecretNotShared, &text).await;
+        if let Err(error) = result {
+            debug!(error = %error_chain(&error), provider = name, "failed to emit the Event for unshared Secrets");
         }
     }
 
-    /// Ends a ClusterProvider's process, and takes away what was made for it; where it is `gone` for good, what it kept too.
-    pub(crate) async fn remove(&self, provider: &str, gone: bool) -> Result<Removal, ReconcileError> {
+    /// Stops the provider and deletes its identity. Also deletes its data if the ClusterProvider is `deleted`.
+    pub(crate) async fn remove(&self, provider: &str, deleted: bool) -> Result<Removal, ReconcileError> {
         if self.runner.end(provider).await? == Removal::Going {
             return Ok(Removal::Going);
         }
-        if gone {
+        if deleted {
             self.runner.forget(provider).await?;
         }
         self.configs.forget(provider);
-        self.desk.forget(provider);
+        self.exchange.forget(provider);
         let identity = OutsideIdentity {
             provider: provider.to_owned(),
             group: String::new(),
             secrets: Default::default(),
             fulfils_access: false,
         };
-        // The Lease comes first when it is made, and goes last: while it is there, there may be others. The rights go before
-        // what they are about, so what the provider put on that to keep it is not put there again.
+        // The Lease is created first and deleted last. Permissions are revoked before the objects that they cover, so
+        // the provider cannot add its finalizers back.
         let objects = identity.objects();
         let Some((lease, others)) = objects.split_first() else { return Ok(Removal::Gone) };
-        let mut left = false;
+        let mut remaining = false;
         for object in others.iter().rev() {
-            left |= !objects::take_away(&self.client, object).await?;
+            remaining |= !objects::force_delete(&self.client, object).await?;
         }
-        if left || !objects::take_away(&self.client, lease).await? {
+        if remaining || !objects::force_delete(&self.client, lease).await? {
             return Ok(Removal::Going);
         }
         self.applied().remove(provider);
-        self.closed.lock().unwrap_or_else(PoisonError::into_inner).remove(provider);
+        self.denied.lock().unwrap_or_else(PoisonError::into_inner).remove(provider);
         Ok(Removal::Gone)
     }
 
-    /// Admin rights on a Cluster of a provider of another process.
+    /// Requests admin access to a Cluster from its external provider.
     pub(crate) async fn admin_access(&self, cluster: &Cluster) -> Result<AdminAccess, ProviderError> {
         let provider = &cluster.spec.cluster_provider_ref.name;
         let alive = self.heartbeat(provider).is_alive();
-        self.desk.ask(provider, &cluster.uid().unwrap_or_default(), alive).await
+        self.exchange.admin_access(provider, &cluster.uid().unwrap_or_default(), alive).await
     }
 }
 
-/// The ClusterProvider whose heartbeat the Lease of that name is.
+/// Returns the ClusterProvider that a heartbeat Lease belongs to.
 pub(crate) fn provider_of_lease(lease: &str) -> Option<&str> {
     let name = lease.strip_prefix("provider-")?;
     (provider_object(name) == lease).then_some(name)

@@ -1,4 +1,4 @@
-//! Objects of kinds that are known, given as JSON: applied and deleted.
+//! Applies and deletes objects of well-known kinds that are given as JSON.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -9,44 +9,43 @@ use kube::core::GroupVersionKind;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::framework::is_gone;
+use crate::framework::is_not_found;
 
-/// The field manager of all that is made for providers.
+/// The field manager of all objects created for providers.
 const MANAGER: &str = "allot-providers";
 
-/// Applies what stands in the object, by force: it is the platform's own.
+/// Force-applies an object that the platform owns.
 pub(crate) async fn apply(client: &Client, object: &Value) -> Result<DynamicObject, kube::Error> {
     api(client, object).patch(name(object), &PatchParams::apply(MANAGER).force(), &Patch::Apply(object)).await
 }
 
-/// Deletes the object of that kind and name, if there is one. Gives whether nothing of it is left; a Deployment is there until
-/// its Pods are gone.
+/// Deletes the object and returns whether it no longer exists. A Deployment exists until its Pods have terminated.
 pub(crate) async fn delete(client: &Client, object: &Value) -> Result<bool, kube::Error> {
     let params = match object["kind"] == "Deployment" {
         true => DeleteParams::foreground(),
         false => DeleteParams::default(),
     };
     match api(client, object).delete(name(object), &params).await {
-        Err(error) if is_gone(&error) => Ok(true),
+        Err(error) if is_not_found(&error) => Ok(true),
         Err(error) => Err(error),
-        Ok(answer) => Ok(answer.is_right()),
+        Ok(response) => Ok(response.is_right()),
     }
 }
 
-/// The same for what its provider may write: what it put there to keep the object is taken off, and what a Secret holds
-/// goes at once. Nothing that writes it may have rights any more.
-pub(crate) async fn take_away(client: &Client, object: &Value) -> Result<bool, kube::Error> {
+/// Deletes an object that a provider could modify, removing its finalizers and any Secret data. Revoke the provider's
+/// permissions first.
+pub(crate) async fn force_delete(client: &Client, object: &Value) -> Result<bool, kube::Error> {
     if delete(client, object).await? {
         return Ok(true);
     }
-    let mut bare = json!({"metadata": {"finalizers": null}});
+    let mut patch = json!({"metadata": {"finalizers": null}});
     if object["kind"] == "Secret" {
-        bare["data"] = Value::Null;
+        patch["data"] = Value::Null;
     }
-    match api(client, object).patch(name(object), &PatchParams::default(), &Patch::Merge(&bare)).await {
-        Err(error) if is_gone(&error) => Ok(true),
+    match api(client, object).patch(name(object), &PatchParams::default(), &Patch::Merge(&patch)).await {
+        Err(error) if is_not_found(&error) => Ok(true),
         Err(error) => Err(error),
-        // A Deployment or what else takes its time is asked for again.
+        // Deletion can take time, so the caller checks again.
         Ok(_) => Ok(false),
     }
 }
@@ -56,7 +55,7 @@ fn name(object: &Value) -> &str {
 }
 
 fn api(client: &Client, object: &Value) -> Api<DynamicObject> {
-    let text = |member: &str| object[member].as_str().unwrap_or_default();
+    let text = |field: &str| object[field].as_str().unwrap_or_default();
     let resource = match text("kind") {
         "ConfigMap" => ApiResource::erase::<ConfigMap>(&()),
         "Deployment" => ApiResource::erase::<Deployment>(&()),

@@ -1,4 +1,4 @@
-//! The kind command: each thing that is asked of it, with the time it has.
+//! A wrapper around the `kind` command, with a timeout for each operation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,36 +8,36 @@ use allotment_core::providers::{
     complaint, create_arguments, delete_arguments, kind_definition, kubeconfig_arguments, list_arguments, listed,
 };
 
-use super::programs::{ProgramError, Programs, Ran};
+use super::programs::{ProgramError, ProgramOutput, Programs};
 use super::record::Record;
 
 const KIND: &str = "kind";
-/// How long it may take to ask what runs the containers.
-const ASK_LIMIT: Duration = Duration::from_secs(30);
-/// How long a cluster may take: an image of a gigabyte is pulled first, and five minutes are waited for the nodes.
-const CREATE_LIMIT: Duration = Duration::from_secs(15 * 60);
-const DELETE_LIMIT: Duration = Duration::from_secs(3 * 60);
+/// Timeout for queries of the container runtime.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for creating a cluster. It covers pulling a 1 GB image and waiting five minutes for the nodes.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(3 * 60);
 
-/// Why the kind command did not do what it was asked.
+/// A failure of the `kind` command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CommandError {
-    /// It was not there, or did not end.
+    /// The command could not be run or timed out.
     #[error(transparent)]
     Program(#[from] ProgramError),
-    /// It said no.
-    #[error("kind {what} failed: {complaint}")]
+    /// The command exited with an error.
+    #[error("kind {subcommand} failed: {message}")]
     Failed {
-        /// `create cluster`
-        what: String,
-        /// What it complained of.
-        complaint: String,
+        /// The subcommand, such as `create cluster`.
+        subcommand: String,
+        /// The error from its standard error output.
+        message: String,
     },
-    /// It said yes, and it is not so.
-    #[error("kind still lists the cluster after it deleted it")]
-    StillThere,
+    /// The command reported success, but the cluster still exists.
+    #[error("kind still lists the cluster after deleting it")]
+    StillExists,
 }
 
-/// The kind command of this machine.
+/// The local `kind` command.
 #[derive(Clone, Debug)]
 pub(super) struct Command {
     programs: Arc<dyn Programs>,
@@ -48,35 +48,35 @@ impl Command {
         Command { programs }
     }
 
-    /// The clusters that there are.
+    /// Lists the existing clusters.
     pub(super) async fn list(&self) -> Result<BTreeSet<String>, CommandError> {
-        let ran = self.run(&list_arguments(), "", ASK_LIMIT).await?;
-        Ok(listed(&ran.stdout))
+        let output = self.run(&list_arguments(), "", QUERY_TIMEOUT).await?;
+        Ok(listed(&output.stdout))
     }
 
-    /// Makes a cluster from nothing, whatever an earlier try left; gives its kubeconfig.
+    /// Creates a cluster and returns its kubeconfig. Deletes the remains of an earlier attempt first.
     pub(super) async fn create(&self, record: &Record) -> Result<String, CommandError> {
         let name = &record.name;
         if self.list().await?.contains(name) {
-            self.run(&delete_arguments(name), "", DELETE_LIMIT).await?;
+            self.run(&delete_arguments(name), "", DELETE_TIMEOUT).await?;
         }
-        let definition = kind_definition(record.workers);
-        self.run(&create_arguments(name, &record.image), &definition, CREATE_LIMIT).await?;
-        Ok(self.run(&kubeconfig_arguments(name), "", ASK_LIMIT).await?.stdout)
+        let config = kind_definition(record.workers);
+        self.run(&create_arguments(name, &record.image), &config, CREATE_TIMEOUT).await?;
+        Ok(self.run(&kubeconfig_arguments(name), "", QUERY_TIMEOUT).await?.stdout)
     }
 
-    /// Takes a cluster away, and looks whether it is gone.
+    /// Deletes a cluster and verifies that it no longer exists.
     pub(super) async fn delete(&self, name: &str) -> Result<(), CommandError> {
-        self.run(&delete_arguments(name), "", DELETE_LIMIT).await?;
-        if self.list().await?.contains(name) { Err(CommandError::StillThere) } else { Ok(()) }
+        self.run(&delete_arguments(name), "", DELETE_TIMEOUT).await?;
+        if self.list().await?.contains(name) { Err(CommandError::StillExists) } else { Ok(()) }
     }
 
-    async fn run(&self, arguments: &[String], input: &str, limit: Duration) -> Result<Ran, CommandError> {
-        let ran = self.programs.run(KIND, arguments, input, limit).await?;
-        if ran.success {
-            return Ok(ran);
+    async fn run(&self, arguments: &[String], input: &str, timeout: Duration) -> Result<ProgramOutput, CommandError> {
+        let output = self.programs.run(KIND, arguments, input, timeout).await?;
+        if output.success {
+            return Ok(output);
         }
-        let what = arguments.iter().take(2).map(String::as_str).collect::<Vec<_>>().join(" ");
-        Err(CommandError::Failed { what, complaint: complaint(&ran.stderr) })
+        let subcommand = arguments.iter().take(2).map(String::as_str).collect::<Vec<_>>().join(" ");
+        Err(CommandError::Failed { subcommand, message: complaint(&output.stderr) })
     }
 }

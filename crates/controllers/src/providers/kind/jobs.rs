@@ -1,4 +1,4 @@
-//! Commands that take minutes and are waited for by nobody: one for each Cluster at a time, few at once on the machine.
+//! Background jobs for `kind` commands that take minutes. Each Cluster has at most one job at a time.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -7,10 +7,10 @@ use allotment_core::providers::{FORCED_WAIT, Job, make_again};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::Instant;
 
-/// What is said of a command whose task ended with a fault of the program itself.
-const PANICKED: &str = "the platform failed while it ran the command; its log says how";
+/// The failure message of a job that panicked.
+const PANICKED: &str = "internal error while running the command; see the server log";
 
-/// Commands of Clusters, by UID. They end when this is dropped.
+/// The jobs, by Cluster UID. Dropping this value aborts them.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
     running: JoinSet<(String, Result<(), String>)>,
@@ -19,48 +19,48 @@ pub(super) struct Jobs {
 
 #[derive(Debug)]
 struct State {
-    /// Whether the last command makes the cluster, rather than deleting it.
-    makes: bool,
+    /// Whether the last job creates the cluster, as opposed to deleting it.
+    creates: bool,
     failures: u32,
-    now: Now,
+    phase: Phase,
 }
 
 #[derive(Debug)]
-enum Now {
+enum Phase {
     Running { task: AbortHandle, since: Instant },
-    Well,
-    Badly { message: String, due: Instant },
+    Succeeded,
+    Failed { message: String, due: Instant },
 }
 
 impl State {
     fn failed(&mut self, message: String) {
         self.failures = self.failures.saturating_add(1);
-        self.now = Now::Badly { message, due: Instant::now() + make_again(self.failures) };
+        self.phase = Phase::Failed { message, due: Instant::now() + make_again(self.failures) };
     }
 }
 
 impl Jobs {
-    /// How the command of that Cluster does.
-    pub(super) fn of(&mut self, uid: &str) -> Job {
+    /// Returns the status of the Cluster's job.
+    pub(super) fn status(&mut self, uid: &str) -> Job {
         self.reap();
-        let Some(State { makes, now, .. }) = self.states.get(uid) else { return Job::None };
-        match now {
-            Now::Well => Job::None,
-            Now::Running { since, .. } => Job::Running { makes: *makes, long: since.elapsed() >= FORCED_WAIT },
-            Now::Badly { message, due } => {
-                Job::Failed { made: *makes, message: message.clone(), due: Instant::now() >= *due }
+        let Some(State { creates, phase, .. }) = self.states.get(uid) else { return Job::None };
+        match phase {
+            Phase::Succeeded => Job::None,
+            Phase::Running { since, .. } => Job::Running { makes: *creates, long: since.elapsed() >= FORCED_WAIT },
+            Phase::Failed { message, due } => {
+                Job::Failed { made: *creates, message: message.clone(), due: Instant::now() >= *due }
             }
         }
     }
 
-    /// Begins a command for that Cluster, unless one runs.
+    /// Starts a job for the Cluster, unless one is running.
     pub(super) fn start(
         &mut self,
         uid: &str,
-        makes: bool,
+        creates: bool,
         work: impl Future<Output = Result<(), String>> + Send + 'static,
     ) {
-        if matches!(self.of(uid), Job::Running { .. }) {
+        if matches!(self.status(uid), Job::Running { .. }) {
             return;
         }
         let failures = self.states.get(uid).map_or(0, |state| state.failures);
@@ -68,21 +68,21 @@ impl Jobs {
             let uid = uid.to_owned();
             self.running.spawn(async move { (uid, work.await) })
         };
-        let now = Now::Running { task, since: Instant::now() };
-        self.states.insert(uid.to_owned(), State { makes, failures, now });
+        let phase = Phase::Running { task, since: Instant::now() };
+        self.states.insert(uid.to_owned(), State { creates, failures, phase });
     }
 
-    /// Ends the command of that Cluster, with the programs that it runs. It counts as running until it has ended.
+    /// Aborts the Cluster's job and its processes. The job counts as running until it has stopped.
     pub(super) fn abort(&self, uid: &str) {
-        if let Some(State { now: Now::Running { task, .. }, .. }) = self.states.get(uid) {
+        if let Some(State { phase: Phase::Running { task, .. }, .. }) = self.states.get(uid) {
             task.abort();
         }
     }
 
-    /// Forgets how it went.
+    /// Discards the result of a finished job.
     pub(super) fn forget(&mut self, uid: &str) {
         self.reap();
-        if self.states.get(uid).is_some_and(|state| !matches!(state.now, Now::Running { .. })) {
+        if self.states.get(uid).is_some_and(|state| !matches!(state.phase, Phase::Running { .. })) {
             self.states.remove(uid);
         }
     }
@@ -93,19 +93,20 @@ impl Jobs {
                 Ok((uid, outcome)) => {
                     let Some(state) = self.states.get_mut(&uid) else { continue };
                     match outcome {
-                        Ok(()) => (state.failures, state.now) = (0, Now::Well),
+                        Ok(()) => (state.failures, state.phase) = (0, Phase::Succeeded),
                         Err(message) => state.failed(message),
                     }
                 }
-                Err(error) => self.broke(&error),
+                Err(error) => self.record_join_error(&error),
             }
         }
     }
 
-    /// One was ended, or failed in the program itself: nobody would hear of it otherwise, and it would run for ever.
-    fn broke(&mut self, error: &JoinError) {
-        let is_it = |state: &State| matches!(&state.now, Now::Running { task, .. } if task.id() == error.id());
-        let Some((uid, state)) = self.states.iter_mut().find(|(_, state)| is_it(state)) else { return };
+    /// Records a job that was aborted or panicked. It would otherwise appear to run forever.
+    fn record_join_error(&mut self, error: &JoinError) {
+        let is_same_task =
+            |state: &State| matches!(&state.phase, Phase::Running { task, .. } if task.id() == error.id());
+        let Some((uid, state)) = self.states.iter_mut().find(|(_, state)| is_same_task(state)) else { return };
         if error.is_cancelled() {
             let uid = uid.clone();
             self.states.remove(&uid);
@@ -120,34 +121,34 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn one_command_runs_for_a_cluster_and_a_failure_is_due_again_after_a_while() {
+    async fn runs_one_job_per_cluster_and_backs_off() {
         let mut jobs = Jobs::default();
-        assert_eq!(jobs.of("a"), Job::None);
+        assert_eq!(jobs.status("a"), Job::None);
         jobs.start("a", true, async { Err("no disk".to_owned()) });
-        jobs.start("a", true, async { panic!("two at once") });
-        assert_eq!(jobs.of("a"), Job::Running { makes: true, long: false });
+        jobs.start("a", true, async { panic!("a second job was started") });
+        assert_eq!(jobs.status("a"), Job::Running { makes: true, long: false });
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        assert_eq!(jobs.of("a"), Job::Failed { made: true, message: "no disk".to_owned(), due: false });
+        assert_eq!(jobs.status("a"), Job::Failed { made: true, message: "no disk".to_owned(), due: false });
         tokio::time::sleep(make_again(1)).await;
-        assert_eq!(jobs.of("a"), Job::Failed { made: true, message: "no disk".to_owned(), due: true });
+        assert_eq!(jobs.status("a"), Job::Failed { made: true, message: "no disk".to_owned(), due: true });
         jobs.start("a", true, async { Ok(()) });
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        assert_eq!(jobs.of("a"), Job::None);
+        assert_eq!(jobs.status("a"), Job::None);
         jobs.forget("a");
         assert!(jobs.states.is_empty());
     }
     #[tokio::test(start_paused = true)]
-    async fn one_that_failed_in_the_program_itself_is_a_failure_and_one_that_was_ended_is_none() {
+    async fn panic_is_a_failure_but_abort_is_not() {
         let mut jobs = Jobs::default();
-        jobs.start("a", true, async { panic!("a fault") });
+        jobs.start("a", true, async { panic!("injected") });
         jobs.start("b", false, std::future::pending());
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        assert_eq!(jobs.of("a"), Job::Failed { made: true, message: PANICKED.to_owned(), due: false });
+        assert_eq!(jobs.status("a"), Job::Failed { made: true, message: PANICKED.to_owned(), due: false });
         tokio::time::sleep(FORCED_WAIT).await;
-        assert_eq!(jobs.of("b"), Job::Running { makes: false, long: true });
+        assert_eq!(jobs.status("b"), Job::Running { makes: false, long: true });
         jobs.abort("b");
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        assert_eq!(jobs.of("b"), Job::None);
+        assert_eq!(jobs.status("b"), Job::None);
         jobs.forget("a");
         assert!(jobs.states.is_empty());
     }

@@ -1,16 +1,15 @@
-//! Provider `kind`: a Cluster is a Kubernetes cluster in containers of this machine, which the kind command makes.
+//! The `kind` provider: each Cluster runs in containers on this machine, created by the `kind` command.
 //!
 //! # Flow
-//! A cluster is recorded, then made by a command that runs beside everything else, then its kubeconfig is kept in the
-//! record; from then on it is looked at as one that is there. Removal has the command delete it, looks whether it is gone,
-//! and forgets the record.
+//! The provider records a cluster, creates it in a background job and adds its kubeconfig to the record. From then on
+//! it probes the cluster like an existing one. Removal deletes the cluster, verifies that, and deletes the record.
 //!
 //! # Guarantees
-//! What is recorded and has no kubeconfig is made from nothing: whatever a crash left of it is deleted first. The user's
-//! own kubeconfig is never touched. Few commands run at once.
+//! A recorded cluster without a kubeconfig is created from scratch, after deleting anything that a crash left behind.
+//! The user's own kubeconfig is never modified. The number of concurrent commands is limited.
 //!
 //! # Caveats
-//! Clusters are this machine's. A process that goes on elsewhere finds the records and not the clusters.
+//! Clusters are local to this machine. After a failover to another machine, the records exist but the clusters do not.
 
 mod command;
 mod jobs;
@@ -35,56 +34,57 @@ use kube::{Api, Client, ResourceExt};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::connection::Reach;
+use super::connection::ClusterConnection;
 use super::{
-    AdminAccess, Config, ConfigSettings, Health, KIND, Looked, OfferedProfile, OfferedVersion, Offers, Order, Provider,
-    ProviderError, Readiness, Removal,
+    AdminAccess, ClusterContext, Config, ConfigSettings, Health, KIND, OfferedProfile, OfferedVersion, Offers,
+    ProbeOutcome, Provider, ProviderError, Readiness, Removal,
 };
-use crate::framework::{Seams, chain, warn_of};
+pub use crate::deprecated::kind::*;
+use crate::framework::{Env, emit_warning, error_chain};
 use command::{Command, CommandError};
 use jobs::Jobs;
-pub use programs::{MOST_OUTPUT, NoPrograms, ProgramError, Programs, Ran};
-use record::{Record, Records, place};
+pub use programs::{MAX_OUTPUT_BYTES, NoPrograms, ProgramError, ProgramOutput, Programs};
+use record::{Record, Records, kubeconfig_ref};
 
-/// Commands that make or delete clusters at once: each takes most of a machine.
-const MOST_COMMANDS: usize = 2;
-/// How long it is believed that the command works, and that it does not.
-const READY_FOR: Duration = Duration::from_secs(30);
-const NOT_READY_FOR: Duration = Duration::from_secs(5);
-/// How often the clusters of a ProviderConfig are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Steps of one pass: a new cluster takes three.
-const MOST_STEPS: usize = 6;
-/// What a command does: it makes a cluster, or deletes one.
-const MAKES: bool = true;
-/// Shortest lifetime of a token that kube-apiserver takes.
-const SHORTEST_TOKEN_SECS: i64 = 600;
+/// Maximum concurrent create and delete commands. Each uses most of a machine's resources.
+const MAX_CONCURRENT_COMMANDS: usize = 2;
+/// How long the result of a readiness check is cached.
+const READY_TTL: Duration = Duration::from_secs(30);
+const NOT_READY_TTL: Duration = Duration::from_secs(5);
+/// Interval between probes of a ProviderConfig's clusters.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum steps per call. A new cluster needs three.
+const MAX_STEPS: usize = 6;
+/// Marks a job that creates a cluster.
+const CREATES: bool = true;
+/// Minimum token lifetime that kube-apiserver accepts.
+const MIN_TOKEN_LIFETIME_SECS: i64 = 600;
 
 /// The provider `builtin:kind`.
 pub struct Kind {
     platform: Client,
     secrets: Api<Secret>,
     records: Records,
-    seams: Seams,
+    env: Env,
     command: Command,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     jobs: Mutex<Jobs>,
-    clusters: Mutex<BTreeMap<String, Known>>,
+    clusters: Mutex<BTreeMap<String, TrackedCluster>>,
     tool: tokio::sync::Mutex<Tool>,
-    /// What `kind get clusters` said last.
+    /// The last output of `kind get clusters`.
     listed: Mutex<Option<BTreeSet<String>>>,
 }
 
-/// A cluster that this process has to do with, by UID of its Cluster.
+/// A cluster that this process manages.
 #[derive(Debug)]
-struct Known {
+struct TrackedCluster {
     config: String,
-    reach: Arc<Reach>,
-    /// How it did when its ProviderConfig was looked at last.
-    told: Option<(Sight, Job)>,
+    connection: Arc<ClusterConnection>,
+    /// The state at the last probe of its ProviderConfig.
+    reported: Option<(Sight, Job)>,
 }
 
-/// Whether the command works.
+/// The cached readiness of the `kind` command.
 #[derive(Debug)]
 struct Tool {
     readiness: Readiness,
@@ -98,17 +98,17 @@ impl std::fmt::Debug for Kind {
 }
 
 impl Kind {
-    /// A provider whose records lie behind `platform`, and that runs `programs`.
-    pub fn new(platform: Client, seams: Seams, programs: Arc<dyn Programs>) -> Self {
+    /// Creates a provider that stores its records through `platform` and runs commands through `programs`.
+    pub fn new(platform: Client, env: Env, programs: Arc<dyn Programs>) -> Self {
         let secrets = Api::<Secret>::namespaced(platform.clone(), PLANES_NAMESPACE);
         let records = Records::new(secrets.clone());
         Kind {
             platform,
             secrets,
             records,
-            seams,
+            env,
             command: Command::new(programs),
-            turns: Arc::new(Semaphore::new(MOST_COMMANDS)),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS)),
             jobs: Mutex::default(),
             clusters: Mutex::default(),
             tool: tokio::sync::Mutex::new(Tool { readiness: Readiness::Ready, due: None }),
@@ -120,18 +120,18 @@ impl Kind {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn clusters(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
+    fn clusters(&self) -> MutexGuard<'_, BTreeMap<String, TrackedCluster>> {
         self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn reach(&self, order: &Order) -> Arc<Reach> {
+    fn connection(&self, context: &ClusterContext) -> Arc<ClusterConnection> {
         let mut clusters = self.clusters();
-        let known = clusters.entry(order.uid.clone()).or_insert_with(|| Known {
-            config: order.profile.clone(),
-            reach: Arc::default(),
-            told: None,
+        let tracked = clusters.entry(context.uid.clone()).or_insert_with(|| TrackedCluster {
+            config: context.profile.clone(),
+            connection: Arc::default(),
+            reported: None,
         });
-        known.reach.clone()
+        tracked.connection.clone()
     }
 
     fn is_listed(&self, name: &str) -> Option<bool> {
@@ -139,113 +139,118 @@ impl Kind {
         listed.as_ref().map(|names| names.contains(name))
     }
 
-    /// Has the cluster made, once there is a turn.
-    fn make(&self, order: &Order, record: &Record) {
-        let (command, records, turns) = (self.command.clone(), self.records.clone(), self.turns.clone());
-        let (order, record) = (order.clone(), record.clone());
-        let uid = order.uid.clone();
-        self.jobs().start(&uid, MAKES, async move {
-            let Ok(_turn) = turns.acquire_owned().await else { return Err("the provider ends".to_owned()) };
+    /// Starts a job that waits for a permit and creates the cluster.
+    fn start_create(&self, context: &ClusterContext, record: &Record) {
+        let (command, records, permits) = (self.command.clone(), self.records.clone(), self.permits.clone());
+        let (context, record) = (context.clone(), record.clone());
+        let uid = context.uid.clone();
+        self.jobs().start(&uid, CREATES, async move {
+            let Ok(_permit) = permits.acquire_owned().await else {
+                return Err("the provider is shutting down".to_owned());
+            };
             let kubeconfig = command.create(&record).await.map_err(|error| error.to_string())?;
-            records.made(&order, &kubeconfig).await.map_err(|error| chain(&error))
+            records.store_kubeconfig(&context, &kubeconfig).await.map_err(|error| error_chain(&error))
         });
     }
 
-    /// Has the cluster deleted, once there is a turn, and its record with it.
-    fn unmake(&self, order: &Order, record: &Record) {
-        let (command, records, turns) = (self.command.clone(), self.records.clone(), self.turns.clone());
-        let (order, name) = (order.clone(), record.name.clone());
-        let uid = order.uid.clone();
-        self.jobs().start(&uid, !MAKES, async move {
-            let Ok(_turn) = turns.acquire_owned().await else { return Err("the provider ends".to_owned()) };
+    /// Starts a job that waits for a permit and deletes the cluster and its record.
+    fn start_delete(&self, context: &ClusterContext, record: &Record) {
+        let (command, records, permits) = (self.command.clone(), self.records.clone(), self.permits.clone());
+        let (context, name) = (context.clone(), record.name.clone());
+        let uid = context.uid.clone();
+        self.jobs().start(&uid, !CREATES, async move {
+            let Ok(_permit) = permits.acquire_owned().await else {
+                return Err("the provider is shutting down".to_owned());
+            };
             command.delete(&name).await.map_err(|error| error.to_string())?;
-            records.delete(&order).await.map_err(|error| chain(&error))
+            records.delete(&context).await.map_err(|error| error_chain(&error))
         });
     }
 
-    /// The Cluster, if it is there, by a read that no cache answers.
-    async fn cluster(&self, order: &Order) -> Result<Option<Cluster>, ProviderError> {
-        let there = Api::<Cluster>::namespaced(self.platform.clone(), &order.namespace).get_opt(&order.name).await?;
-        Ok(there.filter(|cluster| cluster.uid().as_deref() == Some(&order.uid)))
+    /// Reads the Cluster from the API server, bypassing the cache.
+    async fn cluster(&self, context: &ClusterContext) -> Result<Option<Cluster>, ProviderError> {
+        let live = Api::<Cluster>::namespaced(self.platform.clone(), &context.namespace).get_opt(&context.name).await?;
+        Ok(live.filter(|cluster| cluster.uid().as_deref() == Some(&context.uid)))
     }
 
-    async fn health(&self, order: &Order, may_act: bool) -> Result<Health, ProviderError> {
-        let mut record = self.records.read(order).await?;
-        let reach = self.reach(order);
-        let wanted = wanted(order);
-        for _ in 0..MOST_STEPS {
-            // Without its ProviderConfig nobody else looks at it.
-            let alone = order.config.is_none() || reach.sight() == Sight::NotLooked;
-            if record.as_ref().is_some_and(|record| record.is_made) && alone {
-                reach.look(&self.secrets, &place(&order.uid)).await?;
+    async fn health(&self, context: &ClusterContext, may_act: bool) -> Result<Health, ProviderError> {
+        let mut record = self.records.read(context).await?;
+        let connection = self.connection(context);
+        let desired = desired(context);
+        for _ in 0..MAX_STEPS {
+            // Without a ProviderConfig, there are no periodic probes.
+            let needs_probe = context.config.is_none() || connection.last_probe() == Sight::NotLooked;
+            if record.as_ref().is_some_and(|record| record.is_created) && needs_probe {
+                connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
             }
-            let (job, sight) = (self.jobs().of(&order.uid), reach.sight());
+            let (job, sight) = (self.jobs().status(&context.uid), connection.last_probe());
             let listed = record.as_ref().and_then(|record| self.is_listed(&record.name));
             let plan = decide_kind(&KindObserved {
-                going: order.going,
-                not_offered: wanted.as_ref().err().map(String::as_str),
-                recorded: record.as_ref().map(|record| record.is_made),
+                going: context.going,
+                not_offered: desired.as_ref().err().map(String::as_str),
+                recorded: record.as_ref().map(|record| record.is_created),
                 job: &job,
                 sight: &sight,
                 listed,
             });
-            match (plan, &wanted, &record) {
+            match (plan, &desired, &record) {
                 (KindPlan::Say(health), ..) => return Ok(health),
                 _ if !may_act => break,
                 (KindPlan::Record, Ok((offer, workers)), _) => {
-                    let made = self.records.create(order, &kind_image(offer), *workers).await?;
-                    // A view that lags may take a Cluster for one that is to be made although it is gone.
-                    let there = self.cluster(order).await?;
-                    if there.is_none_or(|cluster| cluster.metadata.deletion_timestamp.is_some()) {
-                        self.records.delete(order).await?;
+                    let created = self.records.create(context, &kind_image(offer), *workers).await?;
+                    // A stale cache can show a Cluster that has already been deleted.
+                    let live = self.cluster(context).await?;
+                    if live.is_none_or(|cluster| cluster.metadata.deletion_timestamp.is_some()) {
+                        self.records.delete(context).await?;
                         break;
                     }
-                    record = Some(made);
+                    record = Some(created);
                 }
-                (KindPlan::Make, _, Some(record)) => self.make(order, record),
+                (KindPlan::Make, _, Some(record)) => self.start_create(context, record),
                 (KindPlan::Record | KindPlan::Make, ..) => break,
             }
         }
-        Ok(Health::Progressing { message: "the cluster is not made yet".to_owned() })
+        Ok(Health::Progressing { message: "the cluster has not been created yet".to_owned() })
     }
 
-    /// Tells of a cluster that was left.
-    async fn leave_behind(&self, order: &Order, name: &str, why: &str) -> Result<(), ProviderError> {
-        if let Some(cluster) = self.cluster(order).await? {
+    /// Emits an Event for a cluster that a forced deletion left behind.
+    async fn report_leftovers(&self, context: &ClusterContext, name: &str, cause: &str) -> Result<(), ProviderError> {
+        if let Some(cluster) = self.cluster(context).await? {
             let message = format!(
-                "deleted by force: cluster {name} of kind may be left on the machine (`kind delete cluster --name {name}`): {why}"
+                "deleted by force: kind cluster {name} may be left on the machine (run `kind delete cluster \
+                 --name {name}`): {cause}"
             );
-            warn_of(&self.platform, &self.seams, &cluster, EventReason::LeftBehind, &message).await?;
+            emit_warning(&self.platform, &self.env, &cluster, EventReason::LeftBehind, &message).await?;
         }
         Ok(())
     }
 }
 
-/// What a Cluster is made from: a version and its image, and how many workers; or why not.
-fn wanted(order: &Order) -> Result<(KindVersion, i32), String> {
-    let Some(ConfigSettings::Kind(spec)) = order.config.as_ref().map(|config| &config.settings) else {
-        let (profile, provider) = (&order.profile, &order.provider);
-        return Err(format!("there is no ProviderConfig {profile:?} of ClusterProvider {provider:?}; make it again"));
+/// Returns the version, image and worker count for a Cluster, or a message that explains why it cannot be created.
+fn desired(context: &ClusterContext) -> Result<(KindVersion, i32), String> {
+    let Some(ConfigSettings::Kind(spec)) = context.config.as_ref().map(|config| &config.settings) else {
+        let (profile, provider) = (&context.profile, &context.provider);
+        return Err(format!("ProviderConfig {profile:?} of ClusterProvider {provider:?} does not exist; recreate it"));
     };
     let (versions, _) = kind_versions(spec);
     let supported: Vec<_> = versions
         .iter()
         .map(|offer| SupportedVersion { version: offer.version.clone(), deprecated: offer.deprecated })
         .collect();
-    let asked = (!order.version.is_empty()).then(|| Version::parse(&order.version));
+    let requested = (!context.version.is_empty()).then(|| Version::parse(&context.version));
     let not_offered = || {
         format!(
-            "spec.kubernetes.version: {:?} is not offered, or deprecated and not asked for in full; the status of the \
-             ClusterProvider lists what is",
-            order.version
+            "spec.kubernetes.version: {:?} is not offered, or is deprecated and must be given in full; see the \
+             ClusterProvider's status for the supported versions",
+            context.version
         )
     };
-    let asked = match asked {
+    let requested = match requested {
         Some(None) => return Err(not_offered()),
         Some(version) => version,
         None => None,
     };
-    let chosen = Offer::of(&supported).choose(asked.as_ref()).map_err(|_| not_offered())?;
+    let chosen = Offer::of(&supported).choose(requested.as_ref()).map_err(|_| not_offered())?;
     let offer = versions.into_iter().find(|offer| offer.version == chosen.text).ok_or_else(not_offered)?;
     Ok((offer, workers(spec)))
 }
@@ -270,16 +275,17 @@ impl Provider for Kind {
 
     async fn readiness(&self) -> (Readiness, Option<Duration>) {
         let mut tool = self.tool.lock().await;
-        let left = tool.due.map(|due| due.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero());
-        if let Some(left) = left {
-            return (tool.readiness.clone(), Some(left));
+        let remaining =
+            tool.due.map(|due| due.saturating_duration_since(Instant::now())).filter(|remaining| !remaining.is_zero());
+        if let Some(remaining) = remaining {
+            return (tool.readiness.clone(), Some(remaining));
         }
-        let answer = self.command.list().await;
-        tool.readiness = judge(&answer);
-        let holds = if tool.readiness == Readiness::Ready { READY_FOR } else { NOT_READY_FOR };
-        tool.due = Some(Instant::now() + holds);
-        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = answer.ok();
-        (tool.readiness.clone(), Some(holds))
+        let result = self.command.list().await;
+        tool.readiness = readiness_from(&result);
+        let ttl = if tool.readiness == Readiness::Ready { READY_TTL } else { NOT_READY_TTL };
+        tool.due = Some(Instant::now() + ttl);
+        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = result.ok();
+        (tool.readiness.clone(), Some(ttl))
     }
 
     fn offers(&self, configs: &[Config]) -> Offers {
@@ -303,87 +309,87 @@ impl Provider for Kind {
         offers
     }
 
-    async fn look(&self, config: &Config) -> Result<Looked, ProviderError> {
-        let of_it: Vec<(String, Arc<Reach>)> = {
+    async fn look(&self, config: &Config) -> Result<ProbeOutcome, ProviderError> {
+        let matching: Vec<(String, Arc<ClusterConnection>)> = {
             let clusters = self.clusters();
-            let of_it = clusters.iter().filter(|(_, known)| known.config == config.name);
-            of_it.map(|(uid, known)| (uid.clone(), known.reach.clone())).collect()
+            let matching = clusters.iter().filter(|(_, tracked)| tracked.config == config.name);
+            matching.map(|(uid, tracked)| (uid.clone(), tracked.connection.clone())).collect()
         };
-        let looks = of_it.iter().map(|(uid, reach)| async move {
-            // One that is not made yet has no kubeconfig, and nobody looks at it.
-            match reach.sight() {
+        let probes = matching.iter().map(|(uid, connection)| async move {
+            // A cluster that is still being created has no kubeconfig to probe with.
+            match connection.last_probe() {
                 Sight::NotLooked => Ok(()),
-                _ => reach.look(&self.secrets, &place(uid)).await.map(drop),
+                _ => connection.probe(&self.secrets, &kubeconfig_ref(uid)).await.map(drop),
             }
         });
-        futures::future::try_join_all(looks).await?;
+        futures::future::try_join_all(probes).await?;
         let mut changed = false;
-        for (uid, reach) in of_it {
-            let now = Some((reach.sight(), self.jobs().of(&uid)));
-            if let Some(known) = self.clusters().get_mut(&uid)
-                && known.told != now
+        for (uid, connection) in matching {
+            let now = Some((connection.last_probe(), self.jobs().status(&uid)));
+            if let Some(tracked) = self.clusters().get_mut(&uid)
+                && tracked.reported != now
             {
-                known.told = now;
+                tracked.reported = now;
                 changed = true;
             }
         }
-        Ok(Looked { changed, again: Some(LOOK_EVERY) })
+        Ok(ProbeOutcome { changed, again: Some(PROBE_INTERVAL) })
     }
 
-    async fn ensure(&self, order: &Order) -> Result<Health, ProviderError> {
-        self.health(order, true).await
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        self.health(context, true).await
     }
 
-    async fn observe(&self, order: &Order) -> Result<Health, ProviderError> {
-        self.health(order, false).await
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        self.health(context, false).await
     }
 
-    async fn remove(&self, order: &Order) -> Result<Removal, ProviderError> {
-        let Some(record) = self.records.read(order).await? else {
-            self.clusters().remove(&order.uid);
-            self.jobs().forget(&order.uid);
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        let Some(record) = self.records.read(context).await? else {
+            self.clusters().remove(&context.uid);
+            self.jobs().forget(&context.uid);
             return Ok(Removal::Gone);
         };
-        let job = self.jobs().of(&order.uid);
-        Ok(match decide_kind_removal(&job, order.forced) {
+        let job = self.jobs().status(&context.uid);
+        Ok(match decide_kind_removal(&job, context.forced) {
             KindRemoval::Wait => Removal::Going,
             KindRemoval::EndJob => {
-                self.jobs().abort(&order.uid);
+                self.jobs().abort(&context.uid);
                 Removal::Going
             }
             KindRemoval::Delete => {
-                self.unmake(order, &record);
+                self.start_delete(context, &record);
                 Removal::Going
             }
             KindRemoval::LeaveBehind { why } => {
-                self.jobs().abort(&order.uid);
-                self.leave_behind(order, &record.name, &why).await?;
-                self.records.delete(order).await?;
+                self.jobs().abort(&context.uid);
+                self.report_leftovers(context, &record.name, &why).await?;
+                self.records.delete(context).await?;
                 Removal::Going
             }
             KindRemoval::Say { message } => Removal::Waiting { reason: ClusterConditionReason::Failed, message },
         })
     }
 
-    async fn admin_access(&self, order: &Order) -> Result<AdminAccess, ProviderError> {
-        let absent = || ProviderError::Absent { namespace: order.namespace.clone(), name: order.name.clone() };
-        self.records.read(order).await?.filter(|record| record.is_made).ok_or_else(absent)?;
-        let reach = self.reach(order);
-        if reach.sight() == Sight::NotLooked {
-            reach.look(&self.secrets, &place(&order.uid)).await?;
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
+        self.records.read(context).await?.filter(|record| record.is_created).ok_or_else(absent)?;
+        let connection = self.connection(context);
+        if connection.last_probe() == Sight::NotLooked {
+            connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
         }
-        let (sight, client) = reach.view();
+        let (sight, client) = connection.view();
         if let Some((_, message)) = sight.trouble() {
             return Err(ProviderError::Unreachable(message.to_owned()));
         }
         let (client, endpoint) = client.ok_or_else(absent)?;
-        Ok(AdminAccess { client, endpoint, shortest_token_secs: SHORTEST_TOKEN_SECS })
+        Ok(AdminAccess { client, endpoint, shortest_token_secs: MIN_TOKEN_LIFETIME_SECS })
     }
 }
 
-/// Whether the command works, and what to install where it does not.
-fn judge(answer: &Result<BTreeSet<String>, CommandError>) -> Readiness {
-    let message = match answer {
+/// Derives the provider's readiness from the result of listing clusters.
+fn readiness_from(result: &Result<BTreeSet<String>, CommandError>) -> Readiness {
+    let message = match result {
         Ok(_) => return Readiness::Ready,
         Err(CommandError::Program(ProgramError::NotFound { .. })) => {
             "the kind command is not in the PATH of the server: install kind (https://kind.sigs.k8s.io) and Docker or \
@@ -391,8 +397,8 @@ fn judge(answer: &Result<BTreeSet<String>, CommandError>) -> Readiness {
                 .to_owned()
         }
         Err(error) => format!(
-            "the kind command does not work: {error}. It needs Docker or Podman on the machine of the server, running, and \
-             usable by the server's user"
+            "the kind command failed: {error}. Check that Docker or Podman is running on the server's machine \
+             and that the server's user can access it"
         ),
     };
     Readiness::NotReady { reason: ProviderReason::ToolNotUsable, message }
@@ -403,19 +409,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_told_with_what_to_install() {
+    fn readiness_names_what_to_install() {
         let missing = Err(CommandError::Program(ProgramError::NotFound { program: "kind".into() }));
-        let broken = Err(CommandError::Failed { what: "get clusters".into(), complaint: "no docker".into() });
+        let broken = Err(CommandError::Failed { subcommand: "get clusters".into(), message: "no docker".into() });
         let slow = Err(CommandError::Program(ProgramError::TooSlow { program: "kind".into(), limit_secs: 30 }));
-        for (answer, says) in [
+        for (result, expected) in [
             (missing, &["install kind", "Docker", "PATH"][..]),
             (broken, &["no docker", "Docker or Podman"]),
-            (slow, &["did not end within 30 s"]),
+            (slow, &["timed out after 30 s"]),
         ] {
-            let Readiness::NotReady { reason, message } = judge(&answer) else { panic!("{answer:?} is not ready") };
+            let Readiness::NotReady { reason, message } = readiness_from(&result) else {
+                panic!("{result:?} is not ready")
+            };
             assert_eq!(reason, ProviderReason::ToolNotUsable);
-            assert!(says.iter().all(|text| message.contains(text)), "{message}");
+            assert!(expected.iter().all(|text| message.contains(text)), "{message}");
         }
-        assert_eq!(judge(&Ok(BTreeSet::new())), Readiness::Ready);
+        assert_eq!(readiness_from(&Ok(BTreeSet::new())), Readiness::Ready);
     }
 }

@@ -1,75 +1,79 @@
-//! Programs of the machine that a provider runs, behind a seam: who starts processes is the binary, and a simulation
-//! has none.
+//! The interface for running local programs. The binary implements it, and simulations run no programs.
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use async_trait::async_trait;
 
-/// What a program that has ended left behind.
+/// The output of a finished program.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Ran {
-    /// It ended with exit code 0.
+pub struct ProgramOutput {
+    /// Whether the exit code was 0.
     pub success: bool,
-    /// What it printed, cut to [`MOST_OUTPUT`].
+    /// Standard output, truncated to [`MAX_OUTPUT_BYTES`].
     pub stdout: String,
-    /// What it complained of, cut likewise.
+    /// Standard error, truncated to [`MAX_OUTPUT_BYTES`].
     pub stderr: String,
 }
 
-/// The longest output of a program that is kept, in bytes.
-pub const MOST_OUTPUT: usize = 1024 * 1024;
+/// Maximum captured size of each output stream.
+pub const MAX_OUTPUT_BYTES: usize = 1024 * 1024;
 
-impl Debug for Ran {
+impl Debug for ProgramOutput {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // What it printed may be a kubeconfig.
-        formatter.debug_struct("Ran").field("success", &self.success).finish_non_exhaustive()
+        // The output can contain a kubeconfig.
+        formatter.debug_struct("ProgramOutput").field("success", &self.success).finish_non_exhaustive()
     }
 }
 
-/// Why a program did not come to its end.
+/// The reason why a program did not run to completion.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProgramError {
-    /// There is none of that name.
+    /// The program was not found.
     #[error("{program} is not in the PATH of the server")]
     NotFound {
-        /// Its name.
+        /// The program's name.
         program: String,
     },
-    /// It cannot be started, or its output not read.
-    #[error("{program} cannot be run: {why}")]
+    /// The program could not be started, or its output could not be read.
+    #[error("failed to run {program}: {why}")]
     NotRun {
-        /// Its name.
+        /// The program's name.
         program: String,
-        /// What the system said.
+        /// The operating system's error.
         why: String,
     },
-    /// It took too long, and was ended.
-    #[error("{program} did not end within {limit_secs} s")]
+    /// The program timed out and was killed.
+    #[error("{program} timed out after {limit_secs} s")]
     TooSlow {
-        /// Its name.
+        /// The program's name.
         program: String,
-        /// How long it had.
+        /// The timeout in seconds.
         limit_secs: u64,
     },
 }
 
-/// Runs programs of the machine.
+/// A launcher for local programs.
 #[async_trait]
 pub trait Programs: Debug + Send + Sync + 'static {
-    /// Runs a program of the PATH with these arguments and that text as its standard input, in an empty folder that
-    /// nobody else reads and that goes with it. Ended when the time is up or the future is dropped.
-    async fn run(&self, program: &str, arguments: &[String], input: &str, limit: Duration)
-    -> Result<Ran, ProgramError>;
+    /// Runs a program from the `PATH` in a private temporary directory, with `input` as its standard input. The program
+    /// is killed after `timeout` or when the future is dropped.
+    async fn run(
+        &self,
+        program: &str,
+        arguments: &[String],
+        input: &str,
+        timeout: Duration,
+    ) -> Result<ProgramOutput, ProgramError>;
 }
 
-/// A machine without programs.
+/// A launcher that finds no programs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoPrograms;
 
 #[async_trait]
 impl Programs for NoPrograms {
-    async fn run(&self, program: &str, _: &[String], _: &str, _: Duration) -> Result<Ran, ProgramError> {
+    async fn run(&self, program: &str, _: &[String], _: &str, _: Duration) -> Result<ProgramOutput, ProgramError> {
         Err(ProgramError::NotFound { program: program.to_owned() })
     }
 }

@@ -1,5 +1,4 @@
-//! The record of a cluster that kind makes: one Secret, written before the first command, with the kubeconfig once
-//! there is one.
+//! The record of a kind cluster: a Secret that is written before the first command and later receives the kubeconfig.
 
 use allotment_api::names::CLUSTER_UID;
 use k8s_openapi::ByteString;
@@ -9,46 +8,45 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use crate::framework::is_conflict;
-use crate::providers::secret_ref::Place;
-use crate::providers::{Order, ProviderError, recorded};
+use crate::providers::secret_ref::SecretKeyRef;
+use crate::providers::{ClusterContext, ProviderError, recorded};
 
 const MANAGER: &str = "allot-kind";
 const IMAGE: &str = "image";
 const WORKERS: &str = "workers";
 const KUBECONFIG: &str = "kubeconfig";
 
-/// What is recorded of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Record {
-    /// What kind calls it.
+    /// The cluster's name in kind.
     pub(super) name: String,
-    /// Its node image.
+    /// The node image.
     pub(super) image: String,
-    /// How many nodes it has beside the one of its control plane.
+    /// The number of nodes in addition to the control plane node.
     pub(super) workers: i32,
-    /// Whether it was made: its kubeconfig is here.
-    pub(super) is_made: bool,
+    /// Whether the cluster was created and its kubeconfig stored.
+    pub(super) is_created: bool,
 }
 
-/// Records, in namespace `allot-planes`.
+/// The records in the `allot-planes` namespace.
 #[derive(Clone, Debug)]
 pub(super) struct Records {
     secrets: Api<Secret>,
 }
 
-/// What kind calls the cluster of a Cluster: `allot-` and 16 hexadecimal digits of the SHA-256 of its UID. Nobody else
-/// gives a cluster that name.
+/// Returns the kind cluster name: `allot-` followed by 16 hexadecimal digits of the SHA-256 of the Cluster's UID. It
+/// cannot collide with the user's own clusters in practice.
 pub(super) fn cluster_name(cluster_uid: &str) -> String {
-    format!("allot-{}", recorded::digits(cluster_uid))
+    format!("allot-{}", recorded::uid_hash(cluster_uid))
 }
 
 fn record_name(cluster_uid: &str) -> String {
     format!("kind-{}", cluster_name(cluster_uid))
 }
 
-/// Where the kubeconfig of a Cluster lies.
-pub(super) fn place(cluster_uid: &str) -> Place {
-    Place { name: record_name(cluster_uid), key: KUBECONFIG.to_owned() }
+/// Returns the location of a Cluster's kubeconfig.
+pub(super) fn kubeconfig_ref(cluster_uid: &str) -> SecretKeyRef {
+    SecretKeyRef { name: record_name(cluster_uid), key: KUBECONFIG.to_owned() }
 }
 
 impl Records {
@@ -56,51 +54,56 @@ impl Records {
         Records { secrets }
     }
 
-    pub(super) async fn read(&self, order: &Order) -> Result<Option<Record>, ProviderError> {
-        let secret = self.secrets.get_opt(&record_name(&order.uid)).await?;
-        secret.map(|secret| from_secret(&secret, order)).transpose()
+    pub(super) async fn read(&self, context: &ClusterContext) -> Result<Option<Record>, ProviderError> {
+        let secret = self.secrets.get_opt(&record_name(&context.uid)).await?;
+        secret.map(|secret| from_secret(&secret, context)).transpose()
     }
 
-    /// Records a cluster that is about to be made; what is there already counts.
-    pub(super) async fn create(&self, order: &Order, image: &str, workers: i32) -> Result<Record, ProviderError> {
+    /// Records a cluster before it is created. Returns the existing record if there is one.
+    pub(super) async fn create(
+        &self,
+        context: &ClusterContext,
+        image: &str,
+        workers: i32,
+    ) -> Result<Record, ProviderError> {
         let entries = [(IMAGE, image.to_owned()), (WORKERS, workers.to_string())];
         let data = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
         let secret = Secret {
-            metadata: recorded::metadata(record_name(&order.uid), order),
+            metadata: recorded::metadata(record_name(&context.uid), context),
             data: Some(data.collect()),
             ..Secret::default()
         };
         let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
         match self.secrets.create(&params, &secret).await {
-            Ok(written) => from_secret(&written, order),
-            Err(error) if is_conflict(&error) => self.read(order).await?.ok_or(ProviderError::Api(error)),
+            Ok(written) => from_secret(&written, context),
+            Err(error) if is_conflict(&error) => self.read(context).await?.ok_or(ProviderError::Api(error)),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Keeps the kubeconfig of a cluster that was made; its record must still be there.
-    pub(super) async fn made(&self, order: &Order, kubeconfig: &str) -> Result<(), kube::Error> {
-        let patch = json!({"metadata": {"labels": {CLUSTER_UID: order.uid}}, "stringData": {KUBECONFIG: kubeconfig}});
+    /// Adds the kubeconfig to an existing record.
+    pub(super) async fn store_kubeconfig(&self, context: &ClusterContext, kubeconfig: &str) -> Result<(), kube::Error> {
+        let patch = json!({"metadata": {"labels": {CLUSTER_UID: context.uid}}, "stringData": {KUBECONFIG: kubeconfig}});
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-        self.secrets.patch(&record_name(&order.uid), &params, &Patch::Merge(&patch)).await.map(drop)
+        self.secrets.patch(&record_name(&context.uid), &params, &Patch::Merge(&patch)).await.map(drop)
     }
 
-    /// Forgets the cluster.
-    pub(super) async fn delete(&self, order: &Order) -> Result<(), ProviderError> {
-        let Some(secret) = self.secrets.get_opt(&record_name(&order.uid)).await? else { return Ok(()) };
-        from_secret(&secret, order)?;
+    /// Deletes the record.
+    pub(super) async fn delete(&self, context: &ClusterContext) -> Result<(), ProviderError> {
+        let Some(secret) = self.secrets.get_opt(&record_name(&context.uid)).await? else { return Ok(()) };
+        from_secret(&secret, context)?;
         recorded::delete(&self.secrets, &secret).await
     }
 }
 
-fn from_secret(secret: &Secret, order: &Order) -> Result<Record, ProviderError> {
-    let wrong = |what: &'static str| recorded::wrong(secret, what);
-    recorded::check(secret, order)?;
+fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Record, ProviderError> {
+    let invalid = |problem: &'static str| recorded::invalid(secret, problem);
+    recorded::check(secret, context)?;
     let entry = |key: &str| recorded::entry(secret, key);
     Ok(Record {
-        name: cluster_name(&order.uid),
-        image: entry(IMAGE).map(str::to_owned).ok_or_else(|| wrong("without image"))?,
-        workers: entry(WORKERS).and_then(|text| text.parse().ok()).ok_or_else(|| wrong("without workers"))?,
-        is_made: entry(KUBECONFIG).is_some_and(|text| !text.is_empty()),
+        name: cluster_name(&context.uid),
+        image: entry(IMAGE).map(str::to_owned).ok_or_else(|| invalid("missing key image"))?,
+        workers: entry(WORKERS).and_then(|text| text.parse().ok()).ok_or_else(|| invalid("missing key workers"))?,
+        is_created: entry(KUBECONFIG).is_some_and(|text| !text.is_empty()),
     })
 }

@@ -1,4 +1,4 @@
-//! Provider `local`: a Cluster is a logical control plane in this process, there in milliseconds.
+//! The `local` provider: each Cluster is a logical control plane in this process, ready within milliseconds.
 
 mod versions;
 
@@ -7,10 +7,12 @@ use std::sync::Arc;
 use allotment_api::reasons::ClusterConditionReason;
 use async_trait::async_trait;
 
-use super::{AdminAccess, Config, Health, LOCAL, OfferedProfile, Offers, Order, Provider, ProviderError, Removal};
+use super::{
+    AdminAccess, ClusterContext, Config, Health, LOCAL, OfferedProfile, Offers, Provider, ProviderError, Removal,
+};
 use crate::runtimes::logical::LogicalRuntime;
 
-/// Traits of every cluster of this provider: no nodes, and where it runs.
+/// The traits of every local cluster.
 const TRAITS: [&str; 2] = ["cluster.openmcp.cloud/workerless", "infrastructure/vendor/local"];
 
 /// The provider `builtin:local`.
@@ -20,7 +22,7 @@ pub struct Local {
 }
 
 impl Local {
-    /// A provider whose clusters `runtime` runs.
+    /// Creates a provider that hosts its clusters in `runtime`.
     pub fn new(runtime: Arc<LogicalRuntime>) -> Self {
         Local { runtime }
     }
@@ -48,33 +50,33 @@ impl Provider for Local {
         Offers { profiles: configs.iter().map(offer).collect(), ..Offers::default() }
     }
 
-    async fn ensure(&self, order: &Order) -> Result<Health, ProviderError> {
-        let version = match versions::chosen(&order.version) {
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let version = match versions::resolve(&context.version) {
             Ok(version) => version,
-            // One that is there goes on, whatever is offered by now.
-            Err(_) if !matches!(self.runtime.observe(order).await?, Health::Progressing { .. }) => {
-                order.version.clone()
+            // An existing cluster keeps running even if its version is no longer offered.
+            Err(_) if !matches!(self.runtime.observe(context).await?, Health::Progressing { .. }) => {
+                context.version.clone()
             }
             Err(message) => {
                 return Ok(Health::Unhealthy { reason: ClusterConditionReason::VersionNotOffered, message });
             }
         };
-        self.runtime.ensure(&Order { version, ..order.clone() }).await
+        self.runtime.ensure(&ClusterContext { version, ..context.clone() }).await
     }
 
-    async fn observe(&self, order: &Order) -> Result<Health, ProviderError> {
-        self.runtime.observe(order).await
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        self.runtime.observe(context).await
     }
 
-    async fn remove(&self, order: &Order) -> Result<Removal, ProviderError> {
-        self.runtime.remove(order).await
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        self.runtime.remove(context).await
     }
 
     fn keeps_prefixes(&self) -> bool {
         true
     }
 
-    async fn admin_access(&self, order: &Order) -> Result<AdminAccess, ProviderError> {
-        self.runtime.admin_access(order).await
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        self.runtime.admin_access(context).await
     }
 }

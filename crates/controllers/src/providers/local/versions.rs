@@ -1,4 +1,4 @@
-//! The Kubernetes versions on offer, from a list that is data.
+//! The Kubernetes versions that the `local` provider offers, read from `versions.txt`.
 
 use allotment_api::requests::SupportedVersion;
 use allotment_core::requests::{Offer, Version};
@@ -7,28 +7,29 @@ use crate::providers::OfferedVersion;
 
 const LIST: &str = include_str!("versions.txt");
 
-/// All versions, oldest first.
+/// Returns all versions, oldest first.
 pub(super) fn offered() -> Vec<OfferedVersion> {
-    LIST.lines().filter_map(read).collect()
+    LIST.lines().filter_map(parse_line).collect()
 }
 
-/// The version that a Cluster runs which asks for `text`, whole, in part or not at all; or why none.
-pub(super) fn chosen(text: &str) -> Result<String, String> {
+/// Resolves a full, partial or empty version to an offered one. The error is a message for users.
+pub(super) fn resolve(text: &str) -> Result<String, String> {
     let supported: Vec<_> = offered()
         .into_iter()
         .map(|offer| SupportedVersion { version: offer.version, deprecated: offer.deprecated })
         .collect();
-    let asked = (!text.is_empty()).then(|| Version::parse(text).ok_or_else(|| format!("{text:?} is no version")));
-    let chosen = Offer::of(&supported).choose(asked.transpose()?.as_ref());
+    let requested =
+        (!text.is_empty()).then(|| Version::parse(text).ok_or_else(|| format!("{text:?} is not a valid version")));
+    let chosen = Offer::of(&supported).choose(requested.transpose()?.as_ref());
     chosen.map(|chosen| chosen.text).map_err(|_| {
         format!(
-            "spec.kubernetes.version: {text:?} is not offered, or deprecated and not asked for in full; the status of \
-             the ClusterProvider lists what is"
+            "spec.kubernetes.version: {text:?} is not offered, or is deprecated and must be given in full; see \
+             the ClusterProvider's status for the supported versions"
         )
     })
 }
 
-fn read(line: &str) -> Option<OfferedVersion> {
+fn parse_line(line: &str) -> Option<OfferedVersion> {
     let mut words = line.split_whitespace();
     let version = words.next().filter(|word| !word.starts_with('#'))?;
     let deprecated = words.next() == Some("deprecated");
@@ -40,20 +41,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_runs_a_version_that_is_offered_whatever_was_written() {
-        let newest = offered().into_iter().rfind(|offer| !offer.deprecated).expect("one is current").version;
-        assert_eq!(chosen(""), Ok(newest.clone()));
-        assert_eq!(chosen(&newest), Ok(newest.clone()));
+    fn resolves_to_an_offered_version() {
+        let newest =
+            offered().into_iter().rfind(|offer| !offer.deprecated).expect("a version is not deprecated").version;
+        assert_eq!(resolve(""), Ok(newest.clone()));
+        assert_eq!(resolve(&newest), Ok(newest.clone()));
         let minor = newest.rsplit_once('.').expect("three numbers").0;
-        assert_eq!(chosen(minor), Ok(newest.clone()), "in part");
-        assert_eq!(chosen(&format!("v{newest}")), Ok(newest));
+        assert_eq!(resolve(minor), Ok(newest.clone()), "partial version");
+        assert_eq!(resolve(&format!("v{newest}")), Ok(newest));
         for absent in ["9.9.9", "0.1", "x"] {
-            assert!(chosen(absent).expect_err(absent).contains(absent));
+            assert!(resolve(absent).expect_err(absent).contains(absent));
         }
     }
 
     #[test]
-    fn the_list_is_in_order_and_spans_the_minors_that_are_served() {
+    fn list_is_sorted_and_covers_supported_minors() {
         let numbers: Vec<Vec<u32>> = offered()
             .iter()
             .map(|offer| offer.version.split('.').map(|part| part.parse().expect("a number")).collect())

@@ -1,36 +1,36 @@
-//! Who waits to be chosen for. Whoever has its turn does the writes of all in the line.
+//! The requests that wait for the scheduling lock. The lock holder schedules all of them as one batch.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::framework::ObjectKey;
 
-/// The requests that wait to be chosen for; of each, whether it is left to its own turn since a write of it failed.
+/// The waiting requests. The value is true if a request is excluded from batching because its write failed.
 #[derive(Debug, Default)]
-pub(super) struct Line(Mutex<BTreeMap<ObjectKey, bool>>);
+pub(super) struct Batch(Mutex<BTreeMap<ObjectKey, bool>>);
 
-/// A request's place in the line; out of it when dropped.
+/// A guard that removes a request from the batch when dropped.
 #[derive(Debug)]
-pub(super) struct Place<'a> {
-    line: &'a Line,
+pub(super) struct Membership<'a> {
+    batch: &'a Batch,
     key: &'a ObjectKey,
 }
 
-impl Line {
-    /// Has a request wait, until its place is dropped.
-    pub(super) fn enter<'a>(&'a self, key: &'a ObjectKey) -> Place<'a> {
+impl Batch {
+    /// Adds a request to the batch until the guard is dropped.
+    pub(super) fn join<'a>(&'a self, key: &'a ObjectKey) -> Membership<'a> {
         self.lock().insert(key.clone(), false);
-        Place { line: self, key }
+        Membership { batch: self, key }
     }
 
-    /// Whom the turn of this request serves: itself, and all that wait but those whose write failed.
-    pub(super) fn served_with(&self, key: &ObjectKey) -> Vec<ObjectKey> {
-        let line = self.lock();
-        line.iter().filter(|(other, failed)| *other == key || !**failed).map(|(other, _)| other.clone()).collect()
+    /// Returns `key` and all other waiting requests that are not excluded.
+    pub(super) fn scheduled_with(&self, key: &ObjectKey) -> Vec<ObjectKey> {
+        let batch = self.lock();
+        batch.iter().filter(|(other, failed)| *other == key || !**failed).map(|(other, _)| other.clone()).collect()
     }
 
-    /// Leaves a request that waits to its own turn.
-    pub(super) fn leave_out(&self, key: &ObjectKey) {
+    /// Excludes a request from the batches that other requests run.
+    pub(super) fn exclude(&self, key: &ObjectKey) {
         if let Some(failed) = self.lock().get_mut(key) {
             *failed = true;
         }
@@ -41,8 +41,8 @@ impl Line {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for Membership<'_> {
     fn drop(&mut self) {
-        self.line.lock().remove(self.key);
+        self.batch.lock().remove(self.key);
     }
 }

@@ -1,4 +1,4 @@
-//! Whoever waits in the line beside requests whose writes fail. What is decided is tested in `core`.
+//! Tests of batching and write failures. Scheduling decisions are tested in `allotment-core`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -19,34 +19,34 @@ use super::*;
 use crate::cache::Mirrored;
 
 #[derive(Debug, Default)]
-struct Still(Mutex<u8>);
+struct Deterministic(Mutex<u8>);
 
-impl Clock for Still {
+impl Clock for Deterministic {
     fn now(&self) -> Timestamp {
-        Timestamp::from_second(1_800_000_000).expect("a time")
+        Timestamp::from_second(1_800_000_000).expect("valid timestamp")
     }
 }
 
-impl Entropy for Still {
+impl Entropy for Deterministic {
     fn fill(&self, out: &mut [u8]) {
         for byte in out {
-            let mut state = self.0.lock().expect("no test panicked");
+            let mut state = self.0.lock().expect("lock is not poisoned");
             *state = state.wrapping_add(37);
             *byte = *state;
         }
     }
 }
 
-/// Keeps what is written; nothing new is made in namespace `going`.
+/// A mock API server that stores writes and rejects creates in the namespace `terminating`.
 #[derive(Debug, Default)]
 struct Server {
     objects: Mutex<BTreeMap<String, Value>>,
     written: Mutex<Vec<String>>,
-    refused: Mutex<usize>,
+    rejected: Mutex<usize>,
 }
 
 impl Server {
-    async fn answer(&self, request: Request<Body>) -> Result<Response<Body>, kube::Error> {
+    async fn respond(&self, request: Request<Body>) -> Result<Response<Body>, kube::Error> {
         let (parts, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         let body: Value = serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?;
@@ -54,8 +54,8 @@ impl Server {
         let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
         let mut object = json!({"metadata": {"uid": format!("uid-{path}")}});
         if parts.method == Method::POST {
-            if path.contains("/namespaces/going/") {
-                *self.refused.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+            if path.contains("/namespaces/terminating/") {
+                *self.rejected.lock().unwrap_or_else(PoisonError::into_inner) += 1;
                 let cause = json!({"reason": "NamespaceTerminating", "field": "metadata.namespace", "message": ""});
                 let status = json!({"kind": "Status", "status": "Failure", "code": 403, "reason": "Forbidden",
                     "message": "it is being terminated", "details": {"causes": [cause]}});
@@ -63,7 +63,7 @@ impl Server {
             }
             path = format!("{path}/{}", body["metadata"]["name"].as_str().expect("a name"));
         } else {
-            object = objects.get(&path).cloned().expect("it is there");
+            object = objects.get(&path).cloned().expect("the object exists");
         }
         self.written.lock().unwrap_or_else(PoisonError::into_inner).push(path.clone());
         merge_apply(&mut object, &body);
@@ -74,10 +74,10 @@ impl Server {
 }
 
 impl Server {
-    /// How often that Cluster was written.
+    /// Returns the number of writes to `cluster`.
     fn writes_of(&self, cluster: &Cluster) -> usize {
         let name = format!("/clusters/{}", cluster.metadata.name.as_deref().expect("a name"));
-        self.written.lock().expect("no test panicked").iter().filter(|path| path.ends_with(&name)).count()
+        self.written.lock().expect("lock is not poisoned").iter().filter(|path| path.ends_with(&name)).count()
     }
 }
 
@@ -91,7 +91,7 @@ fn response(code: u16, body: &Value) -> Response<Body> {
 }
 
 fn put<K: Mirrored + kube::Resource<DynamicType = ()> + DeserializeOwned>(
-    world: &World,
+    cache: &RequestsCache,
     server: &Server,
     mut object: Value,
 ) {
@@ -101,128 +101,130 @@ fn put<K: Mirrored + kube::Resource<DynamicType = ()> + DeserializeOwned>(
     object["metadata"]["uid"] = json!(format!("uid-{path}"));
     object["metadata"]["resourceVersion"] = json!("1");
     object["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
-    world.watched(Event::Apply(serde_json::from_value::<K>(object.clone()).expect("an object")));
-    server.objects.lock().expect("no test panicked").insert(path, object);
+    cache.watched(Event::Apply(serde_json::from_value::<K>(object.clone()).expect("an object")));
+    server.objects.lock().expect("lock is not poisoned").insert(path, object);
 }
 
-/// A provider, and two Purposes.
-fn scene() -> (Arc<World>, Arc<Server>) {
-    let (world, server) = (Arc::new(World::new(Duration::from_secs(1800))), Arc::new(Server::default()));
+/// Returns a cache and a server with one provider and two Purposes.
+fn fixture() -> (Arc<RequestsCache>, Arc<Server>) {
+    let (cache, server) = (Arc::new(RequestsCache::new(Duration::from_secs(1800))), Arc::new(Server::default()));
     let profile = json!({"name": "a", "supportedVersions": [{"version": "1.30.1"}]});
     let provider = json!({"metadata": {"name": "p"}, "spec": {"package": "builtin:p"}, "status": {"ready": true, "reason": "AllGood", "message": "", "profiles": [profile]}});
-    put::<ClusterProvider>(&world, &server, provider);
-    put::<Purpose>(&world, &server, json!({"metadata": {"name": "own"}, "spec": {"dedicated": true}}));
-    put::<Purpose>(&world, &server, json!({"metadata": {"name": "all"}, "spec": {}}));
-    (world, server)
+    put::<ClusterProvider>(&cache, &server, provider);
+    put::<Purpose>(&cache, &server, json!({"metadata": {"name": "own"}, "spec": {"dedicated": true}}));
+    put::<Purpose>(&cache, &server, json!({"metadata": {"name": "all"}, "spec": {}}));
+    (cache, server)
 }
 
-fn asked(world: &World, server: &Server, namespace: &str, name: &str, spec: Value) -> ObjectKey {
+fn add_request(cache: &RequestsCache, server: &Server, namespace: &str, name: &str, spec: Value) -> ObjectKey {
     let request = json!({"metadata": {"namespace": namespace, "name": name}, "spec": spec});
-    put::<ClusterRequest>(world, server, request);
+    put::<ClusterRequest>(cache, server, request);
     ObjectKey::new(namespace, name)
 }
 
-fn scheduler(world: &Arc<World>, server: &Arc<Server>, choosing: &Choosing) -> Arc<Scheduler> {
-    let seams = Seams { clock: Arc::new(Still::default()), entropy: Arc::new(Still::default()) };
+fn scheduler(cache: &Arc<RequestsCache>, server: &Arc<Server>, scheduling_lock: &SchedulingLock) -> Arc<Scheduler> {
+    let env = Env { clock: Arc::new(Deterministic::default()), entropy: Arc::new(Deterministic::default()) };
     let server = server.clone();
     let service = tower::service_fn(move |request: Request<Body>| {
         let server = server.clone();
-        async move { server.answer(request).await }
+        async move { server.respond(request).await }
     });
-    Arc::new(Scheduler::new(Client::new(service, "default"), world.clone(), seams, choosing.clone()))
+    Arc::new(Scheduler::new(Client::new(service, "default"), cache.clone(), env, scheduling_lock.clone()))
 }
 
-/// As if workers were at work on all that is ready.
-async fn handed_out(world: &World) -> Vec<ObjectKey> {
+/// Dequeues all ready requests, as busy workers would.
+async fn dequeue_all(cache: &RequestsCache) -> Vec<ObjectKey> {
     let mut taken = Vec::new();
-    while let Ok(key) = tokio::time::timeout(Duration::ZERO, world.queues.requests.take()).await {
+    while let Ok(key) = tokio::time::timeout(Duration::ZERO, cache.queues.requests.take()).await {
         taken.push(key);
     }
     taken
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_ones_that_wait_for_a_worker_come_with_the_first_in_one_write_of_their_cluster() {
-    let (world, server) = scene();
-    let scheduler = scheduler(&world, &server, &Choosing::default());
-    let first = asked(&world, &server, "team", "first", json!({"purposes": ["all"]}));
-    handed_out(&world).await;
-    scheduler.reconcile(&first).await.expect("nothing is in its way");
+async fn batches_queued_requests_into_one_cluster_write() {
+    let (cache, server) = fixture();
+    let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+    let first = add_request(&cache, &server, "team", "first", json!({"purposes": ["all"]}));
+    dequeue_all(&cache).await;
+    scheduler.reconcile(&first).await.expect("reconcile succeeds");
     let others: Vec<ObjectKey> = (0..40)
-        .map(|index| asked(&world, &server, "team", &format!("r{index}"), json!({"purposes": ["all"]})))
+        .map(|index| add_request(&cache, &server, "team", &format!("r{index}"), json!({"purposes": ["all"]})))
         .collect();
-    let cluster = || world.read().clusters.iter().next().map(|(_, cluster)| (**cluster).clone()).expect("there");
+    let cluster =
+        || cache.read().clusters.iter().next().map(|(_, cluster)| (**cluster).clone()).expect("a Cluster exists");
     let before = server.writes_of(&cluster());
-    // All others wait for a worker.
-    scheduler.reconcile(&others[0]).await.expect("nothing is in its way");
+    // The other requests are still queued.
+    scheduler.reconcile(&others[0]).await.expect("reconcile succeeds");
     assert_eq!(cluster().spec.tenants.len(), 41);
     assert_eq!(server.writes_of(&cluster()) - before, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_is_chosen_for_leaves_room_to_those_that_come_before_it_and_have_no_worker_yet() {
-    let (world, server) = scene();
-    let one = json!({"metadata": {"name": "one"}, "spec": {"maxTenants": 1, "maxClusters": 1}});
-    put::<Purpose>(&world, &server, one.clone());
-    let scheduler = scheduler(&world, &server, &Choosing::default());
-    let first = asked(&world, &server, "team", "first", json!({"purposes": ["one"]}));
-    let low = asked(&world, &server, "team", "low", json!({"purposes": ["one"]}));
-    let high = asked(&world, &server, "team", "high", json!({"purposes": ["one"], "priority": 5}));
-    let mut taken = handed_out(&world).await;
+async fn reserves_capacity_for_higher_ranked_queued_requests() {
+    let (cache, server) = fixture();
+    let purpose = json!({"metadata": {"name": "one"}, "spec": {"maxTenants": 1, "maxClusters": 1}});
+    put::<Purpose>(&cache, &server, purpose.clone());
+    let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+    let first = add_request(&cache, &server, "team", "first", json!({"purposes": ["one"]}));
+    let low = add_request(&cache, &server, "team", "low", json!({"purposes": ["one"]}));
+    let high = add_request(&cache, &server, "team", "high", json!({"purposes": ["one"], "priority": 5}));
+    let mut taken = dequeue_all(&cache).await;
     for key in [&first, &low, &high] {
-        scheduler.reconcile(key).await.expect("nothing is in its way");
+        scheduler.reconcile(key).await.expect("reconcile succeeds");
     }
     let reason =
-        |key: &ObjectKey| world.read().requests.get(key).expect("there").status.clone().unwrap_or_default().reason;
+        |key: &ObjectKey| cache.read().requests.get(key).expect("there").status.clone().unwrap_or_default().reason;
     assert_eq!((reason(&low), reason(&high)), ("MaxClustersReached".to_owned(), "MaxClustersReached".to_owned()));
-    // Nobody is looked at but the one that was at work when room for one came.
-    taken.iter().for_each(|key| world.queues.requests.done(key));
-    taken = handed_out(&world).await;
-    taken.iter().for_each(|key| world.queues.requests.done(key));
-    let mut two = one;
-    two["metadata"]["resourceVersion"] = json!("7");
-    two["spec"]["maxTenants"] = json!(2);
-    world.watched(Event::Apply(serde_json::from_value::<Purpose>(two).expect("a Purpose")));
-    scheduler.reconcile(&low).await.expect("nothing is in its way");
-    let clusters: Vec<Arc<Cluster>> = world.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
+    // Add capacity for one tenant, then reconcile only the low-priority request.
+    taken.iter().for_each(|key| cache.queues.requests.done(key));
+    taken = dequeue_all(&cache).await;
+    taken.iter().for_each(|key| cache.queues.requests.done(key));
+    let mut enlarged = purpose;
+    enlarged["metadata"]["resourceVersion"] = json!("7");
+    enlarged["spec"]["maxTenants"] = json!(2);
+    cache.watched(Event::Apply(serde_json::from_value::<Purpose>(enlarged).expect("a Purpose")));
+    scheduler.reconcile(&low).await.expect("reconcile succeeds");
+    let clusters: Vec<Arc<Cluster>> = cache.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
     let tenants: Vec<&str> = clusters[0].spec.tenants.iter().map(|tenant| &*tenant.name).collect();
     assert_eq!((clusters.len(), tenants), (1, vec!["first", "high"]));
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_only_joins_others_does_not_wait_for_those_whose_cluster_nobody_makes() {
-    let (world, server) = scene();
-    let ask = |namespace: &str, name: &str, spec: Value| asked(&world, &server, namespace, name, spec);
-    let last = ask("team", "last", json!({"purposes": ["all"]}));
-    let stuck: Vec<ObjectKey> =
-        (0..3).map(|index| ask("going", &format!("r{index}"), json!({"purposes": ["own"], "priority": 10}))).collect();
+async fn failing_cluster_creation_does_not_block_other_requests() {
+    let (cache, server) = fixture();
+    let add = |namespace: &str, name: &str, spec: Value| add_request(&cache, &server, namespace, name, spec);
+    let last = add("team", "last", json!({"purposes": ["all"]}));
+    let stuck: Vec<ObjectKey> = (0..3)
+        .map(|index| add("terminating", &format!("r{index}"), json!({"purposes": ["own"], "priority": 10})))
+        .collect();
 
-    handed_out(&world).await;
-    let choosing = Choosing::default();
-    let scheduler = scheduler(&world, &server, &choosing);
-    // All wait before the first has its turn, which is not the first that is chosen for.
-    let held = choosing.lock_owned().await;
-    let mut turns = JoinSet::new();
+    dequeue_all(&cache).await;
+    let scheduling_lock = SchedulingLock::default();
+    let scheduler = scheduler(&cache, &server, &scheduling_lock);
+    // Make all requests wait for the lock. The first to get it has the lowest priority.
+    let held = scheduling_lock.lock_owned().await;
+    let mut reconciles = JoinSet::new();
     for key in [&last].into_iter().chain(&stuck).cloned() {
         let scheduler = scheduler.clone();
-        turns.spawn(async move { (scheduler.reconcile(&key).await, key) });
+        reconciles.spawn(async move { (scheduler.reconcile(&key).await, key) });
         tokio::task::yield_now().await;
     }
     drop(held);
     let mut failed = Vec::new();
-    while let Some(turn) = turns.join_next().await {
-        let (result, key) = turn.expect("it ends");
+    while let Some(joined) = reconciles.join_next().await {
+        let (result, key) = joined.expect("the task does not panic");
         match key == last {
-            true => _ = result.expect("nothing is in its way"),
+            true => _ = result.expect("reconcile succeeds"),
             false => failed.extend(result.err().map(|_| key)),
         }
     }
-    assert!(world.read().grants.get(&last).is_some(), "it has a Grant");
-    assert_eq!(world.read().clusters.iter().count(), 1, "of the one Cluster that could be made");
+    assert!(cache.read().grants.get(&last).is_some(), "the request has a Grant");
+    assert_eq!(cache.read().clusters.iter().count(), 1, "only the shared Cluster was created");
     failed.sort();
-    assert_eq!(failed, stuck, "each found out in its own turn");
-    // Once on the way of the first, and once in its own turn.
-    assert_eq!(*server.refused.lock().expect("no test panicked"), 2 * stuck.len());
-    let clusters: Vec<Arc<Cluster>> = world.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
+    assert_eq!(failed, stuck, "each request fails in its own reconcile");
+    // Each is rejected once in the first batch and once in its own reconcile.
+    assert_eq!(*server.rejected.lock().expect("lock is not poisoned"), 2 * stuck.len());
+    let clusters: Vec<Arc<Cluster>> = cache.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
     assert_eq!(clusters[0].spec.tenants[0].name, "last");
 }

@@ -1,19 +1,17 @@
-//! Control planes without processes: a key range of the platform's store, served by the platform's own
-//! API server. Owns the record of each in namespace `allot-planes`; what serves them is behind
-//! [`Tenants`].
+//! Logical control planes: key ranges in the platform's store, served by its own API server through [`Tenants`].
 //!
 //! # Flow
-//! A Cluster's plane is recorded in one Secret, named by a hash of the Cluster's UID, before anything
-//! else happens: the key space's name, the certificate authority, the service-account key. Whoever comes
-//! later, after a crash or in another instance, finds the record or makes it, and never two.
+//! The runtime first records a control plane in a Secret in `allot-planes`, named after a hash of the Cluster's UID.
+//! The record holds the storage tenant's ID, the certificate authority and the service account key. The name is
+//! deterministic, so a restart or a second replica never creates a second record.
 //!
 //! # Guarantees
-//! A record that exists is never replaced; removal ends with the record, so that a crash in between is
-//! taken up again. A plane is served from the store that keeps it and from no other.
+//! A record is never replaced. Removal deletes it last, so an interrupted removal resumes. A control plane is served
+//! only from the store that holds its data.
 //!
 //! # Caveats
-//! Of a plane that another store keeps only the record goes, and with it the keys: nobody serves it again,
-//! but what it held stays in that store.
+//! Removing a control plane that belongs to another store deletes only its record and keys. It is never served again,
+//! but its data stays in that store.
 
 mod record;
 mod tenants;
@@ -26,65 +24,65 @@ use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 
-use crate::framework::{Seams, Writer, is_conflict};
-use crate::providers::{AdminAccess, Health, Order, ProviderError, Removal, recorded};
+use crate::framework::{Env, Writer, is_conflict};
+use crate::providers::{AdminAccess, ClusterContext, Health, ProviderError, Removal, recorded};
 
 pub use record::PLANES_NAMESPACE;
 use record::{from_secret, record_name, to_secret};
 pub use tenants::{Tenant, TenantError, Tenants};
 
-/// Runs logical control planes.
+/// The runtime for logical control planes.
 #[derive(Debug)]
 pub struct LogicalRuntime {
     secrets: Api<Secret>,
     tenants: Arc<dyn Tenants>,
     keys: Arc<dyn KeySource>,
-    seams: Seams,
+    env: Env,
     writer: Writer,
 }
 
 impl LogicalRuntime {
-    /// A runtime whose records lie behind `platform`.
-    pub fn new(platform: Client, tenants: Arc<dyn Tenants>, keys: Arc<dyn KeySource>, seams: Seams) -> Self {
+    /// Creates a runtime that stores its records through the `platform` client.
+    pub fn new(platform: Client, tenants: Arc<dyn Tenants>, keys: Arc<dyn KeySource>, env: Env) -> Self {
         let secrets = Api::namespaced(platform, PLANES_NAMESPACE);
-        LogicalRuntime { secrets, tenants, keys, seams, writer: Writer::new("allot-logical") }
+        LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new("allot-logical") }
     }
 
-    /// Serves the plane of that Cluster, making it if there is none and the Cluster is not going.
-    pub async fn ensure(&self, order: &Order) -> Result<Health, ProviderError> {
-        let tenant = match self.recorded(order).await? {
+    /// Serves the Cluster's control plane. Creates it first if needed, unless the Cluster is terminating.
+    pub async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let tenant = match self.read_record(context).await? {
             Some(tenant) => tenant,
-            None if order.going => {
-                let message = "the control plane was never made, and the Cluster is being deleted".to_owned();
+            None if context.going => {
+                let message = "the Cluster is being deleted and its control plane was never created".to_owned();
                 return Ok(Health::Progressing { message });
             }
             None => {
-                let tenant = self.record(order).await?;
-                // A view that lags may take a Cluster for one that is to be made although it is gone. Once the
-                // record is there, whoever deletes the Cluster from now on finds it.
-                if !self.is_wanted(order).await? {
-                    self.remove(order).await?;
-                    let message = "the Cluster was deleted before its control plane was made".to_owned();
+                let tenant = self.create_record(context).await?;
+                // A stale cache can show a deleted Cluster. Check after writing the record, because any later deletion
+                // will find the record.
+                if !self.is_active(context).await? {
+                    self.remove(context).await?;
+                    let message = "the Cluster was deleted before its control plane was created".to_owned();
                     return Ok(Health::Progressing { message });
                 }
                 tenant
             }
         };
-        if let Some(elsewhere) = self.elsewhere(&tenant) {
-            return Ok(elsewhere);
+        if let Some(unhealthy) = self.check_store(&tenant) {
+            return Ok(unhealthy);
         }
         self.tenants.ensure(&tenant).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
         Ok(Health::Healthy { version: tenant.version })
     }
 
-    /// How the plane of that Cluster does.
-    pub async fn observe(&self, order: &Order) -> Result<Health, ProviderError> {
-        let Some(tenant) = self.recorded(order).await? else {
-            let message = "the control plane is not made yet".to_owned();
+    /// Returns the health of the Cluster's control plane.
+    pub async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let Some(tenant) = self.read_record(context).await? else {
+            let message = "the control plane has not been created yet".to_owned();
             return Ok(Health::Progressing { message });
         };
-        if let Some(elsewhere) = self.elsewhere(&tenant) {
-            return Ok(elsewhere);
+        if let Some(unhealthy) = self.check_store(&tenant) {
+            return Ok(unhealthy);
         }
         if self.tenants.is_served(&tenant.id) {
             return Ok(Health::Healthy { version: tenant.version });
@@ -95,20 +93,20 @@ impl LogicalRuntime {
         })
     }
 
-    /// Takes the plane of that Cluster away: what it serves, its keys, its record, in this order.
-    pub async fn remove(&self, order: &Order) -> Result<Removal, ProviderError> {
-        let name = record_name(&order.uid);
+    /// Stops serving the Cluster's control plane, then deletes its data and finally its record.
+    pub async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        let name = record_name(&context.uid);
         let Some(secret) = self.secrets.get_opt(&name).await? else { return Ok(Removal::Gone) };
-        let tenant = from_secret(&secret, order)?;
+        let tenant = from_secret(&secret, context)?;
         self.tenants.remove(&tenant.id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
         recorded::delete(&self.secrets, &secret).await?;
         Ok(Removal::Gone)
     }
 
-    /// Admin rights on the plane of that Cluster.
-    pub async fn admin_access(&self, order: &Order) -> Result<AdminAccess, ProviderError> {
-        let absent = || ProviderError::Absent { namespace: order.namespace.clone(), name: order.name.clone() };
-        let tenant = self.recorded(order).await?.ok_or_else(absent)?;
+    /// Returns admin access to the Cluster's control plane.
+    pub async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
+        let tenant = self.read_record(context).await?.ok_or_else(absent)?;
         if !self.tenants.is_served(&tenant.id) {
             return Err(absent());
         }
@@ -117,38 +115,37 @@ impl LogicalRuntime {
         Ok(AdminAccess { client, endpoint, shortest_token_secs: 1 })
     }
 
-    /// What is said of a plane that another store keeps. Serving it from here would show its owners a new and
-    /// empty cluster that takes the keys of theirs.
-    fn elsewhere(&self, tenant: &Tenant) -> Option<Health> {
+    /// Returns an unhealthy state if another store holds the control plane. Serving it here would present an empty
+    /// cluster that accepts the original's credentials.
+    fn check_store(&self, tenant: &Tenant) -> Option<Health> {
         (tenant.home != self.tenants.home()).then(|| Health::Unhealthy {
             reason: ClusterConditionReason::NotServed,
-            message: "another data folder than that of the process in charge keeps the control plane".to_owned(),
+            message: "the control plane is stored in a different data directory than the leader's".to_owned(),
         })
     }
 
-    /// Whether the Cluster is there and not being deleted, by a read that no cache answers.
-    async fn is_wanted(&self, order: &Order) -> Result<bool, ProviderError> {
-        let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &order.namespace);
-        let there = clusters.get_opt(&order.name).await?;
-        Ok(there.is_some_and(|cluster| {
-            cluster.uid().as_deref() == Some(&order.uid) && cluster.metadata.deletion_timestamp.is_none()
+    /// Confirms with a live read that the Cluster exists and is not terminating.
+    async fn is_active(&self, context: &ClusterContext) -> Result<bool, ProviderError> {
+        let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &context.namespace);
+        let live = clusters.get_opt(&context.name).await?;
+        Ok(live.is_some_and(|cluster| {
+            cluster.uid().as_deref() == Some(&context.uid) && cluster.metadata.deletion_timestamp.is_none()
         }))
     }
 
-    async fn recorded(&self, order: &Order) -> Result<Option<Tenant>, ProviderError> {
-        let secret = self.secrets.get_opt(&record_name(&order.uid)).await?;
-        secret.map(|secret| from_secret(&secret, order)).transpose()
+    async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {
+        let secret = self.secrets.get_opt(&record_name(&context.uid)).await?;
+        secret.map(|secret| from_secret(&secret, context)).transpose()
     }
 
-    async fn record(&self, order: &Order) -> Result<Tenant, ProviderError> {
-        let tenant = record::new_tenant(order, self.tenants.home(), self.keys.as_ref(), &self.seams)?;
-        match self.writer.create(&self.secrets, &to_secret(&tenant, order)).await {
+    async fn create_record(&self, context: &ClusterContext) -> Result<Tenant, ProviderError> {
+        let tenant = record::new_tenant(context, self.tenants.home(), self.keys.as_ref(), &self.env)?;
+        match self.writer.create(&self.secrets, &to_secret(&tenant, context)).await {
             Ok(_) => Ok(tenant),
             Err(error) if is_conflict(&error) => {
-                // Somebody was faster, or an own write came through although its reply was lost. What
-                // is there counts.
-                let there = self.recorded(order).await?;
-                there.ok_or(ProviderError::Api(error))
+                // Another replica was faster, or the response to an earlier create was lost. Use the stored record.
+                let live = self.read_record(context).await?;
+                live.ok_or(ProviderError::Api(error))
             }
             Err(error) => Err(error.into()),
         }

@@ -1,4 +1,4 @@
-//! The seam to the process that serves logical control planes: who implements it has an API server.
+//! The interface to the API server that serves logical control planes.
 
 use std::fmt::Debug;
 
@@ -8,22 +8,22 @@ use async_trait::async_trait;
 use crate::framework::ObjectKey;
 use crate::providers::Endpoint;
 
-/// What a logical control plane is made with.
+/// The identity and keys of a logical control plane.
 #[derive(Clone)]
 pub struct Tenant {
-    /// Names its key space, for ever. A UID.
+    /// The permanent UID of the storage tenant.
     pub id: String,
-    /// The Cluster whose control plane it is.
+    /// The Cluster that owns the control plane.
     pub cluster: ObjectKey,
-    /// UID of that Cluster.
+    /// The Cluster's UID.
     pub cluster_uid: String,
-    /// What `/version` answers: `1.36.2`.
+    /// The version that `/version` reports, such as `1.36.2`.
     pub version: String,
-    /// Its own certificate authority, for client certificates.
+    /// The certificate authority for client certificates.
     pub authority: CertificateAuthority,
-    /// The key that its service-account tokens are signed with.
+    /// The signing key for service account tokens.
     pub service_account_key: PrivateKey,
-    /// Names the store that keeps it: see [`Tenants::home`].
+    /// The ID of the store that holds the data. See [`Tenants::home`].
     pub home: String,
 }
 
@@ -33,34 +33,32 @@ impl Debug for Tenant {
     }
 }
 
-/// Why a tenant could not be served or removed.
+/// A failure to serve or remove a tenant.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct TenantError {
-    /// What went wrong; holds no secret.
+    /// The cause. It must not contain secrets.
     pub message: String,
 }
 
-/// Serves logical control planes.
+/// An API server that hosts logical control planes.
 #[async_trait]
 pub trait Tenants: Debug + Send + Sync + 'static {
-    /// Serves the tenant. Done again, it changes nothing; once it returns, the tenant answers.
+    /// Starts serving the tenant and returns once it accepts requests. Idempotent.
     async fn ensure(&self, tenant: &Tenant) -> Result<(), TenantError>;
 
-    /// Names the store that keeps tenants here, among others that the same platform may know of; empty
-    /// where there can be no other.
+    /// Returns the ID of this server's store, or an empty string if the platform can have only one store.
     fn home(&self) -> &str;
 
-    /// Whether the tenant is served.
+    /// Returns whether the tenant is being served.
     fn is_served(&self, id: &str) -> bool;
 
-    /// Refuses the tenant's requests, ends its watches, takes all its keys away and makes sure that none
-    /// is left. A tenant that is not there is no error.
+    /// Stops serving the tenant, closes its watches and deletes all of its data. Succeeds if it does not exist.
     async fn remove(&self, id: &str) -> Result<(), TenantError>;
 
-    /// A client with all rights in the tenant.
+    /// Returns a client with full permissions in the tenant.
     fn admin(&self, id: &str) -> kube::Client;
 
-    /// Where clients reach the tenant.
+    /// Returns the tenant's endpoint.
     fn endpoint(&self, id: &str) -> Endpoint;
 }
