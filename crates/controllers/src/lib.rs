@@ -7,7 +7,9 @@ mod access;
 mod cache;
 mod catalog;
 mod clusters;
+mod contract;
 mod deprecated;
+mod error;
 pub mod framework;
 pub mod providers;
 mod remote;
@@ -15,7 +17,7 @@ mod requests;
 pub mod runtimes;
 mod setup;
 
-pub use access::kubeconfig_fault;
+pub use cache::kubeconfig_fault;
 #[expect(deprecated, reason = "keeps the former name available")]
 pub use deprecated::take_prefixes_out;
 #[doc(hidden)]

@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::access::{AccessController, AccessSecret};
-use crate::cache::{Mirrored, RequestsCache};
+use crate::access::AccessController;
+use crate::cache::{AccessSecret, Mirrored, RequestsCache};
 use crate::catalog::{
     self, CatalogCache, ProfileController, UndecodableShootController, follow_private, follow_profiles, follow_shoots,
     run_expiry_timer,

@@ -1,39 +1,36 @@
 //! Reconciles an AccessRequest: observes the target cluster, decides, and applies one step at a time.
 
+mod delivery;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use allotment_api::names::{ACCESS_BY, ACCESS_SECRET};
+use allotment_api::names::ACCESS_SECRET;
 use allotment_api::reasons::{AccessReason, EventReason};
-use allotment_api::requests::{AccessRequest, Cluster, Leftover, OidcIssuer};
+use allotment_api::requests::{AccessRequest, Cluster, Leftover};
 use allotment_core::access::{
     AccessObserved, AccessPlan, Change, Inside, InsideState, LeftBehind, Looked, PrefixSeen, SecretFacts,
-    TargetCluster, decide_access, other_secret_name, secret_rights,
+    TargetCluster, decide_access,
 };
 use allotment_core::write::Write;
 use async_trait::async_trait;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use tracing::debug;
 
-use super::secret::Credential;
-use super::{AccessSecret, secret};
+use super::secret;
 use crate::cache::{RequestsCache, State};
 use crate::framework::{
     ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, Writer, emit_warning, error_chain, execute,
-    is_conflict, is_not_found, redacted_error,
+    redacted_error,
 };
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
-use crate::remote::rbac;
+use crate::remote::rbac::{self, MANAGER};
 use crate::remote::{PrefixConflict, PrefixPolicies, find_prefix_conflict};
 
-/// The field manager for access, on the platform and in target clusters.
-pub(crate) const MANAGER: &str = "allot-access";
 /// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
 const MAX_STEPS: usize = 16;
 /// Timeout for obtaining admin access to a cluster, reading it or changing it.
@@ -324,99 +321,6 @@ impl AccessController {
     async fn write(&self, write: &Write) -> Result<(), ReconcileError> {
         if let Some(written) = execute(&self.client, MANAGER, write).await? {
             self.cache.took(written);
-        }
-        Ok(())
-    }
-
-    /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret.
-    async fn write_token(
-        &self,
-        request: &AccessRequest,
-        target: &TargetCluster,
-        account: &ObjectKey,
-        lifetime_secs: i64,
-        name: &str,
-    ) -> Result<Option<String>, ReconcileError> {
-        let issued = async {
-            let Some(admin) = self.admin(target).await? else { return Ok(None) };
-            let lifetime_secs = lifetime_secs.max(admin.shortest_token_secs);
-            let token = rbac::issue_token(&admin.client, account, lifetime_secs).await?;
-            Ok::<_, ReconcileError>(Some((admin, token)))
-        };
-        let issued = tokio::time::timeout(CLUSTER_TIMEOUT, issued).await;
-        let issued = issued.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
-        let Some((admin, token)) = issued else { return Ok(None) };
-        let credential = Credential::Token(&token.token, token.expires);
-        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(Some(secret::digest(&admin.endpoint)))
-    }
-
-    /// Writes the OIDC issuer to the Secret. Returns the digest of the endpoint in the Secret.
-    async fn write_issuer(
-        &self,
-        request: &AccessRequest,
-        target: &TargetCluster,
-        issuer: &OidcIssuer,
-        name: &str,
-    ) -> Result<Option<String>, ReconcileError> {
-        let admin = tokio::time::timeout(CLUSTER_TIMEOUT, self.admin(target)).await;
-        let admin = admin.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
-        let Some(admin) = admin else { return Ok(None) };
-        let credential = Credential::Issuer(issuer);
-        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(Some(secret::digest(&admin.endpoint)))
-    }
-
-    /// Creates or replaces the Secret. Uses the fallback name if an unrelated Secret has the preferred one.
-    async fn write_secret(&self, request: &AccessRequest, mut desired: Secret) -> Result<(), ReconcileError> {
-        let written = match self.upsert_secret(request, &desired).await? {
-            Some(written) => written,
-            None => {
-                desired.metadata.name = Some(other_secret_name(&request.uid().unwrap_or_default()));
-                let secret = ObjectKey::of(&desired.metadata);
-                self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
-            }
-        };
-        self.cache.written(AccessSecret::read(&written));
-        Ok(())
-    }
-
-    /// Creates or updates the Secret. Returns `None` if an unrelated Secret has its name.
-    async fn upsert_secret(&self, request: &AccessRequest, desired: &Secret) -> Result<Option<Secret>, ReconcileError> {
-        let secrets = Api::<Secret>::namespaced(self.client.clone(), &request.namespace().unwrap_or_default());
-        match Writer::new(MANAGER).create(&secrets, desired).await {
-            Err(error) if is_conflict(&error) => {
-                let existing = secrets.get(&desired.name_any()).await?;
-                let own = existing.owner_references().iter().any(|owner| Some(&owner.uid) == request.uid().as_ref());
-                // A Secret's type is immutable, and other controllers write to Secrets of some types.
-                if !own || !secret::is_opaque(&existing) {
-                    return Ok(None);
-                }
-                let mut desired = desired.clone();
-                desired.metadata.resource_version = existing.resource_version();
-                desired.metadata.uid = existing.uid();
-                let applying = PatchParams::apply(MANAGER).force();
-                Ok(Some(secrets.patch(&existing.name_any(), &applying, &Patch::Apply(&desired)).await?))
-            }
-            credential => Ok(Some(credential?)),
-        }
-    }
-
-    async fn delete_secret(&self, key: &ObjectKey, uid: &str) -> Result<(), ReconcileError> {
-        let secrets = Api::<Secret>::namespaced(self.client.clone(), &key.namespace);
-        let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
-        match secrets.delete(&key.name, &DeleteParams::default().preconditions(preconditions)).await {
-            Err(error) if !is_not_found(&error) => Err(error.into()),
-            _ => Ok(()),
-        }
-    }
-
-    /// Revokes the provider's permission to write the Secret.
-    async fn revoke_provider_access(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
-        let Some(provider) = request.labels().get(ACCESS_BY) else { return Ok(()) };
-        // Delete the binding first, which disables the role. Their names do not depend on the Secret's name.
-        for object in secret_rights(request, provider, "").iter().rev() {
-            objects::delete(&self.client, object).await?;
         }
         Ok(())
     }

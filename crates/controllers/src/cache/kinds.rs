@@ -14,10 +14,8 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Resource, ResourceExt};
 
-use super::{Queues, State};
-use crate::access::AccessSecret;
+use super::{AccessSecret, AsConfig, Config, ConfigSettings, EXISTING, KIND, Queues, State};
 use crate::framework::{Change, ObjectCache, ObjectKey};
-use crate::providers::{self, AsConfig, Config, ConfigSettings};
 
 /// A kind that the world mirrors.
 pub trait Mirrored: Resource + Clone + Sized + Send + Sync + 'static {
@@ -170,7 +168,7 @@ impl Mirrored for ExistingConfig {
 
     fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
-        queues.configs.add(ObjectKey::new(providers::EXISTING, change.key.name.clone()));
+        queues.configs.add(ObjectKey::new(EXISTING, change.key.name.clone()));
     }
 }
 
@@ -187,7 +185,7 @@ impl Mirrored for KindConfig {
 
     fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
-        queues.configs.add(ObjectKey::new(providers::KIND, change.key.name.clone()));
+        queues.configs.add(ObjectKey::new(KIND, change.key.name.clone()));
     }
 }
 
@@ -301,10 +299,16 @@ impl Mirrored for Lease {
     }
 
     fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
-        if let Some(provider) = providers::provider_of_lease(&change.key.name) {
+        if let Some(provider) = provider_of_lease(&change.key.name) {
             queues.providers.add(ObjectKey::cluster_wide(provider));
         }
     }
+}
+
+/// Returns the ClusterProvider that a heartbeat Lease belongs to.
+fn provider_of_lease(lease: &str) -> Option<&str> {
+    let name = lease.strip_prefix("provider-")?;
+    (names::provider_object(name) == lease).then_some(name)
 }
 
 impl Mirrored for AccessSecret {

@@ -1,6 +1,9 @@
 //! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues. It does no I/O.
 
+mod access_secret;
 mod kinds;
+mod kubeconfig;
+mod provider_config;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLockReadGuard, RwLockWriteGuard};
@@ -18,10 +21,11 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 
-use crate::access::AccessSecret;
 use crate::framework::{Change, FailureSignal, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue, Shared, Written};
-use crate::providers::{self, AsConfig, Config};
+pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub(crate) use kinds::Mirrored;
+pub use kubeconfig::kubeconfig_fault;
+pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 
 /// Maximum number of queued new requests added to a scheduling batch. This is several per Cluster for a hundred
 /// Clusters. It is limited because the request that runs the batch waits for all of its writes.
@@ -88,9 +92,9 @@ impl State {
     pub fn config(&self, package: &str, name: &str) -> Option<Config> {
         let key = ObjectKey::cluster_wide(name);
         match package {
-            providers::LOCAL => self.configs.get(&key)?.as_config(),
-            providers::EXISTING => self.existing_configs.get(&key)?.as_config(),
-            providers::KIND => self.kind_configs.get(&key)?.as_config(),
+            LOCAL => self.configs.get(&key)?.as_config(),
+            EXISTING => self.existing_configs.get(&key)?.as_config(),
+            KIND => self.kind_configs.get(&key)?.as_config(),
             _ => None,
         }
     }
@@ -101,9 +105,9 @@ impl State {
             objects.iter().filter_map(|(_, config)| config.as_config()).collect()
         }
         let mut configs = match package {
-            providers::LOCAL => all(&self.configs),
-            providers::EXISTING => all(&self.existing_configs),
-            providers::KIND => all(&self.kind_configs),
+            LOCAL => all(&self.configs),
+            EXISTING => all(&self.existing_configs),
+            KIND => all(&self.kind_configs),
             _ => Vec::new(),
         };
         configs.retain(|config| config.provider == provider);

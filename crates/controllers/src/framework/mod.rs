@@ -20,6 +20,7 @@ mod worker;
 mod write;
 
 pub use crate::deprecated::framework::*;
+pub use crate::error::ReconcileError;
 pub use allotment_core::write::ObjectKey;
 pub use concurrency::ConcurrencyKey;
 pub use drift::{DesiredObject, EnsureOutcome, Repair};
@@ -41,5 +42,5 @@ pub use watch::error_chain;
 pub(crate) use watch::redacted_error;
 pub use watch::{Synced, error_hint, log_failure, run_watch, run_watch_paged};
 pub(crate) use worker::MAX_CONCURRENCY;
-pub use worker::{Next, Reconcile, ReconcileError, run_controller};
+pub use worker::{Next, Reconcile, run_controller};
 pub use write::{Writer, is_conflict, is_not_found};

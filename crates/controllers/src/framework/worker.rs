@@ -14,6 +14,7 @@ use super::concurrency::{ConcurrencyKey, ConcurrencyLimiter};
 use super::watch::error_chain;
 use super::write::is_namespace_terminating;
 use super::{LogThrottle, ObjectKey, Queue, is_conflict, is_not_found};
+use crate::error::ReconcileError;
 
 /// The requeue policy after a successful reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,50 +28,6 @@ pub enum Next {
 /// Maximum concurrent reconciles per controller. Concurrent writes share store commits, but more than this would crowd
 /// out other API clients.
 pub(crate) const MAX_CONCURRENCY: usize = 16;
-
-/// The reason why a reconcile failed.
-#[derive(Debug, thiserror::Error)]
-pub enum ReconcileError {
-    /// A request to the platform's API server or to a target cluster failed.
-    #[error("API request failed")]
-    Api(#[from] kube::Error),
-    /// A TokenRequest response contained no token.
-    #[error("the Cluster returned no token for ServiceAccount {account}")]
-    NoToken {
-        /// The ServiceAccount in the Cluster.
-        account: ObjectKey,
-    },
-    /// Both possible names for an AccessRequest's Secret are in use.
-    #[error("Secret {secret} already exists and is not owned by this AccessRequest; delete it")]
-    Taken {
-        /// The Secret.
-        secret: ObjectKey,
-    },
-    /// A request to a target cluster timed out.
-    #[error("timed out waiting for Cluster {cluster}")]
-    Slow {
-        /// The Cluster.
-        cluster: ObjectKey,
-    },
-    /// Writes to a profile have no lasting effect.
-    #[error("{profile} is not converging: updates are being reverted; check whether another controller modifies it")]
-    Restless {
-        /// The profile.
-        profile: String,
-    },
-    /// The cache is too stale to determine a profile's dependents.
-    #[error("cannot determine the dependents of {profile} yet: the cache is stale")]
-    Behind {
-        /// The profile.
-        profile: String,
-    },
-    /// An external provider could not be started or stopped.
-    #[error("failed to run the provider")]
-    Runner(#[from] crate::providers::RunnerError),
-    /// A provider operation failed.
-    #[error("the provider failed")]
-    Provider(#[from] crate::providers::ProviderError),
-}
 
 impl ReconcileError {
     /// Returns whether the error is a lost race that the next reconcile will probably resolve.

@@ -21,9 +21,8 @@ use serde_json::{Value, json};
 use tower::util::MapResponseLayer;
 
 use super::Endpoint;
+use crate::error::{KubeconfigFault, MAX_KUBECONFIG_BYTES};
 
-/// Maximum kubeconfig size. A Secret holds 1 MiB, but one credential with its CAs needs only a few KiB.
-const MAX_KUBECONFIG_BYTES: usize = 256 * 1024;
 /// Maximum response size, far above one page of RBAC objects.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
@@ -43,34 +42,6 @@ impl fmt::Debug for UntrustedKubeconfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("UntrustedKubeconfig").field("server", &self.server).finish_non_exhaustive()
     }
-}
-
-/// The reason why a kubeconfig is unusable. It never includes the kubeconfig's content.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum KubeconfigFault {
-    /// The kubeconfig exceeds the size limit.
-    #[error("the kubeconfig is longer than {MAX_KUBECONFIG_BYTES} bytes")]
-    TooLong,
-    /// The kubeconfig is not valid YAML.
-    #[error("the kubeconfig is not valid YAML")]
-    Unreadable,
-    /// A field is missing or malformed.
-    #[error("the kubeconfig {what}")]
-    Wrong {
-        /// The problem, such as `has no current-context`.
-        what: String,
-    },
-    /// The kubeconfig uses a feature that is unsafe in untrusted input.
-    #[error("the kubeconfig uses {member}, which is not supported; provide the {instead} inline instead")]
-    NotInline {
-        /// The field, such as `users[].user.exec`.
-        member: String,
-        /// The supported alternative.
-        instead: &'static str,
-    },
-    /// A client could not be built.
-    #[error("cannot build a client from the kubeconfig's certificates and key")]
-    NoClient,
 }
 
 /// Forbidden fields, each with its supported alternative.

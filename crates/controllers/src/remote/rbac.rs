@@ -16,8 +16,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::access::MANAGER;
 use crate::framework::{ReconcileError, is_conflict, is_not_found};
+
+/// The field manager for access, on the platform and in target clusters.
+pub(crate) const MANAGER: &str = "allot-access";
 
 /// Reads an AccessRequest's objects and checks which of `namespaces` exist. `endpoint` is copied into the result.
 pub(crate) async fn read(

@@ -6,8 +6,9 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 
+use crate::contract::{ClusterContext, records};
+use crate::error::ProviderError;
 use crate::providers::secret_ref::SecretKeyRef;
-use crate::providers::{ClusterContext, ProviderError, recorded};
 
 const MANAGER: &str = "allot-existing";
 const IDENTITY: &str = "identity";
@@ -30,7 +31,7 @@ pub(super) struct Records {
 
 /// Returns `existing-` followed by 16 hexadecimal digits of the SHA-256 of the Cluster's UID.
 fn record_name(cluster_uid: &str) -> String {
-    format!("existing-{}", recorded::uid_hash(cluster_uid))
+    format!("existing-{}", records::uid_hash(cluster_uid))
 }
 
 impl Records {
@@ -54,7 +55,7 @@ impl Records {
     pub(super) async fn delete(&self, context: &ClusterContext) -> Result<(), ProviderError> {
         let Some(secret) = self.secrets.get_opt(&record_name(&context.uid)).await? else { return Ok(()) };
         from_secret(&secret, context)?;
-        recorded::delete(&self.secrets, &secret).await
+        records::delete(&self.secrets, &secret).await
     }
 }
 
@@ -62,16 +63,16 @@ fn to_secret(context: &ClusterContext, record: &Record) -> Secret {
     let entries = [(IDENTITY, &record.identity), (SECRET, &record.secret_ref.name), (KEY, &record.secret_ref.key)];
     let data = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     Secret {
-        metadata: recorded::metadata(record_name(&context.uid), context),
+        metadata: records::metadata(record_name(&context.uid), context),
         data: Some(data.collect()),
         ..Secret::default()
     }
 }
 
 fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Record, ProviderError> {
-    recorded::check(secret, context)?;
+    records::check(secret, context)?;
     let entry = |key: &str, missing: &'static str| {
-        recorded::entry(secret, key).map(str::to_owned).ok_or_else(|| recorded::invalid(secret, missing))
+        records::entry(secret, key).map(str::to_owned).ok_or_else(|| records::invalid(secret, missing))
     };
     Ok(Record {
         identity: entry(IDENTITY, "missing key identity")?,

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE, provider_object};
+use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessBy, Cluster, ClusterProvider};
 use allotment_core::providers::{Heartbeat, OutsideIdentity, PackageRef, Refusal, Removal, Run, outside_group};
@@ -27,6 +27,7 @@ use tracing::debug;
 
 use super::{AdminAccess, ProviderError};
 use crate::cache::RequestsCache;
+use crate::error::RunnerError;
 use crate::framework::{Env, ObjectKey, ReconcileError, Tasks, emit_warning, error_chain};
 use configs::ConfigWatches;
 use consents::{Consents, Readable};
@@ -49,19 +50,6 @@ pub struct RunSpec {
 
 /// A callback that receives the name of a ClusterProvider whose process changed state.
 pub type StateCallback = Arc<dyn Fn(&str) + Send + Sync>;
-
-/// A platform-side failure to start or stop an external provider.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot {what} the process of ClusterProvider {provider}")]
-pub struct RunnerError {
-    /// The operation: `start` or `stop`.
-    pub what: &'static str,
-    /// The ClusterProvider.
-    pub provider: String,
-    /// The cause.
-    #[source]
-    pub source: Box<dyn std::error::Error + Send + Sync>,
-}
 
 /// A launcher for external providers. All methods must be idempotent.
 #[async_trait]
@@ -275,10 +263,4 @@ impl ExternalProviders {
         let alive = self.heartbeat(provider).is_alive();
         self.exchange.admin_access(provider, &cluster.uid().unwrap_or_default(), alive).await
     }
-}
-
-/// Returns the ClusterProvider that a heartbeat Lease belongs to.
-pub(crate) fn provider_of_lease(lease: &str) -> Option<&str> {
-    let name = lease.strip_prefix("provider-")?;
-    (provider_object(name) == lease).then_some(name)
 }

@@ -7,9 +7,10 @@ use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 
+use crate::contract::{ClusterContext, records};
+use crate::error::ProviderError;
 use crate::framework::is_conflict;
 use crate::providers::secret_ref::SecretKeyRef;
-use crate::providers::{ClusterContext, ProviderError, recorded};
 
 const MANAGER: &str = "allot-kind";
 const IMAGE: &str = "image";
@@ -37,7 +38,7 @@ pub(super) struct Records {
 /// Returns the kind cluster name: `allot-` followed by 16 hexadecimal digits of the SHA-256 of the Cluster's UID. It
 /// cannot collide with the user's own clusters in practice.
 pub(super) fn cluster_name(cluster_uid: &str) -> String {
-    format!("allot-{}", recorded::uid_hash(cluster_uid))
+    format!("allot-{}", records::uid_hash(cluster_uid))
 }
 
 fn record_name(cluster_uid: &str) -> String {
@@ -69,7 +70,7 @@ impl Records {
         let entries = [(IMAGE, image.to_owned()), (WORKERS, workers.to_string())];
         let data = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
         let secret = Secret {
-            metadata: recorded::metadata(record_name(&context.uid), context),
+            metadata: records::metadata(record_name(&context.uid), context),
             data: Some(data.collect()),
             ..Secret::default()
         };
@@ -92,14 +93,14 @@ impl Records {
     pub(super) async fn delete(&self, context: &ClusterContext) -> Result<(), ProviderError> {
         let Some(secret) = self.secrets.get_opt(&record_name(&context.uid)).await? else { return Ok(()) };
         from_secret(&secret, context)?;
-        recorded::delete(&self.secrets, &secret).await
+        records::delete(&self.secrets, &secret).await
     }
 }
 
 fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Record, ProviderError> {
-    let invalid = |problem: &'static str| recorded::invalid(secret, problem);
-    recorded::check(secret, context)?;
-    let entry = |key: &str| recorded::entry(secret, key);
+    let invalid = |problem: &'static str| records::invalid(secret, problem);
+    records::check(secret, context)?;
+    let entry = |key: &str| records::entry(secret, key);
     Ok(Record {
         name: cluster_name(&context.uid),
         image: entry(IMAGE).map(str::to_owned).ok_or_else(|| invalid("missing key image"))?,

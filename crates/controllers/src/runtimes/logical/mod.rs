@@ -20,12 +20,14 @@ use std::sync::Arc;
 
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::Cluster;
+use allotment_core::providers::{Health, Removal};
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 
+use crate::contract::{AdminAccess, ClusterContext, records};
+use crate::error::ProviderError;
 use crate::framework::{Env, Writer, is_conflict};
-use crate::providers::{AdminAccess, ClusterContext, Health, ProviderError, Removal, recorded};
 
 pub use record::PLANES_NAMESPACE;
 use record::{from_secret, record_name, to_secret};
@@ -99,7 +101,7 @@ impl LogicalRuntime {
         let Some(secret) = self.secrets.get_opt(&name).await? else { return Ok(Removal::Gone) };
         let tenant = from_secret(&secret, context)?;
         self.tenants.remove(&tenant.id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
-        recorded::delete(&self.secrets, &secret).await?;
+        records::delete(&self.secrets, &secret).await?;
         Ok(Removal::Gone)
     }
 

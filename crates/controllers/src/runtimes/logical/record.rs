@@ -9,8 +9,9 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 
 use super::Tenant;
+use crate::contract::{ClusterContext, records};
+use crate::error::ProviderError;
 use crate::framework::{Env, ObjectKey};
-use crate::providers::{ClusterContext, ProviderError, recorded};
 
 /// The namespace for all Secrets that hold or can issue admin credentials.
 pub const PLANES_NAMESPACE: &str = "allot-planes";
@@ -100,9 +101,9 @@ pub(super) fn to_secret(tenant: &Tenant, context: &ClusterContext) -> Secret {
 
 /// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
 pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Tenant, ProviderError> {
-    recorded::check(secret, context)?;
+    records::check(secret, context)?;
     let entry = |name: &str, missing: &'static str| {
-        recorded::entry(secret, name).ok_or_else(|| recorded::invalid(secret, missing))
+        records::entry(secret, name).ok_or_else(|| records::invalid(secret, missing))
     };
     let home = secret.data.as_ref().and_then(|data| data.get(HOME)).map(|bytes| String::from_utf8_lossy(&bytes.0));
     let authority = CertificateAuthority::from_pem(

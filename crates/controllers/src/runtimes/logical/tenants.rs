@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use allotment_pki::{CertificateAuthority, PrivateKey};
 use async_trait::async_trait;
 
+use crate::contract::Endpoint;
 use crate::framework::ObjectKey;
-use crate::providers::Endpoint;
 
 /// The identity and keys of a logical control plane.
 #[derive(Clone)]

@@ -5,7 +5,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
 use kube::{Api, ResourceExt};
 
-use super::{ClusterContext, ProviderError};
+use super::ClusterContext;
+use crate::error::ProviderError;
 use crate::framework::is_not_found;
 
 const CLUSTER: &str = "cluster.openmcp.cloud/cluster";

@@ -3,6 +3,13 @@
 use allotment_api::requests::{ExistingConfig, ExistingConfigSpec, KindConfig, KindConfigSpec, ProviderConfig};
 use kube::ResourceExt;
 
+/// The package of the `local` provider.
+pub const LOCAL: &str = "builtin:local";
+/// The package of the `existing` provider.
+pub const EXISTING: &str = "builtin:existing";
+/// The package of the `kind` provider.
+pub const KIND: &str = "builtin:kind";
+
 /// A ProviderConfig.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -45,7 +52,7 @@ pub trait AsConfig: ResourceExt {
 }
 
 impl AsConfig for ProviderConfig {
-    const PACKAGE: &'static str = super::LOCAL;
+    const PACKAGE: &'static str = LOCAL;
 
     fn provider(&self) -> &str {
         &self.spec.provider_ref
@@ -57,7 +64,7 @@ impl AsConfig for ProviderConfig {
 }
 
 impl AsConfig for ExistingConfig {
-    const PACKAGE: &'static str = super::EXISTING;
+    const PACKAGE: &'static str = EXISTING;
 
     fn provider(&self) -> &str {
         &self.spec.provider_ref
@@ -69,7 +76,7 @@ impl AsConfig for ExistingConfig {
 }
 
 impl AsConfig for KindConfig {
-    const PACKAGE: &'static str = super::KIND;
+    const PACKAGE: &'static str = KIND;
 
     fn provider(&self) -> &str {
         &self.spec.provider_ref

@@ -1,0 +1,114 @@
+//! Writes and deletes the Secret that delivers an AccessRequest's credentials.
+
+use allotment_api::names::ACCESS_BY;
+use allotment_api::requests::{AccessRequest, OidcIssuer};
+use allotment_core::access::{TargetCluster, other_secret_name, secret_rights};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
+use kube::{Api, ResourceExt};
+
+use super::{AccessController, CLUSTER_TIMEOUT};
+use crate::access::secret::{self, Credential};
+use crate::cache::{AccessSecret, is_opaque};
+use crate::framework::{ObjectKey, ReconcileError, Writer, is_conflict, is_not_found};
+use crate::providers::external::objects;
+use crate::remote::rbac::{self, MANAGER};
+
+impl AccessController {
+    /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret.
+    pub(super) async fn write_token(
+        &self,
+        request: &AccessRequest,
+        target: &TargetCluster,
+        account: &ObjectKey,
+        lifetime_secs: i64,
+        name: &str,
+    ) -> Result<Option<String>, ReconcileError> {
+        let issued = async {
+            let Some(admin) = self.admin(target).await? else { return Ok(None) };
+            let lifetime_secs = lifetime_secs.max(admin.shortest_token_secs);
+            let token = rbac::issue_token(&admin.client, account, lifetime_secs).await?;
+            Ok::<_, ReconcileError>(Some((admin, token)))
+        };
+        let issued = tokio::time::timeout(CLUSTER_TIMEOUT, issued).await;
+        let issued = issued.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
+        let Some((admin, token)) = issued else { return Ok(None) };
+        let credential = Credential::Token(&token.token, token.expires);
+        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
+        Ok(Some(secret::digest(&admin.endpoint)))
+    }
+
+    /// Writes the OIDC issuer to the Secret. Returns the digest of the endpoint in the Secret.
+    pub(super) async fn write_issuer(
+        &self,
+        request: &AccessRequest,
+        target: &TargetCluster,
+        issuer: &OidcIssuer,
+        name: &str,
+    ) -> Result<Option<String>, ReconcileError> {
+        let admin = tokio::time::timeout(CLUSTER_TIMEOUT, self.admin(target)).await;
+        let admin = admin.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
+        let Some(admin) = admin else { return Ok(None) };
+        let credential = Credential::Issuer(issuer);
+        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
+        Ok(Some(secret::digest(&admin.endpoint)))
+    }
+
+    /// Creates or replaces the Secret. Uses the fallback name if an unrelated Secret has the preferred one.
+    pub(super) async fn write_secret(
+        &self,
+        request: &AccessRequest,
+        mut desired: Secret,
+    ) -> Result<(), ReconcileError> {
+        let written = match self.upsert_secret(request, &desired).await? {
+            Some(written) => written,
+            None => {
+                desired.metadata.name = Some(other_secret_name(&request.uid().unwrap_or_default()));
+                let secret = ObjectKey::of(&desired.metadata);
+                self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
+            }
+        };
+        self.cache.written(AccessSecret::read(&written));
+        Ok(())
+    }
+
+    /// Creates or updates the Secret. Returns `None` if an unrelated Secret has its name.
+    async fn upsert_secret(&self, request: &AccessRequest, desired: &Secret) -> Result<Option<Secret>, ReconcileError> {
+        let secrets = Api::<Secret>::namespaced(self.client.clone(), &request.namespace().unwrap_or_default());
+        match Writer::new(MANAGER).create(&secrets, desired).await {
+            Err(error) if is_conflict(&error) => {
+                let existing = secrets.get(&desired.name_any()).await?;
+                let own = existing.owner_references().iter().any(|owner| Some(&owner.uid) == request.uid().as_ref());
+                // A Secret's type is immutable, and other controllers write to Secrets of some types.
+                if !own || !is_opaque(&existing) {
+                    return Ok(None);
+                }
+                let mut desired = desired.clone();
+                desired.metadata.resource_version = existing.resource_version();
+                desired.metadata.uid = existing.uid();
+                let applying = PatchParams::apply(MANAGER).force();
+                Ok(Some(secrets.patch(&existing.name_any(), &applying, &Patch::Apply(&desired)).await?))
+            }
+            credential => Ok(Some(credential?)),
+        }
+    }
+
+    pub(super) async fn delete_secret(&self, key: &ObjectKey, uid: &str) -> Result<(), ReconcileError> {
+        let secrets = Api::<Secret>::namespaced(self.client.clone(), &key.namespace);
+        let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
+        match secrets.delete(&key.name, &DeleteParams::default().preconditions(preconditions)).await {
+            Err(error) if !is_not_found(&error) => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Revokes the provider's permission to write the Secret.
+    pub(super) async fn revoke_provider_access(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
+        let Some(provider) = request.labels().get(ACCESS_BY) else { return Ok(()) };
+        // Delete the binding first, which disables the role. Their names do not depend on the Secret's name.
+        for object in secret_rights(request, provider, "").iter().rev() {
+            objects::delete(&self.client, object).await?;
+        }
+        Ok(())
+    }
+}
