@@ -1,6 +1,36 @@
 //! Former names of public items. Each module is re-exported from the module that it is named after.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use allotment_core::catalog::{Catalog, ProfileKey};
+use allotment_core::requests::Snapshot;
 use kube::Client;
+
+use crate::framework::{Controllers, ObjectKey};
+
+impl Controllers {
+    #[deprecated(note = "use `refresh_dependents`")]
+    pub async fn hear_of_users(
+        &self,
+        client: &Client,
+        profile: &ProfileKey,
+        possibly_stale: impl Fn(&Catalog) -> BTreeSet<ObjectKey>,
+        limit: Duration,
+    ) {
+        self.refresh_dependents(client, profile, possibly_stale, limit).await
+    }
+
+    #[deprecated(note = "use `initial_reconciles_done`")]
+    pub fn first_turns_are_done(&self) -> bool {
+        self.initial_reconciles_done()
+    }
+
+    #[deprecated(note = "use `try_with_snapshot`")]
+    pub fn with_whole_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Option<T> {
+        self.try_with_snapshot(read)
+    }
+}
 
 #[deprecated(note = "use `remove_prefix_policy`")]
 pub async fn take_prefixes_out(admin: &Client) -> Result<(), kube::Error> {

@@ -15,6 +15,7 @@ pub mod providers;
 mod remote;
 mod requests;
 pub mod runtimes;
+mod settings;
 mod setup;
 
 pub use cache::kubeconfig_fault;
@@ -22,5 +23,7 @@ pub use cache::kubeconfig_fault;
 pub use deprecated::take_prefixes_out;
 #[doc(hidden)]
 pub use framework as frame;
+pub use framework::Controllers;
 pub use remote::remove_prefix_policy;
-pub use setup::{Controllers, Settings, observe, start};
+pub use settings::Settings;
+pub use setup::{ControllersBuilder, observe, start};

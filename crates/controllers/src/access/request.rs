@@ -21,7 +21,7 @@ use kube::{Api, Client, ResourceExt};
 use tracing::debug;
 
 use super::secret;
-use crate::cache::{RequestsCache, State};
+use crate::cache::{AccessSecret, RequestsCache, State};
 use crate::framework::{
     ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, Writer, emit_warning, error_chain, execute,
     redacted_error,
@@ -344,7 +344,7 @@ impl AccessController {
         }
         let clusters = Api::<Cluster>::namespaced(self.client.clone(), &left.cluster.key.namespace);
         if let Some(written) = Writer::new(MANAGER).update_status(&clusters, &before, &after).await? {
-            self.cache.written(written);
+            self.cache.apply_response(written);
         }
         Ok(())
     }
@@ -420,7 +420,7 @@ impl AccessController {
                     // Revoke first, so that the provider cannot access a later Secret with the same name.
                     self.revoke_provider_access(&request).await?;
                     self.delete_secret(&secret, &uid).await?;
-                    self.cache.forget_secret(&secret, &uid);
+                    self.cache.evict::<AccessSecret>(&secret, &uid);
                 }
                 AccessPlan::Approve { rights, write } => {
                     for object in &rights {

@@ -12,65 +12,46 @@ use allotment_api::requests::{
 use allotment_core::requests::{Object, ObjectKind, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
 
 use super::{AccessSecret, AsConfig, Config, ConfigSettings, EXISTING, KIND, Queues, State};
-use crate::framework::{Change, ObjectCache, ObjectKey};
+use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 
-/// A kind that the world mirrors.
-pub trait Mirrored: Resource + Clone + Sized + Send + Sync + 'static {
-    /// What the snapshot calls it; absent if decisions do not read it.
-    const KIND: Option<ObjectKind>;
-
-    /// Where objects of this kind are kept.
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self>;
-
-    /// The object as decisions read it.
-    fn to_object(object: &Arc<Self>) -> Option<Object>;
-
-    /// Brings indexes up to date.
-    fn index(_state: &mut State, _change: &Change<Self>) {}
-
-    /// Wakes whoever has to look, beyond what the snapshot says is due.
-    fn wake(_state: &State, _queues: &Queues, _change: &Change<Self>) {}
+/// Applies a change to the snapshot that decisions read.
+fn update_snapshot<K>(state: &mut State, change: &Change<K>, kind: ObjectKind, to_object: fn(Arc<K>) -> Object) {
+    match &change.after {
+        Some(object) => state.snapshot.apply(to_object(object.clone())),
+        None => state.snapshot.delete(kind, &change.key),
+    }
 }
 
-impl Mirrored for ClusterRequest {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Request);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for ClusterRequest {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.requests
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Request(object.clone()))
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Request, Object::Request);
     }
 }
 
-impl Mirrored for ClusterRequestGrant {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Grant);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for ClusterRequestGrant {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.grants
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Grant(object.clone()))
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Grant, Object::Grant);
     }
 }
 
-impl Mirrored for Cluster {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Cluster);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for Cluster {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.clusters
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Cluster(object.clone()))
-    }
-
     fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Cluster, Object::Cluster);
         let has_leftovers =
             |cluster: &Cluster| cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
         let uid = |cluster: &Cluster| cluster.uid().unwrap_or_default();
@@ -83,7 +64,7 @@ impl Mirrored for Cluster {
         }
     }
 
-    fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
         let states = change.before.as_ref().zip(change.after.as_ref());
         if !states.is_some_and(|(before, after)| same_for_provider(before, after)) {
             queues.provisioning.add(change.key.clone());
@@ -96,30 +77,26 @@ impl Mirrored for Cluster {
     }
 }
 
-impl Mirrored for Purpose {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Purpose);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for Purpose {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.purposes
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Purpose(object.clone()))
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Purpose, Object::Purpose);
     }
 }
 
-impl Mirrored for ClusterProvider {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Provider);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for ClusterProvider {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.providers
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Provider(object.clone()))
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Provider, Object::Provider);
     }
 
-    fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         queues.providers.add(change.key.clone());
         let package_and_profiles = |side: &Option<Arc<Self>>| {
             side.as_ref().map(|found| {
@@ -139,51 +116,33 @@ impl Mirrored for ClusterProvider {
     }
 }
 
-impl Mirrored for ProviderConfig {
-    const KIND: Option<ObjectKind> = None;
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for ProviderConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.configs
     }
 
-    fn to_object(_object: &Arc<Self>) -> Option<Object> {
-        None
-    }
-
-    fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
     }
 }
 
-impl Mirrored for ExistingConfig {
-    const KIND: Option<ObjectKind> = None;
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for ExistingConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.existing_configs
     }
 
-    fn to_object(_object: &Arc<Self>) -> Option<Object> {
-        None
-    }
-
-    fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
         queues.configs.add(ObjectKey::new(EXISTING, change.key.name.clone()));
     }
 }
 
-impl Mirrored for KindConfig {
-    const KIND: Option<ObjectKind> = None;
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for KindConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.kind_configs
     }
 
-    fn to_object(_object: &Arc<Self>) -> Option<Object> {
-        None
-    }
-
-    fn wake(state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
         queues.configs.add(ObjectKey::new(KIND, change.key.name.clone()));
     }
@@ -212,36 +171,29 @@ pub(super) fn enqueue_clusters(state: &State, queues: &Queues, config: &Config) 
     }
 }
 
-impl Mirrored for TraitEquivalence {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Equivalence);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for TraitEquivalence {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.equivalences
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Equivalence(object.clone()))
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Equivalence, Object::Equivalence);
     }
 }
 
-impl Mirrored for AccessRequest {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Access);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for AccessRequest {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.access
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Access(object.clone()))
-    }
-
     fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Access, Object::Access);
         if let Some((cluster, uid)) = vacated_cluster(change) {
             state.mark_for_sweep(&cluster, &uid);
         }
     }
 
-    fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
         if let Some((cluster, _)) = vacated_cluster(change) {
             queues.cleanup.add(cluster);
         }
@@ -263,42 +215,35 @@ pub(super) fn provisioned_in(access: &AccessRequest) -> Option<(ObjectKey, Strin
     Some((cluster, annotations.get(names::LIVE_IN)?.clone()))
 }
 
-impl Mirrored for AccessPolicy {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Policy);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for AccessPolicy {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.policies
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Policy(object.clone()))
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Policy, Object::Policy);
     }
 }
 
-impl Mirrored for Namespace {
-    const KIND: Option<ObjectKind> = Some(ObjectKind::Namespace);
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for Namespace {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.namespaces
     }
 
-    fn to_object(object: &Arc<Self>) -> Option<Object> {
-        Some(Object::Namespace { name: object.name_any(), labels: object.labels().clone() })
+    fn index(state: &mut State, change: &Change<Self>) {
+        update_snapshot(state, change, ObjectKind::Namespace, |namespace| Object::Namespace {
+            name: namespace.name_any(),
+            labels: namespace.labels().clone(),
+        });
     }
 }
 
-impl Mirrored for Lease {
-    const KIND: Option<ObjectKind> = None;
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for Lease {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.heartbeats
     }
 
-    fn to_object(_object: &Arc<Self>) -> Option<Object> {
-        None
-    }
-
-    fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
         if let Some(provider) = provider_of_lease(&change.key.name) {
             queues.providers.add(ObjectKey::cluster_wide(provider));
         }
@@ -311,15 +256,9 @@ fn provider_of_lease(lease: &str) -> Option<&str> {
     (names::provider_object(name) == lease).then_some(name)
 }
 
-impl Mirrored for AccessSecret {
-    const KIND: Option<ObjectKind> = None;
-
-    fn mirror(state: &mut State) -> &mut ObjectCache<Self> {
+impl Cached<State> for AccessSecret {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.secrets
-    }
-
-    fn to_object(_object: &Arc<Self>) -> Option<Object> {
-        None
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
@@ -336,7 +275,7 @@ impl Mirrored for AccessSecret {
         }
     }
 
-    fn wake(_state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
         for secret in [&change.before, &change.after].into_iter().flatten() {
             queues.access.add(secret.request());
         }

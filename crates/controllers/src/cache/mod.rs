@@ -6,7 +6,7 @@ mod kubeconfig;
 mod provider_config;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLockWriteGuard};
 use std::time::Duration;
 
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
@@ -19,11 +19,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
-use kube::runtime::watcher::Event;
 
-use crate::framework::{Change, FailureSignal, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue, Shared, Written};
+use crate::framework::{Cache, CacheState, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue, Written};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
-pub(crate) use kinds::Mirrored;
 pub use kubeconfig::kubeconfig_fault;
 pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 
@@ -83,6 +81,14 @@ pub struct State {
 }
 
 impl State {
+    /// Creates an empty state. A Cluster that misses `provisioning_deadline` accepts no more requests.
+    pub(crate) fn new(provisioning_deadline: Duration) -> Self {
+        let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
+        // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
+        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_standing_for_all(2 * MAX_CONCURRENCY);
+        State { snapshot, ..State::default() }
+    }
+
     /// Returns the heartbeat Lease of an external provider.
     pub fn lease_of(&self, provider: &str) -> Option<Arc<Lease>> {
         self.heartbeats.get(&ObjectKey::new(SYSTEM_NAMESPACE, provider_object(provider))).cloned()
@@ -147,39 +153,28 @@ impl State {
     }
 }
 
-/// The world, shared by watches and controllers.
-#[derive(Debug)]
-pub struct RequestsCache {
-    state: Shared<State>,
-    /// The controllers' queues.
-    pub queues: Queues,
+impl CacheState for State {
+    type Queues = Queues;
+
+    fn after_update(mut state: RwLockWriteGuard<'_, Self>, queues: &Queues) {
+        let due = state.snapshot.take_due();
+        // Enqueue requests under the lock. The scheduler reads the snapshot and this queue together, and must not
+        // see new capacity without the requests that are waiting for it.
+        for key in due.requests {
+            let rank = state.snapshot.rank(&key);
+            queues.requests.add_ranked(key, rank);
+        }
+        drop(state);
+        due.clusters.into_iter().for_each(|key| queues.clusters.add(key));
+        due.access.into_iter().for_each(|key| queues.access.add(key));
+        due.purposes.into_iter().for_each(|key| queues.purposes.add(key));
+    }
 }
 
+/// The cache that the request, Cluster, access and provider controllers share.
+pub(crate) type RequestsCache = Cache<State>;
+
 impl RequestsCache {
-    /// A world of nothing. A Cluster that is not provisioned after that time takes no more requests.
-    pub fn new(provisioning_deadline: Duration) -> Self {
-        RequestsCache::ringing(provisioning_deadline, FailureSignal::default())
-    }
-
-    /// The same; the alarm is rung when a change of it panicked half-way.
-    pub fn ringing(provisioning_deadline: Duration, failure_signal: FailureSignal) -> Self {
-        let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
-        // More than are worked on at once, so that those who find room follow each other without a pause.
-        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_standing_for_all(2 * MAX_CONCURRENCY);
-        let state = State { snapshot, ..State::default() };
-        RequestsCache { state: Shared::new(state, failure_signal), queues: Queues::default() }
-    }
-
-    /// A look at everything. Never held across an await.
-    pub fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read()
-    }
-
-    /// The same; nothing where a change broke off half-way.
-    pub fn whole(&self) -> Option<RwLockReadGuard<'_, State>> {
-        self.state.read_consistent()
-    }
-
     /// Returns the next writes that schedule `requests`.
     ///
     /// The batch also takes queued requests that are not `excluded`: new ones, so that one Cluster update serves
@@ -192,7 +187,7 @@ impl RequestsCache {
         proposals: &mut dyn Iterator<Item = String>,
     ) -> Vec<Step> {
         // Scheduling modifies the snapshot temporarily and restores it before returning.
-        let mut state = self.state.write();
+        let mut state = self.write();
         let mut requests: BTreeSet<ObjectKey> = requests.into_iter().collect();
         let new = Rank::new_ones();
         let new = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
@@ -209,42 +204,26 @@ impl RequestsCache {
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents
     /// equivalent pending requests.
     pub(crate) fn mark_rejected(&self, request: &ObjectKey) {
-        let mut state = self.state.write();
+        let mut state = self.write();
         state.snapshot.was_refused(request);
-        self.hand_out(state);
-    }
-
-    /// Takes in what a watch says.
-    pub fn watched<K: Mirrored>(&self, event: Event<K>) {
-        self.change(|state| K::mirror(state).apply_event(event));
-    }
-
-    /// Takes in the reply to an own write, so that the next decision sees it although the watch lags.
-    pub fn written<K: Mirrored>(&self, object: K) {
-        self.change(|state| K::mirror(state).apply_response(object).into_iter().collect());
+        State::after_update(state, &self.queues);
     }
 
     /// The same for a write that a decision consisted of.
     pub fn took(&self, written: Written) {
         match written {
-            Written::Provider(object) => self.written(*object),
-            Written::Purpose(object) => self.written(*object),
-            Written::Cluster(object) => self.written(*object),
-            Written::Request(object) => self.written(*object),
-            Written::Grant(object) => self.written(*object),
-            Written::Access(object) => self.written(*object),
+            Written::Provider(object) => self.apply_response(*object),
+            Written::Purpose(object) => self.apply_response(*object),
+            Written::Cluster(object) => self.apply_response(*object),
+            Written::Request(object) => self.apply_response(*object),
+            Written::Grant(object) => self.apply_response(*object),
+            Written::Access(object) => self.apply_response(*object),
         }
-    }
-
-    /// Forgets a Secret that was just deleted, so that the next decision does not see it although the
-    /// watch lags.
-    pub fn forget_secret(&self, key: &ObjectKey, uid: &str) {
-        self.change::<AccessSecret>(|state| state.secrets.forget(key, uid).into_iter().collect());
     }
 
     /// Schedules a leftover sweep of a Cluster, unless the AccessRequest is still provisioned there.
     pub fn sweep_if_vacated(&self, access: &ObjectKey, uid: &str, cluster: &ObjectKey, cluster_uid: &str) {
-        let mut state = self.state.write();
+        let mut state = self.write();
         let request = state.access.get(access).filter(|access| access.uid().as_deref() == Some(uid));
         let provisioned =
             request.and_then(|access| kinds::provisioned_in(access)).is_some_and(|(_, current)| current == cluster_uid);
@@ -263,48 +242,12 @@ impl RequestsCache {
 
     /// Clears and returns a Cluster's sweep mark. If the sweep fails, call [`Self::restore_sweep_mark`].
     pub fn take_sweep_mark(&self, cluster_uid: &str) -> bool {
-        self.state.write().needs_sweep.remove(cluster_uid)
+        self.write().needs_sweep.remove(cluster_uid)
     }
 
     /// Marks a Cluster again after a failed sweep.
     pub fn restore_sweep_mark(&self, cluster: &ObjectKey, cluster_uid: &str) {
-        self.state.write().mark_for_sweep(cluster, cluster_uid);
-    }
-
-    fn change<K: Mirrored>(&self, change: impl FnOnce(&mut State) -> Vec<Change<K>>) {
-        let mut state = self.state.write();
-        for change in change(&mut state) {
-            match &change.after {
-                Some(object) => {
-                    if let Some(object) = K::to_object(object) {
-                        state.snapshot.apply(object);
-                    }
-                }
-                None => {
-                    if let Some(kind) = K::KIND {
-                        state.snapshot.delete(kind, &change.key);
-                    }
-                }
-            }
-            K::index(&mut state, &change);
-            K::wake(&state, &self.queues, &change);
-        }
-        self.hand_out(state);
-    }
-
-    /// Puts what became due into the queues.
-    fn hand_out(&self, mut state: RwLockWriteGuard<'_, State>) {
-        let due = state.snapshot.take_due();
-        // Whoever chooses sees the snapshot and this queue under one lock, and nobody chooses between what changed and who
-        // is due because of it.
-        for key in due.requests {
-            let rank = state.snapshot.rank(&key);
-            self.queues.requests.add_ranked(key, rank);
-        }
-        drop(state);
-        due.clusters.into_iter().for_each(|key| self.queues.clusters.add(key));
-        due.access.into_iter().for_each(|key| self.queues.access.add(key));
-        due.purposes.into_iter().for_each(|key| self.queues.purposes.add(key));
+        self.write().mark_for_sweep(cluster, cluster_uid);
     }
 }
 

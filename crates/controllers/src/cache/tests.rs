@@ -1,12 +1,14 @@
 //! Tests of the request queue order and the Secret index.
 
 use k8s_openapi::api::core::v1::Secret;
+use kube::runtime::watcher::Event;
 use serde_json::json;
 
 use super::*;
+use crate::framework::FailureSignal;
 
 fn cache() -> RequestsCache {
-    RequestsCache::new(Duration::from_secs(1800))
+    RequestsCache::new(State::new(Duration::from_secs(1800)), FailureSignal::default())
 }
 
 #[tokio::test(start_paused = true)]
@@ -16,7 +18,7 @@ async fn dequeues_requests_by_priority_and_age() {
         let request = json!({"metadata": {"namespace": "team", "name": format!("r{index:02}"), "uid": format!("u{index}"),
             "resourceVersion": format!("{}", 100 - index), "creationTimestamp": format!("2026-01-01T00:00:{index:02}Z")},
             "spec": {"purposes": ["mcp"], "priority": if index == 37 { 100 } else { 0 }}});
-        cache.watched(Event::Apply(serde_json::from_value::<ClusterRequest>(request).expect("a request")));
+        cache.apply_event(Event::Apply(serde_json::from_value::<ClusterRequest>(request).expect("a request")));
     }
     let mut taken = Vec::new();
     for _ in 0..3 {
@@ -37,15 +39,15 @@ fn prefers_the_owned_secret() {
     let cache = cache();
     let key = ObjectKey::new("team", "a");
     let found = |uid: &str| cache.read().secret_of(&key, uid).map(|secret| secret.name_any());
-    cache.watched(Event::Apply(secret("a-kubeconfig", "new", "1")));
-    cache.watched(Event::Apply(secret("access-old", "old", "2")));
+    cache.apply_event(Event::Apply(secret("a-kubeconfig", "new", "1")));
+    cache.apply_event(Event::Apply(secret("access-old", "old", "2")));
     assert_eq!(found("new").as_deref(), Some("a-kubeconfig"));
-    cache.watched(Event::Delete(secret("access-old", "old", "2")));
+    cache.apply_event(Event::Delete(secret("access-old", "old", "2")));
     assert_eq!(found("new").as_deref(), Some("a-kubeconfig"));
-    cache.watched(Event::Apply(secret("a-earlier", "old", "3")));
+    cache.apply_event(Event::Apply(secret("a-earlier", "old", "3")));
     assert_eq!(found("new").as_deref(), Some("a-kubeconfig"));
-    cache.watched(Event::Delete(secret("a-kubeconfig", "new", "1")));
+    cache.apply_event(Event::Delete(secret("a-kubeconfig", "new", "1")));
     assert_eq!(found("new").as_deref(), Some("a-earlier"), "falls back to the Secret of an earlier request");
-    cache.watched(Event::Delete(secret("a-earlier", "old", "3")));
+    cache.apply_event(Event::Delete(secret("a-earlier", "old", "3")));
     assert_eq!(found("new"), None);
 }

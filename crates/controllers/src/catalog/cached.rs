@@ -7,17 +7,11 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{CloudProfile, KeptProfile, Parts, Shoot, Stored, Unread};
 use allotment_core::catalog::{KeptShoot, Offer, UnreadProfile};
+use kube::Resource;
 use kube::api::ObjectMeta;
-use kube::runtime::watcher::Event;
-use kube::{Api, Client, Resource};
 
-use super::cache::{CatalogCache, Mirrored};
-use crate::framework::{Synced, Tasks, run_watch_paged};
-
-/// Private profiles of one list call: with what they are rendered to each may have a hundred kilobytes, and more.
-const PRIVATE_PAGE: u32 = 100;
-/// CloudProfiles, or Shoots, of one list call.
-const PAGE_SIZE: u32 = 500;
+use super::cache::State;
+use crate::framework::ObjectCache;
 
 /// A cached catalog object.
 #[derive(Clone, Debug)]
@@ -32,6 +26,8 @@ pub(crate) enum Entry<T> {
 pub(crate) trait CachedForm: Clone + Debug + Send + Sync + 'static {
     /// The API kind.
     type Kind: Resource<DynamicType = ()> + Parts;
+    /// Returns the cached objects of this kind.
+    fn entries(state: &State) -> &ObjectCache<Entry<Self>>;
     /// Converts a decoded object.
     fn from_object(object: Self::Kind) -> Self;
     /// Converts an object that failed to decode.
@@ -49,6 +45,10 @@ pub(crate) trait CachedForm: Clone + Debug + Send + Sync + 'static {
 impl CachedForm for Offer {
     type Kind = CloudProfile;
 
+    fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
+        &state.profiles
+    }
+
     fn from_object(profile: CloudProfile) -> Self {
         Offer::new(profile)
     }
@@ -65,6 +65,10 @@ impl CachedForm for Offer {
 impl CachedForm for KeptProfile {
     type Kind = KeptProfile;
 
+    fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
+        &state.private
+    }
+
     fn from_object(profile: KeptProfile) -> Self {
         profile
     }
@@ -80,6 +84,10 @@ impl CachedForm for KeptProfile {
 
 impl CachedForm for KeptShoot {
     type Kind = Shoot;
+
+    fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
+        &state.shoots
+    }
 
     fn from_object(shoot: Shoot) -> Self {
         KeptShoot::read(&shoot)
@@ -153,39 +161,4 @@ impl<T: CachedForm> Resource for Entry<T> {
             Entry::Undecodable(object) => &mut Arc::make_mut(object).metadata,
         }
     }
-}
-
-/// Follows the CloudProfiles.
-pub(crate) fn follow_profiles(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<CatalogCache>) {
-    follow_read::<Offer>(tasks, client, PAGE_SIZE, synced, cache);
-}
-
-/// Follows the Shoots.
-pub(crate) fn follow_shoots(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<CatalogCache>) {
-    follow_read::<KeptShoot>(tasks, client, PAGE_SIZE, synced, cache);
-}
-
-/// Follows the private profiles.
-pub(crate) fn follow_private(tasks: &Tasks, client: &Client, synced: &Synced, cache: &Arc<CatalogCache>) {
-    follow_read::<KeptProfile>(tasks, client, PRIVATE_PAGE, synced, cache);
-}
-
-fn follow_read<T>(tasks: &Tasks, client: &Client, page: u32, synced: &Synced, cache: &Arc<CatalogCache>)
-where
-    T: CachedForm<Kind: Clone + Debug + Send>,
-    Entry<T>: Mirrored,
-{
-    let (api, synced, cache) = (Api::<Stored<T::Kind>>::all(client.clone()), synced.clone(), cache.clone());
-    tasks.spawn(async move {
-        run_watch_paged(api, page, synced, move |event| {
-            cache.watched(match event {
-                Event::Apply(object) => Event::Apply(Entry::<T>::new(object)),
-                Event::Delete(object) => Event::Delete(Entry::<T>::new(object)),
-                Event::InitApply(object) => Event::InitApply(Entry::<T>::new(object)),
-                Event::Init => Event::Init,
-                Event::InitDone => Event::InitDone,
-            });
-        })
-        .await;
-    });
 }

@@ -72,11 +72,11 @@ impl Schedule {
 
 /// Enqueues profiles at their expiration dates, until the future is dropped.
 pub(crate) async fn run_expiry_timer(cache: Arc<CatalogCache>, env: Env) {
-    let dates = &cache.dates;
+    let dates = &cache.queues.expiry;
     loop {
         let earlier = dates.earlier.notified();
         for profile in dates.take_due(env.now()) {
-            cache.queue.add(profile);
+            cache.queues.profiles.add(profile);
         }
         match dates.earliest() {
             None => earlier.await,

@@ -17,10 +17,10 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::cache::{CatalogCache, Mirrored, key_of, profile_of};
+use super::cache::{CatalogCache, State, key_of, profile_of};
 use super::cached::{CachedForm, Entry};
 use super::refresh::refresh_for_removal;
-use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
+use crate::framework::{Cached, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 
 const MANAGER: &str = "allot-catalog";
 /// Maximum writes per reconcile. Needing more means that another client is reverting them.
@@ -90,7 +90,7 @@ impl ProfileController {
     async fn emit_pending(&self, profile: &ProfileKey) -> Result<(), kube::Error> {
         let key = key_of(profile);
         loop {
-            let next = self.pending_events().get(&key).and_then(|told| told.first().cloned());
+            let next = self.pending_events().get(&key).and_then(|events| events.first().cloned());
             let Some(event) = next else { break };
             self.emit(profile, event.reason, &event.message).await?;
             if let Some(events) = self.pending_events().get_mut(&key) {
@@ -105,12 +105,12 @@ impl ProfileController {
         match &write.profile {
             ProfileKey::Cloud(name) => {
                 let written: Stored<CloudProfile> = patch(Api::all(self.client.clone()), name, &write.patch).await?;
-                self.cache.seen(Entry::<Offer>::new(written));
+                self.cache.apply_response(Entry::<Offer>::new(written));
             }
             ProfileKey::Private(key) => {
                 let api = Api::namespaced(self.client.clone(), &key.namespace);
                 let written: Stored<KeptProfile> = patch(api, &key.name, &write.patch).await?;
-                self.cache.seen(Entry::<KeptProfile>::new(written));
+                self.cache.apply_response(Entry::<KeptProfile>::new(written));
             }
         }
         Ok(())
@@ -131,7 +131,7 @@ impl ProfileController {
                     conditions: write.kept.conditions.clone(),
                 };
                 let offer = Offer { metadata, parent: offer.parent.clone(), status };
-                self.cache.settled(Entry::Decoded(Arc::new(offer)));
+                self.cache.apply_converged(Entry::Decoded(Arc::new(offer)));
             }
             ProfileKey::Private(key) => {
                 let api = Api::<KeptProfile>::namespaced(self.client.clone(), &key.namespace);
@@ -140,7 +140,7 @@ impl ProfileController {
                 let Some(private) = self.cache.with(|catalog| catalog.private(key).cloned()) else { return Ok(()) };
                 if same_generation(&private.metadata, &metadata) {
                     let (spec, status) = (private.spec.clone(), write.kept.clone());
-                    self.cache.settled(Entry::Decoded(Arc::new(KeptProfile { metadata, spec, status })));
+                    self.cache.apply_converged(Entry::Decoded(Arc::new(KeptProfile { metadata, spec, status })));
                 }
             }
         }
@@ -150,20 +150,20 @@ impl ProfileController {
     /// Caches the status that was just written, if the profile is undecodable.
     fn cache_undecodable_status<T: CachedForm>(&self, write: &StatusWrite, metadata: &ObjectMeta)
     where
-        Entry<T>: Mirrored,
+        Entry<T>: Cached<State>,
     {
         let undecodable = self.cache.with(|catalog| catalog.unread(&write.profile).cloned());
         let Some(cached) = undecodable.filter(|cached| same_generation(&cached.metadata, metadata)) else { return };
         let (metadata, status) = (metadata.clone(), write.kept.clone());
         let (parent, why) = (cached.parent.clone(), cached.why.clone());
-        self.cache.settled(Entry::<T>::Undecodable(Arc::new(UnreadProfile { metadata, status, parent, why })));
+        self.cache.apply_converged(Entry::<T>::Undecodable(Arc::new(UnreadProfile { metadata, status, parent, why })));
     }
 
     /// Applies a plan. Returns true if the profile has converged, and false if the caller should decide again.
     async fn apply(&self, profile: &ProfileKey, plan: &ProfilePlan) -> Result<bool, ReconcileError> {
         match plan {
             ProfilePlan::Done { again } => {
-                self.cache.dates.set(&key_of(profile), *again);
+                self.cache.queues.expiry.set(&key_of(profile), *again);
                 return Ok(true);
             }
             ProfilePlan::AddFinalizer(write) => self.patch(write).await?,
@@ -188,7 +188,7 @@ impl ProfileController {
                     self.pending_events().entry(key_of(profile)).or_default().extend(events.iter().cloned());
                     self.emit_pending(profile).await?;
                 }
-                self.cache.dates.set(&key_of(profile), *again);
+                self.cache.queues.expiry.set(&key_of(profile), *again);
                 return Ok(true);
             }
         }
@@ -324,7 +324,7 @@ mod tests {
     fn insert_profile(cache: &CatalogCache, profile: serde_json::Value) -> ObjectKey {
         let profile: CloudProfile = serde_json::from_value(profile).expect("a profile");
         let key = ObjectKey::of(&profile.metadata);
-        cache.watched(Event::Apply(Entry::<Offer>::new(Stored::Read(profile))));
+        cache.apply_event(Event::Apply(Entry::<Offer>::new(Stored::Read(profile))));
         key
     }
 
@@ -359,7 +359,7 @@ mod tests {
             let child = json!({"metadata": {"name": "mine", "namespace": "team", "uid": "p", "resourceVersion": "20"},
                 "spec": {"parent": "central"}});
             let child = serde_json::from_value(child).expect("a profile");
-            cache.watched(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(child))));
+            cache.apply_event(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(child))));
             let attempts = Arc::<AtomicUsize>::default();
             let (client, writes) = server(move |method| match *method {
                 Method::POST if attempts.fetch_add(1, Ordering::SeqCst) == 0 => code,

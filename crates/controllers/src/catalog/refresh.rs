@@ -8,9 +8,9 @@ use allotment_machinery::names::dns1123_subdomain;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
 
-use super::cache::{CatalogCache, Mirrored};
+use super::cache::{CatalogCache, State};
 use super::cached::{CachedForm, Entry};
-use crate::framework::ObjectKey;
+use crate::framework::{Cached, ObjectKey};
 
 /// Maximum number of stale objects to fetch individually. With more, the caller waits for the watch to catch up.
 const MAX_FETCHES: usize = 100;
@@ -60,11 +60,11 @@ async fn refresh_private(client: &Client, cache: &CatalogCache, key: &ObjectKey)
     if !dns1123_subdomain(&key.name).is_empty() {
         return Ok(());
     }
-    let before = cache.uid_of::<Entry<KeptProfile>>(key);
+    let before = cache.uid_of::<KeptProfile>(key);
     let api = Api::<Stored<KeptProfile>>::namespaced(client.clone(), &key.namespace);
     match (api.get_opt(&key.name).await?, before) {
-        (Some(private), _) => cache.seen(Entry::<KeptProfile>::new(private)),
-        (None, Some(uid)) => cache.gone::<Entry<KeptProfile>>(key, &uid),
+        (Some(private), _) => cache.apply_response(Entry::<KeptProfile>::new(private)),
+        (None, Some(uid)) => cache.evict::<Entry<KeptProfile>>(key, &uid),
         (None, None) => {}
     }
     Ok(())
@@ -79,20 +79,20 @@ async fn refresh_parent(client: &Client, cache: &CatalogCache, key: &ObjectKey) 
     let Some(live) = api.get_metadata_opt(&name).await? else {
         return Ok(cache.with(|catalog| catalog.profile(&name).is_none()));
     };
-    if cache.is_current::<Entry<Offer>>(&live.metadata) {
+    if cache.is_current::<Offer>(&live.metadata) {
         return Ok(true);
     }
     let Some(profile) = api.get_opt(&name).await? else { return Ok(false) };
     let metadata = profile.meta().clone();
-    cache.seen(Entry::<Offer>::new(profile));
-    Ok(cache.is_current::<Entry<Offer>>(&metadata))
+    cache.apply_response(Entry::<Offer>::new(profile));
+    Ok(cache.is_current::<Offer>(&metadata))
 }
 
 /// Fetches the stale objects of one kind and evicts the deleted ones. Returns false if too many are stale.
 async fn refresh_kind<T>(client: &Client, cache: &CatalogCache, namespace: Option<&str>) -> Result<bool, kube::Error>
 where
     T: CachedForm<Kind: Resource<Scope = k8s_openapi::NamespaceResourceScope> + Clone + std::fmt::Debug>,
-    Entry<T>: Mirrored,
+    Entry<T>: Cached<State>,
 {
     let api: Api<Stored<T::Kind>> = match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
@@ -105,7 +105,7 @@ where
         listed_at = listed_at.or(listed.metadata.resource_version);
         for object in listed.items {
             let key = ObjectKey::of(&object.metadata);
-            if !cache.is_current::<Entry<T>>(&object.metadata) {
+            if !cache.is_current::<T>(&object.metadata) {
                 stale.push(key.clone());
             }
             live.insert(key);
@@ -118,16 +118,16 @@ where
             None => break,
         }
     }
-    for (key, uid) in cache.missing_from_list::<Entry<T>>(namespace, &live, listed_at.as_deref()) {
-        cache.gone::<Entry<T>>(&key, &uid);
+    for (key, uid) in cache.missing_from_list::<T>(namespace, &live, listed_at.as_deref()) {
+        cache.evict::<Entry<T>>(&key, &uid);
     }
     for key in &stale {
         let api = Api::<Stored<T::Kind>>::namespaced(client.clone(), &key.namespace);
         let Some(object) = api.get_opt(&key.name).await? else { continue };
         let metadata = object.meta().clone();
-        cache.seen(Entry::<T>::new(object));
+        cache.apply_response(Entry::<T>::new(object));
         // If the cache ignored the response for any reason, the object is still stale.
-        if !cache.is_current::<Entry<T>>(&metadata) {
+        if !cache.is_current::<T>(&metadata) {
             return Ok(false);
         }
     }
@@ -179,12 +179,12 @@ mod tests {
         ] {
             let cache = CatalogCache::default();
             let cached: CloudProfile = serde_json::from_value(profile("3", &["1.0.0"])).expect("a profile");
-            cache.watched(Event::Apply(Entry::<Offer>::new(Stored::Read(cached))));
+            cache.apply_event(Event::Apply(Entry::<Offer>::new(Stored::Read(cached))));
             let private = json!({"metadata": {"name": "mine", "namespace": "team", "uid": "p", "resourceVersion": "4"},
                 "spec": {"parent": "central"}});
             let private: KeptProfile = serde_json::from_value(private).expect("a profile");
             let key = ObjectKey::of(&private.metadata);
-            cache.watched(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(private))));
+            cache.apply_event(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(private))));
             let caught_up = refresh_for_removal(&server(live.clone()), &cache, &ProfileKey::Private(key)).await;
             assert_eq!(caught_up.expect("a response"), is_up_to_date, "{live:?}");
             let offer: Option<Arc<Offer>> = cache.with(|catalog| catalog.profile("central").cloned());
@@ -201,7 +201,7 @@ mod tests {
             let shoot = json!({"metadata": {"name": "s", "namespace": "team", "uid": "s", "resourceVersion": version},
                 "spec": {"cloudProfileName": "central"}});
             let shoot = serde_json::from_value(shoot).expect("a Shoot");
-            cache.watched(Event::Apply(Entry::<KeptShoot>::new(Stored::Read(shoot))));
+            cache.apply_event(Event::Apply(Entry::<KeptShoot>::new(Stored::Read(shoot))));
             let profile = ProfileKey::Cloud("central".to_owned());
             let refreshed = refresh_for_admission(&server(None), &cache, &profile, &BTreeSet::new()).await;
             assert!(refreshed.expect("a response"));

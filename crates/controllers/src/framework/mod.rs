@@ -2,6 +2,7 @@
 //!
 //! `docs/dev/adding-a-kind.md` shows how the parts fit together.
 
+mod cache;
 mod concurrency;
 mod drift;
 mod env;
@@ -12,16 +13,19 @@ mod leader_election;
 mod log_throttle;
 mod object_cache;
 mod queue;
+mod registry;
 mod shared;
 mod supervisor;
 mod tasks;
 mod watch;
+mod watch_set;
 mod worker;
 mod write;
 
 pub use crate::deprecated::framework::*;
 pub use crate::error::ReconcileError;
 pub use allotment_core::write::ObjectKey;
+pub(crate) use cache::{Cache, CacheState, Cached};
 pub use concurrency::ConcurrencyKey;
 pub use drift::{DesiredObject, EnsureOutcome, Repair};
 pub use env::Env;
@@ -35,12 +39,14 @@ pub use leader_election::{Acquired, DataDirId, LeaderElector, LeaseTiming, Term,
 pub use log_throttle::LogThrottle;
 pub use object_cache::{Change, ObjectCache};
 pub use queue::Queue;
-pub(crate) use shared::Shared;
+pub use registry::Controllers;
+pub(crate) use registry::Registry;
 pub use supervisor::{RestartBackoff, supervise};
 pub use tasks::Tasks;
 pub use watch::error_chain;
 pub(crate) use watch::redacted_error;
 pub use watch::{Synced, error_hint, log_failure, run_watch, run_watch_paged};
+pub(crate) use watch_set::WatchOptions;
 pub(crate) use worker::MAX_CONCURRENCY;
 pub use worker::{Next, Reconcile, run_controller};
 pub use write::{Writer, is_conflict, is_not_found};

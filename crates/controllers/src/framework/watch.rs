@@ -21,7 +21,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// Maximum delay between retries. It is short because a restarting server is back within seconds.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// Default list page size. It keeps calls few and responses bounded for objects of a few kilobytes.
-const PAGE_SIZE: u32 = 2_000;
+pub(super) const PAGE_SIZE: u32 = 2_000;
 
 /// A counter of watches that have completed their initial list.
 ///
@@ -64,7 +64,7 @@ impl Synced {
         }
     }
 
-    fn mark_listed(&self) {
+    pub(super) fn mark_listed(&self) {
         self.0.kinds.fetch_add(1, Ordering::AcqRel);
         self.0.changed.notify_waiters();
     }
@@ -93,8 +93,12 @@ where
     run_watcher(api, watcher::Config::default().page_size(page_size), synced, sink).await;
 }
 
-async fn run_watcher<K>(api: Api<K>, config: watcher::Config, synced: Synced, mut sink: impl FnMut(Event<K>) + Send)
-where
+pub(super) async fn run_watcher<K>(
+    api: Api<K>,
+    config: watcher::Config,
+    synced: Synced,
+    mut sink: impl FnMut(Event<K>) + Send,
+) where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let mut events = std::pin::pin!(watcher::watcher(api, config));

@@ -1,7 +1,7 @@
 //! Controllers for ClusterRequests and spare Clusters. They apply the plans of `allotment_core::requests`.
 
 mod scheduler;
+mod setup;
 mod spares;
 
-pub(crate) use scheduler::{Scheduler, SchedulingLock};
-pub(crate) use spares::SparesController;
+pub(crate) use setup::register;

@@ -7,7 +7,7 @@ use allotment_core::requests::{PurposePlan, decide_purpose, proposals};
 use async_trait::async_trait;
 use kube::Client;
 
-use super::SchedulingLock;
+use super::scheduler::SchedulingLock;
 use crate::cache::RequestsCache;
 use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, execute};
 

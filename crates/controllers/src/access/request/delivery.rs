@@ -68,7 +68,7 @@ impl AccessController {
                 self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
             }
         };
-        self.cache.written(AccessSecret::read(&written));
+        self.cache.apply_response(AccessSecret::read(&written));
         Ok(())
     }
 

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::*;
-use crate::catalog::ProfileController;
 use crate::catalog::cached::Entry;
+use crate::catalog::profiles::ProfileController;
 use crate::framework::{Next, Reconcile, ReconcileError, Tasks, fixed_env, run_controller};
 
 const PROFILES: i64 = 100;
@@ -78,21 +78,21 @@ impl Fixture {
     async fn start(tasks: &Tasks) -> Fixture {
         let clock = Arc::new(WallClock { start: Instant::now(), set_ahead_secs: AtomicI64::new(0) });
         let (cache, env) = (Arc::new(CatalogCache::default()), Env { clock: clock.clone(), ..fixed_env() });
-        cache.seen(Entry::<Offer>::new(Stored::<CloudProfile>::Read(
+        cache.apply_response(Entry::<Offer>::new(Stored::<CloudProfile>::Read(
             serde_json::from_value(parent()).expect("valid CloudProfile"),
         )));
         for number in 0..PROFILES {
             let private = serde_json::from_value(private(number, date(number))).expect("a profile");
-            cache.seen(Entry::<KeptProfile>::new(Stored::Read(private)));
+            cache.apply_response(Entry::<KeptProfile>::new(Stored::Read(private)));
             let shoot = serde_json::from_value(shoot(number)).expect("a Shoot");
-            cache.seen(Entry::<KeptShoot>::new(Stored::<Shoot>::Read(shoot)));
+            cache.apply_response(Entry::<KeptShoot>::new(Stored::<Shoot>::Read(shoot)));
         }
         let reconciles = Arc::<Mutex<_>>::default();
         let profiles =
             ProfileController::new(Client::new(tower::service_fn(respond), "default"), cache.clone(), env.clone());
         let recorder = Recorder { profiles, clock: clock.clone(), reconciles: reconciles.clone() };
         tasks.spawn(run_expiry_timer(cache.clone(), env));
-        tasks.spawn(run_controller(Arc::new(recorder), cache.queue.clone(), 16));
+        tasks.spawn(run_controller(Arc::new(recorder), cache.queues.profiles.clone(), 16));
         let fixture = Fixture { cache, clock, reconciles };
         tokio::time::sleep(MINUTE).await;
         assert_eq!(fixture.reconciles().len(), usize::try_from(PROFILES).expect("count fits"));
@@ -165,7 +165,7 @@ async fn reconciles_each_profile_once_at_its_date() {
         let (due, at) = (date(number), reconciles.get(&key(number)).cloned().unwrap_or_default());
         assert!(at.len() == 1 && due <= at[0] && at[0] <= due + TOLERANCE, "due {due}, reconciled at {at:?}");
     }
-    assert_eq!(fixture.cache.dates.earliest(), None);
+    assert_eq!(fixture.cache.queues.expiry.earliest(), None);
     tasks.stop().await;
 }
 
@@ -192,11 +192,13 @@ async fn tracks_changed_and_removed_dates() {
     let soon = fixture.clock.now() + SignedDuration::from_secs(300);
     let mut changed = private(7, soon);
     (changed["metadata"]["resourceVersion"], changed["metadata"]["generation"]) = (json!("9"), json!(2));
-    fixture.cache.seen(Entry::<KeptProfile>::new(Stored::Read(serde_json::from_value(changed).expect("a profile"))));
+    fixture
+        .cache
+        .apply_response(Entry::<KeptProfile>::new(Stored::Read(serde_json::from_value(changed).expect("a profile"))));
     let mut deleted = private(0, date(0));
     deleted["metadata"]["resourceVersion"] = json!("9");
     let deleted = Stored::Read(serde_json::from_value(deleted).expect("a profile"));
-    fixture.cache.watched(kube::runtime::watcher::Event::Delete(Entry::<KeptProfile>::new(deleted)));
+    fixture.cache.apply_event(kube::runtime::watcher::Event::Delete(Entry::<KeptProfile>::new(deleted)));
     tokio::time::sleep(MINUTE).await;
     let initial = fixture.reconciles();
     assert!(initial.contains_key(&key(7)) && initial.contains_key(&key(0)), "{initial:?}");
@@ -204,6 +206,6 @@ async fn tracks_changed_and_removed_dates() {
     let reconciles = fixture.reconciles();
     assert_eq!(reconciles.keys().collect::<Vec<_>>(), [&key(7)]);
     assert!(reconciles[&key(7)].iter().all(|at| soon <= *at && *at <= soon + TOLERANCE), "{reconciles:?}, due {soon}");
-    assert_eq!(fixture.cache.dates.earliest(), Some(date(1)));
+    assert_eq!(fixture.cache.queues.expiry.earliest(), Some(date(1)));
     tasks.stop().await;
 }

@@ -28,7 +28,7 @@ use tracing::debug;
 use super::{AdminAccess, ProviderError};
 use crate::cache::RequestsCache;
 use crate::error::RunnerError;
-use crate::framework::{Env, ObjectKey, ReconcileError, Tasks, emit_warning, error_chain};
+use crate::framework::{Env, ObjectKey, ReconcileError, Registry, emit_warning, error_chain};
 use configs::ConfigWatches;
 use consents::{Consents, Readable};
 use credentials::CredentialExchange;
@@ -123,18 +123,18 @@ impl Debug for ExternalProviders {
 }
 
 impl ExternalProviders {
-    /// Creates a manager that starts providers through `runner` and runs its watches in `tasks`.
+    /// Creates a manager that starts providers through `runner`, and registers the credential exchange.
     pub(crate) fn new(
-        tasks: &Tasks,
-        client: Client,
+        registry: &mut Registry,
         cache: Arc<RequestsCache>,
         env: Env,
         runner: Arc<dyn Runner>,
     ) -> Arc<Self> {
+        let (tasks, client) = (registry.tasks.clone(), registry.client.clone());
         let queue = cache.queues.providers.clone();
         runner.tell(Arc::new(move |provider: &str| queue.add(ObjectKey::cluster_wide(provider))));
         let exchange = Arc::new(CredentialExchange::new(client.clone(), env.clone()));
-        tasks.spawn(exchange.clone().run());
+        registry.task(exchange.clone().run());
         let configs = ConfigWatches::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
         let consents = Consents::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
         let (applied, denied) = (Mutex::default(), Mutex::default());

@@ -7,7 +7,8 @@ use kube::client::Body;
 use tower::service_fn;
 
 use super::*;
-use crate::framework::fixed_env;
+use crate::cache::State;
+use crate::framework::{FailureSignal, fixed_env};
 
 /// Returns a mock server with a fixed response, and the log of its request methods.
 fn server(code: u16, body: Value) -> (Client, Arc<Mutex<Vec<Method>>>) {
@@ -110,22 +111,22 @@ fn enforcing_server() -> (Client, Arc<Mutex<BTreeMap<String, Value>>>) {
 
 /// Returns a manager for one shared Cluster, `n/c` with UID `here`, whose tenant has `access` AccessRequests.
 fn fixture(access: usize) -> PrefixPolicies {
-    let cache = RequestsCache::new(Duration::from_secs(1800));
+    let cache = RequestsCache::new(State::new(Duration::from_secs(1800)), FailureSignal::default());
     let version = "cluster.openmcp.cloud/v1alpha1";
     let decode = |object: Value| serde_json::from_value(object).expect("valid object");
-    cache.written::<Cluster>(decode(json!({"apiVersion": version, "kind": "Cluster",
+    cache.apply_response::<Cluster>(decode(json!({"apiVersion": version, "kind": "Cluster",
         "metadata": {"name": "c", "namespace": "n", "uid": "here", "resourceVersion": "1"},
         "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {}, "purposes": [], "dedicated": false,
             "tenants": [{"requestUID": "u-r", "namespace": "team", "name": "r", "prefix": "foo-"}]}})));
     let decode = |object: Value| serde_json::from_value(object).expect("valid object");
-    cache.written::<ClusterRequest>(decode(json!({"apiVersion": version, "kind": "ClusterRequest",
+    cache.apply_response::<ClusterRequest>(decode(json!({"apiVersion": version, "kind": "ClusterRequest",
         "metadata": {"name": "r", "namespace": "team", "uid": "u-r", "resourceVersion": "1"}, "spec": {"purposes": ["w"]}})));
     for index in 0..access {
         let annotations = json!({"cluster.openmcp.cloud/live-in": "here", "cluster.openmcp.cloud/live-in-name": "n/c"});
         let request = json!({"apiVersion": version, "kind": "AccessRequest", "metadata": {"name": format!("a{index}"),
             "namespace": "team", "uid": format!("u-{index:05}"), "resourceVersion": "1", "annotations": annotations},
             "spec": {"requestRef": {"name": "r"}, "permissions": []}});
-        cache.written::<AccessRequest>(serde_json::from_value(request).expect("valid object"));
+        cache.apply_response::<AccessRequest>(serde_json::from_value(request).expect("valid object"));
     }
     let review =
         json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "metadata": {}, "spec": {}});

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::cache::Mirrored;
+use crate::cache::State;
+use crate::framework::{Cached, FailureSignal};
 
 #[derive(Debug, Default)]
 struct Deterministic(Mutex<u8>);
@@ -90,7 +91,7 @@ fn response(code: u16, body: &Value) -> Response<Body> {
     Response::builder().status(code).body(Body::from(body)).expect("a response")
 }
 
-fn put<K: Mirrored + kube::Resource<DynamicType = ()> + DeserializeOwned>(
+fn put<K: Cached<State> + kube::Resource<DynamicType = ()> + DeserializeOwned>(
     cache: &RequestsCache,
     server: &Server,
     mut object: Value,
@@ -101,13 +102,16 @@ fn put<K: Mirrored + kube::Resource<DynamicType = ()> + DeserializeOwned>(
     object["metadata"]["uid"] = json!(format!("uid-{path}"));
     object["metadata"]["resourceVersion"] = json!("1");
     object["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
-    cache.watched(Event::Apply(serde_json::from_value::<K>(object.clone()).expect("an object")));
+    cache.apply_event(Event::Apply(serde_json::from_value::<K>(object.clone()).expect("an object")));
     server.objects.lock().expect("lock is not poisoned").insert(path, object);
 }
 
 /// Returns a cache and a server with one provider and two Purposes.
 fn fixture() -> (Arc<RequestsCache>, Arc<Server>) {
-    let (cache, server) = (Arc::new(RequestsCache::new(Duration::from_secs(1800))), Arc::new(Server::default()));
+    let (cache, server) = (
+        Arc::new(RequestsCache::new(State::new(Duration::from_secs(1800)), FailureSignal::default())),
+        Arc::new(Server::default()),
+    );
     let profile = json!({"name": "a", "supportedVersions": [{"version": "1.30.1"}]});
     let provider = json!({"metadata": {"name": "p"}, "spec": {"package": "builtin:p"}, "status": {"ready": true, "reason": "AllGood", "message": "", "profiles": [profile]}});
     put::<ClusterProvider>(&cache, &server, provider);
@@ -183,7 +187,7 @@ async fn reserves_capacity_for_higher_ranked_queued_requests() {
     let mut enlarged = purpose;
     enlarged["metadata"]["resourceVersion"] = json!("7");
     enlarged["spec"]["maxTenants"] = json!(2);
-    cache.watched(Event::Apply(serde_json::from_value::<Purpose>(enlarged).expect("a Purpose")));
+    cache.apply_event(Event::Apply(serde_json::from_value::<Purpose>(enlarged).expect("a Purpose")));
     scheduler.reconcile(&low).await.expect("reconcile succeeds");
     let clusters: Vec<Arc<Cluster>> = cache.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
     let tenants: Vec<&str> = clusters[0].spec.tenants.iter().map(|tenant| &*tenant.name).collect();

@@ -1,0 +1,189 @@
+//! Collects the caches, watches and controllers of all areas, and starts them together.
+//!
+//! Cache sync, idleness and panic counts are derived from the registrations. Nothing runs before
+//! [`Registry::start`], so a controller waits for all watches of its cache regardless of the registration order.
+
+use std::any::{Any, type_name};
+use std::fmt::Debug;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use kube::runtime::watcher::Event;
+use kube::{Client, Resource};
+use serde::de::DeserializeOwned;
+
+use super::cache::SyncBarrier;
+use super::watch_set::WatchSet;
+use super::{
+    Cache, CacheState, Cached, Env, MAX_CONCURRENCY, ObjectKey, Queue, Reconcile, Tasks, WatchOptions, run_controller,
+};
+
+/// The caches, watches and controllers that will run against one API server.
+pub(crate) struct Registry {
+    pub(crate) tasks: Tasks,
+    pub(crate) client: Client,
+    /// The controllers' environment. It is `None` on a standby replica, where areas register only their watches.
+    pub(crate) env: Option<Env>,
+    watches: WatchSet,
+    workers: Vec<BoxFuture<'static, ()>>,
+    handle: Controllers,
+}
+
+impl Registry {
+    pub(crate) fn new(tasks: Tasks, client: Client, env: Option<Env>) -> Self {
+        let handle = Controllers { caches: Vec::new(), queues: Vec::new() };
+        Registry { tasks, client, env, watches: WatchSet::default(), workers: Vec::new(), handle }
+    }
+
+    /// Registers an area's cache.
+    ///
+    /// # Panics
+    /// Panics if a cache with this state type is already registered.
+    pub(crate) fn add_cache<S: CacheState>(&mut self, state: S) -> Arc<Cache<S>> {
+        assert!(self.cache::<S>().is_none(), "{} is registered twice", type_name::<S>());
+        let cache = Arc::new(Cache::new(state, self.tasks.failure_signal().clone()));
+        self.handle.caches.push(cache.clone());
+        cache
+    }
+
+    /// Returns the cache of an area that was registered earlier.
+    pub(crate) fn cache<S: CacheState>(&self) -> Option<Arc<Cache<S>>> {
+        self.handle.caches.iter().find_map(|cache| (cache.clone() as Arc<dyn Any + Send + Sync>).downcast().ok())
+    }
+
+    /// Registers a watch that stores all objects of kind `K` in `cache`.
+    pub(crate) fn watch<K, S>(&mut self, cache: &Arc<Cache<S>>)
+    where
+        K: Cached<S> + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send,
+        S: CacheState,
+    {
+        self.watch_with(cache, WatchOptions::default(), |object: K| object);
+    }
+
+    /// Registers a watch that converts each object before storing it. The conversion runs outside the cache's lock.
+    ///
+    /// Watches of the same `K` with equal options share one connection, even across areas. Register only one watch
+    /// per cached type `C` and cache, because a relist replaces all objects of that type.
+    pub(crate) fn watch_with<K, C, S>(&mut self, cache: &Arc<Cache<S>>, options: WatchOptions<K>, convert: fn(K) -> C)
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+        C: Cached<S>,
+        S: CacheState,
+    {
+        let cache = cache.clone();
+        let mut mark_listed = Some(cache.barrier.add_watch());
+        self.watches.subscribe(options, move |event| match event {
+            Event::Apply(object) => cache.apply_event(Event::Apply(convert(object))),
+            Event::Delete(object) => cache.apply_event(Event::Delete(convert(object))),
+            Event::Init => cache.apply_event(Event::<C>::Init),
+            Event::InitApply(object) => cache.apply_event(Event::InitApply(convert(object))),
+            Event::InitDone => {
+                cache.apply_event(Event::<C>::InitDone);
+                if let Some(mark_listed) = mark_listed.take() {
+                    mark_listed();
+                }
+            }
+        });
+    }
+
+    /// Registers a controller that processes `queue` once `cache` has synced.
+    pub(crate) fn controller<S, R>(
+        &mut self,
+        cache: &Arc<Cache<S>>,
+        queue: &Arc<Queue<ObjectKey, R>>,
+        controller: impl Reconcile,
+    ) where
+        S: CacheState,
+        R: Clone + Debug + Default + Ord + Send + 'static,
+    {
+        let (cache, queue) = (cache.clone(), queue.clone());
+        self.handle.queues.push(queue.clone());
+        self.task(async move {
+            // On a partial cache, objects that have not been listed yet would appear to be deleted.
+            cache.barrier.wait().await;
+            run_controller(Arc::new(controller), queue, MAX_CONCURRENCY).await;
+        });
+    }
+
+    /// Registers a background task, such as a timer. It does not wait for any cache to sync.
+    pub(crate) fn task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.workers.push(task.boxed());
+    }
+
+    /// Spawns the watches, then the controllers and tasks, each in registration order.
+    pub(crate) fn start(self) -> Controllers {
+        self.watches.spawn(&self.tasks, &self.client);
+        for worker in self.workers {
+            self.tasks.spawn(worker);
+        }
+        self.handle
+    }
+}
+
+/// A handle to running watches and controllers. Dropping it does not stop them; stop their [`Tasks`] instead.
+#[derive(Debug)]
+pub struct Controllers {
+    caches: Vec<Arc<dyn AnyCache>>,
+    queues: Vec<Arc<dyn AnyQueue>>,
+}
+
+impl Controllers {
+    /// Waits until every watch has completed its initial list.
+    pub async fn synced(&self) {
+        for cache in &self.caches {
+            cache.barrier().wait().await;
+        }
+    }
+
+    /// Returns whether every watch has completed its initial list.
+    pub fn is_synced(&self) -> bool {
+        self.caches.iter().all(|cache| cache.barrier().is_open())
+    }
+
+    /// Returns whether no controller has work ready or in progress. Delayed requeues do not count.
+    pub fn is_idle(&self) -> bool {
+        self.queues.iter().all(|queue| queue.is_empty())
+    }
+
+    /// Returns the number of reconciles that have panicked.
+    pub fn panics(&self) -> u64 {
+        self.queues.iter().map(|queue| queue.panics()).sum()
+    }
+
+    /// Returns an area's cache, or `None` if the area is disabled. Areas build their public accessors on this.
+    pub(crate) fn cache<S: CacheState>(&self) -> Option<&Cache<S>> {
+        self.caches.iter().find_map(|cache| (cache.as_ref() as &dyn Any).downcast_ref())
+    }
+}
+
+/// A [`Cache`] with its state type erased.
+trait AnyCache: Any + Debug + Send + Sync + RefUnwindSafe {
+    fn barrier(&self) -> &SyncBarrier;
+}
+
+impl<S: CacheState> AnyCache for Cache<S> {
+    fn barrier(&self) -> &SyncBarrier {
+        &self.barrier
+    }
+}
+
+/// A [`Queue`] with its rank type erased.
+trait AnyQueue: Debug + Send + Sync + RefUnwindSafe {
+    fn is_empty(&self) -> bool;
+    fn panics(&self) -> u64;
+}
+
+impl<R: Clone + Debug + Default + Ord + Send> AnyQueue for Queue<ObjectKey, R> {
+    fn is_empty(&self) -> bool {
+        Queue::is_empty(self)
+    }
+
+    fn panics(&self) -> u64 {
+        Queue::panics(self)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,96 @@
+//! Registers the requests area, which includes Clusters, access and providers, and exposes its snapshot.
+
+use std::sync::Arc;
+
+use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
+use allotment_api::requests::{
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
+    KindConfig, ProviderConfig, Purpose, TraitEquivalence,
+};
+use allotment_core::requests::Snapshot;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
+
+use super::scheduler::{Scheduler, SchedulingLock};
+use super::spares::SparesController;
+use crate::access::AccessController;
+use crate::cache::{AccessSecret, RequestsCache, State};
+use crate::clusters::{CleanupController, LifecycleController, ProvisioningController};
+use crate::framework::{Controllers, Registry, WatchOptions};
+use crate::providers::{ConfigController, ExternalProviders, ProviderController, ProviderRegistry};
+use crate::remote::PrefixPolicies;
+use crate::settings::Settings;
+
+pub(crate) fn register(registry: &mut Registry, settings: &Settings, providers: ProviderRegistry) {
+    let cache = registry.add_cache(State::new(settings.provisioning_deadline));
+    register_watches(registry, &cache);
+
+    let Some(env) = registry.env.clone() else { return };
+    let (client, queues) = (registry.client.clone(), &cache.queues);
+    let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());
+    let providers = Arc::new(providers.with_external(external));
+    let policies = Arc::new(PrefixPolicies::new(registry.tasks.clone(), client.clone(), cache.clone(), env.clone()));
+    let scheduling_lock = SchedulingLock::default();
+    let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
+
+    let scheduler = Scheduler::new(client.clone(), cache.clone(), env.clone(), scheduling_lock.clone());
+    let configs = ConfigController::new(cache.clone(), providers.clone());
+    let provider_status = ProviderController::new(client.clone(), cache.clone(), providers.clone(), env.clone());
+    let spares = SparesController::new(client.clone(), cache.clone(), env.clone(), scheduling_lock);
+    let lifecycle = LifecycleController::new(client.clone(), cache.clone(), env.clone());
+    let provisioning = ProvisioningController::new(client.clone(), cache.clone(), providers.clone(), env.clone());
+    let cleanup =
+        CleanupController::new(client.clone(), cache.clone(), providers.clone(), policies.clone(), env.clone());
+    let access = AccessController::new(client, cache.clone(), providers, policies, env, token_lifetime_secs);
+
+    registry.controller(&cache, &queues.requests, scheduler);
+    registry.controller(&cache, &queues.configs, configs);
+    registry.controller(&cache, &queues.providers, provider_status);
+    registry.controller(&cache, &queues.purposes, spares);
+    registry.controller(&cache, &queues.clusters, lifecycle);
+    registry.controller(&cache, &queues.provisioning, provisioning);
+    registry.controller(&cache, &queues.cleanup, cleanup);
+    registry.controller(&cache, &queues.access, access);
+}
+
+fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {
+    registry.watch::<ClusterProvider, _>(cache);
+    registry.watch::<ProviderConfig, _>(cache);
+    registry.watch::<ExistingConfig, _>(cache);
+    registry.watch::<KindConfig, _>(cache);
+    registry.watch::<Purpose, _>(cache);
+    registry.watch::<TraitEquivalence, _>(cache);
+    registry.watch::<Namespace, _>(cache);
+    registry.watch::<Cluster, _>(cache);
+    registry.watch::<ClusterRequest, _>(cache);
+    registry.watch::<ClusterRequestGrant, _>(cache);
+    registry.watch::<AccessPolicy, _>(cache);
+    registry.watch::<AccessRequest, _>(cache);
+
+    let secrets = WatchOptions::default().labels(ACCESS_REQUEST);
+    registry.watch_with(cache, secrets, |secret: Secret| AccessSecret::read(&secret));
+    let leases = WatchOptions::default().namespace(SYSTEM_NAMESPACE).labels(HEARTBEAT);
+    registry.watch_with(cache, leases, |lease: Lease| lease);
+}
+
+impl Controllers {
+    /// Returns whether no ClusterProvider is waiting to publish its profiles and no Cluster is waiting for its
+    /// provider. Reconciles that failed and are backing off do not count.
+    pub fn initial_reconciles_done(&self) -> bool {
+        self.cache::<State>()
+            .is_none_or(|cache| cache.queues.providers.is_empty() && cache.queues.provisioning.is_empty())
+    }
+
+    /// Calls `read` with the snapshot that decisions use. The snapshot is empty if the requests area is disabled.
+    pub fn with_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> T {
+        match self.cache::<State>() {
+            Some(cache) => read(&cache.read().snapshot),
+            None => read(&Snapshot::default()),
+        }
+    }
+
+    /// Calls `read` with the snapshot. Returns `None` if the requests area is disabled or a cache update has panicked.
+    pub fn try_with_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Option<T> {
+        self.cache::<State>()?.read_consistent().map(|state| read(&state.snapshot))
+    }
+}
