@@ -13,17 +13,16 @@ use allotment_core::access::{
     AccessObserved, AccessPlan, Change, Inside, InsideState, LeftBehind, Looked, PrefixSeen, SecretFacts,
     TargetCluster, decide_access,
 };
-use allotment_core::write::Write;
 use async_trait::async_trait;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 use tracing::debug;
 
 use super::secret;
 use crate::cache::{AccessSecret, RequestsCache, State};
 use crate::framework::{
-    ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, Writer, emit_warning, error_chain, execute,
+    ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
     redacted_error,
 };
 use crate::providers::external::objects;
@@ -44,6 +43,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct AccessController {
     client: Client,
+    executor: Executor<State>,
     cache: Arc<RequestsCache>,
     providers: Arc<ProviderRegistry>,
     prefix_policies: Arc<PrefixPolicies>,
@@ -114,7 +114,18 @@ impl AccessController {
         token_lifetime_secs: i64,
     ) -> Self {
         let (last_checks, obstacles) = (Mutex::default(), Mutex::default());
-        AccessController { client, cache, providers, prefix_policies, env, token_lifetime_secs, last_checks, obstacles }
+        let executor = Executor::new(client.clone(), MANAGER, cache.clone());
+        AccessController {
+            client,
+            executor,
+            cache,
+            providers,
+            prefix_policies,
+            env,
+            token_lifetime_secs,
+            last_checks,
+            obstacles,
+        }
     }
 
     fn decide(&self, key: &ObjectKey, observation: &Observation) -> Option<(Arc<AccessRequest>, AccessPlan)> {
@@ -318,13 +329,6 @@ impl AccessController {
         Ok(Observation::NotRead)
     }
 
-    async fn write(&self, write: &Write) -> Result<(), ReconcileError> {
-        if let Some(written) = execute(&self.client, MANAGER, write).await? {
-            self.cache.took(written);
-        }
-        Ok(())
-    }
-
     /// Reports objects that could not be removed, in an Event and in the Cluster's status.
     async fn report_leftovers(&self, request: &AccessRequest, left: &LeftBehind) -> Result<(), ReconcileError> {
         emit_warning(&self.client, &self.env, request, EventReason::LeftBehind, &left.to_string()).await?;
@@ -342,9 +346,8 @@ impl AccessController {
                 not_after: left.not_after.map(Time),
             });
         }
-        let clusters = Api::<Cluster>::namespaced(self.client.clone(), &left.cluster.key.namespace);
-        if let Some(written) = Writer::new(MANAGER).update_status(&clusters, &before, &after).await? {
-            self.cache.apply_response(written);
+        if let Some(operation) = Operation::update_status(before.as_ref(), &after)? {
+            self.executor.write::<Cluster>(&left.cluster.key, &operation).await?;
         }
         Ok(())
     }
@@ -426,27 +429,27 @@ impl AccessController {
                     for object in &rights {
                         objects::apply(&self.client, object).await?;
                     }
-                    self.write(&write).await?;
+                    self.executor.apply(&write).await?;
                 }
                 AccessPlan::LeaveBehind { left, write } => {
                     self.report_leftovers(&request, &left).await?;
                     self.revoke_provider_access(&request).await?;
-                    self.write(&write).await?;
+                    self.executor.apply(&write).await?;
                     observation = Observation::NotRead;
                 }
                 AccessPlan::RemoveFinalizer(write) => {
-                    self.write(&write).await?;
+                    self.executor.apply(&write).await?;
                     self.last_checks().remove(&request.uid().unwrap_or_default());
                     return Ok(Next::Change);
                 }
                 AccessPlan::Forget(write) => {
                     self.revoke_provider_access(&request).await?;
-                    self.write(&write).await?;
+                    self.executor.apply(&write).await?;
                     // The request may move to a different Cluster next.
                     observation = Observation::NotRead;
                 }
                 AccessPlan::Record(write) | AccessPlan::WriteStatus(write) => {
-                    self.write(&write).await?;
+                    self.executor.apply(&write).await?;
                 }
             }
         }

@@ -1,9 +1,10 @@
-//! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues. It does no I/O.
+//! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues.
 
 mod access_secret;
 mod kinds;
 mod kubeconfig;
 mod provider_config;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLockWriteGuard};
@@ -20,7 +21,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
-use crate::framework::{Cache, CacheState, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue, Written};
+use crate::framework::{Cache, CacheState, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub use kubeconfig::kubeconfig_fault;
 pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
@@ -207,18 +208,6 @@ impl RequestsCache {
         let mut state = self.write();
         state.snapshot.was_refused(request);
         State::after_update(state, &self.queues);
-    }
-
-    /// The same for a write that a decision consisted of.
-    pub fn took(&self, written: Written) {
-        match written {
-            Written::Provider(object) => self.apply_response(*object),
-            Written::Purpose(object) => self.apply_response(*object),
-            Written::Cluster(object) => self.apply_response(*object),
-            Written::Request(object) => self.apply_response(*object),
-            Written::Grant(object) => self.apply_response(*object),
-            Written::Access(object) => self.apply_response(*object),
-        }
     }
 
     /// Schedules a leftover sweep of a Cluster, unless the AccessRequest is still provisioned there.

@@ -2,37 +2,30 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use allotment_api::catalog::{CloudProfile, CloudProfileStatus, KeptProfile, Stored};
+use allotment_api::catalog::{CloudProfile, CloudProfileStatus, KeptProfile};
 use allotment_api::reasons::EventReason;
 use allotment_core::catalog::{
     Offer, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite, Told, UnreadProfile, decide_profile,
 };
 use async_trait::async_trait;
-use http::header::{ACCEPT, HeaderValue};
-use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
-use kube::core::{PartialObjectMeta, Request};
-use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
-use tokio::time::timeout;
+use kube::Client;
+use kube::api::ObjectMeta;
 
 use super::cache::{CatalogCache, State, key_of, profile_of};
 use super::cached::{CachedForm, Entry};
 use super::refresh::refresh_for_removal;
-use crate::framework::{Cached, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
+use crate::framework::{
+    Cached, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, with_timeout,
+};
 
 const MANAGER: &str = "allot-catalog";
 /// Maximum writes per reconcile. Needing more means that another client is reverting them.
 const MAX_STEPS: usize = 8;
-/// How long a call may take. All writes say which state they were decided on, so that one more try does no harm.
-const CALL_LIMIT: Duration = Duration::from_secs(30);
-/// Of what a status write leaves behind the metadata say all that is not known.
-const METADATA_ALONE: HeaderValue =
-    HeaderValue::from_static("application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1");
 
 pub(crate) struct ProfileController {
     client: Client,
+    executor: Executor<State>,
     cache: Arc<CatalogCache>,
     env: Env,
     /// Events for status changes that were written but not yet reported.
@@ -41,7 +34,8 @@ pub(crate) struct ProfileController {
 
 impl ProfileController {
     pub(crate) fn new(client: Client, cache: Arc<CatalogCache>, env: Env) -> Self {
-        ProfileController { client, cache, env, pending_events: Mutex::default() }
+        let executor = Executor::new(client.clone(), MANAGER, cache.clone());
+        ProfileController { client, executor, cache, env, pending_events: Mutex::default() }
     }
 
     fn decide(&self, profile: &ProfileKey) -> ProfilePlan {
@@ -58,7 +52,7 @@ impl ProfileController {
 
     /// Refreshes the profile's dependents. Fails if the cache is too stale, so that the retry backs off.
     async fn refresh(&self, profile: &ProfileKey) -> Result<(), ReconcileError> {
-        match in_time(refresh_for_removal(&self.client, &self.cache, profile)).await? {
+        match with_timeout(refresh_for_removal(&self.client, &self.cache, profile)).await? {
             true => Ok(()),
             false => Err(ReconcileError::Behind { profile: profile.to_string() }),
         }
@@ -71,13 +65,13 @@ impl ProfileController {
                 let offer = self.cache.with(|catalog| catalog.profile(name).cloned());
                 let object = offer.map(Entry::<Offer>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
                 let Some(object) = object else { return Ok(()) };
-                in_time(emit_warning(&self.client, &self.env, &object, reason, message)).await
+                with_timeout(emit_warning(&self.client, &self.env, &object, reason, message)).await
             }
             ProfileKey::Private(key) => {
                 let private = self.cache.with(|catalog| catalog.private(key).cloned());
                 let object = private.map(Entry::<KeptProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
                 let Some(object) = object else { return Ok(()) };
-                in_time(emit_warning(&self.client, &self.env, &object, reason, message)).await
+                with_timeout(emit_warning(&self.client, &self.env, &object, reason, message)).await
             }
         }
     }
@@ -102,25 +96,25 @@ impl ProfileController {
     }
 
     async fn patch(&self, write: &ProfileWrite) -> Result<(), kube::Error> {
+        let (key, operation) = (key_of(&write.profile), Operation::Patch(write.patch.as_str().into()));
         match &write.profile {
-            ProfileKey::Cloud(name) => {
-                let written: Stored<CloudProfile> = patch(Api::all(self.client.clone()), name, &write.patch).await?;
-                self.cache.apply_response(Entry::<Offer>::new(written));
-            }
-            ProfileKey::Private(key) => {
-                let api = Api::namespaced(self.client.clone(), &key.namespace);
-                let written: Stored<KeptProfile> = patch(api, &key.name, &write.patch).await?;
-                self.cache.apply_response(Entry::<KeptProfile>::new(written));
-            }
-        }
+            ProfileKey::Cloud(_) => self.executor.write_with(&key, &operation, Entry::<Offer>::new).await?,
+            ProfileKey::Private(_) => self.executor.write_with(&key, &operation, Entry::<KeptProfile>::new).await?,
+        };
         Ok(())
     }
 
+    /// Writes a status. The response would repeat the large rendered profile, so only its metadata is requested.
     async fn write_status(&self, write: &StatusWrite) -> Result<(), kube::Error> {
+        let operation = match &write.body {
+            StatusBody::Whole(object) => Operation::ReplaceStatus(object),
+            StatusBody::AllButRendered(patch) => Operation::PatchStatus(patch.into()),
+        };
         match &write.profile {
             ProfileKey::Cloud(name) => {
-                let api = Api::<CloudProfile>::all(self.client.clone());
-                let metadata = send_status(&api, name, &write.body).await?.metadata;
+                let key = key_of(&write.profile);
+                let response = self.executor.write_returning_metadata::<CloudProfile>(&key, &operation).await?;
+                let Some(metadata) = response else { return Ok(()) };
                 self.cache_undecodable_status::<Offer>(write, &metadata);
                 let Some(offer) = self.cache.with(|catalog| catalog.profile(name).cloned()) else { return Ok(()) };
                 if !same_generation(&offer.metadata, &metadata) {
@@ -134,8 +128,8 @@ impl ProfileController {
                 self.cache.apply_converged(Entry::Decoded(Arc::new(offer)));
             }
             ProfileKey::Private(key) => {
-                let api = Api::<KeptProfile>::namespaced(self.client.clone(), &key.namespace);
-                let metadata = send_status(&api, &key.name, &write.body).await?.metadata;
+                let response = self.executor.write_returning_metadata::<KeptProfile>(key, &operation).await?;
+                let Some(metadata) = response else { return Ok(()) };
                 self.cache_undecodable_status::<KeptProfile>(write, &metadata);
                 let Some(private) = self.cache.with(|catalog| catalog.private(key).cloned()) else { return Ok(()) };
                 if same_generation(&private.metadata, &metadata) {
@@ -201,53 +195,6 @@ fn same_generation(cached: &ObjectMeta, written: &ObjectMeta) -> bool {
     cached.uid == written.uid && cached.generation == written.generation
 }
 
-async fn patch<K>(api: Api<K>, name: &str, patch: &str) -> Result<K, kube::Error>
-where
-    K: Resource + Clone + std::fmt::Debug + DeserializeOwned,
-{
-    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-    let request = Request::new(api.resource_url()).patch(name, &params, &Patch::Merge(()));
-    let mut request = request.map_err(kube::Error::BuildRequest)?.map(|_| patch.as_bytes().to_vec());
-    request.extensions_mut().insert("patch");
-    in_time(api.into_client().request(request)).await
-}
-
-/// Replaces or patches a status; of what the server has then it answers with the metadata.
-async fn send_status<K>(api: &Api<K>, name: &str, body: &StatusBody) -> Result<PartialObjectMeta<K>, kube::Error>
-where
-    K: Resource + Clone,
-{
-    let (request, manager) = (Request::new(api.resource_url()), Some(MANAGER.to_owned()));
-    let (request, verb) = match body {
-        StatusBody::Whole(object) => {
-            let params = PostParams { field_manager: manager, ..PostParams::default() };
-            let body = object.as_bytes().to_vec();
-            (request.replace_subresource("status", name, &params, body), "replace_subresource")
-        }
-        StatusBody::AllButRendered(patch) => {
-            let params = PatchParams { field_manager: manager, ..PatchParams::default() };
-            let request = request.patch_subresource("status", name, &params, &Patch::Merge(()));
-            (request.map(|request| request.map(|_| patch.as_bytes().to_vec())), "patch_subresource")
-        }
-    };
-    let mut request = request.map_err(kube::Error::BuildRequest)?;
-    request.headers_mut().insert(ACCEPT, METADATA_ALONE);
-    request.extensions_mut().insert(verb);
-    in_time(api.clone().into_client().request(request)).await
-}
-
-/// Did not answer in time; whether a write was carried out is not known.
-#[derive(Debug, thiserror::Error)]
-#[error("no answer within {} s", CALL_LIMIT.as_secs())]
-struct NoAnswer;
-
-pub(super) async fn in_time<T>(call: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
-    match timeout(CALL_LIMIT, call).await {
-        Ok(answer) => answer,
-        Err(_) => Err(kube::Error::Service(Box::new(NoAnswer))),
-    }
-}
-
 #[async_trait]
 impl Reconcile for ProfileController {
     fn name(&self) -> &'static str {
@@ -277,6 +224,7 @@ impl Reconcile for ProfileController {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use allotment_api::catalog::Stored;
     use http::{Method, Response};
     use kube::client::Body;
     use kube::runtime::watcher::Event;

@@ -9,8 +9,7 @@ use kube::Client;
 
 use super::cache::CatalogCache;
 use super::cached::Entry;
-use super::profiles::in_time;
-use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
+use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, with_timeout};
 
 pub(crate) struct UndecodableShootController {
     client: Client,
@@ -40,7 +39,7 @@ impl Reconcile for UndecodableShootController {
             unclear.why
         );
         let object = Entry::<KeptShoot>::Decoded(shoot.clone());
-        in_time(emit_warning(&self.client, &self.env, &object, EventReason::Unreadable, &message)).await?;
+        with_timeout(emit_warning(&self.client, &self.env, &object, EventReason::Unreadable, &message)).await?;
         Ok(Next::Change)
     }
 }

@@ -9,15 +9,14 @@ use allotment_api::names::CLUSTER_FINALIZER;
 use allotment_api::requests::{AccessRequest, Cluster};
 use allotment_core::access::{is_accessed_by_provider, labelled, living, removal_of_leftovers, strike_leftovers};
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
-use allotment_core::write::Write;
 use async_trait::async_trait;
 use jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use tracing::debug;
 
-use crate::cache::RequestsCache;
-use crate::framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain, execute};
+use crate::cache::{RequestsCache, State};
+use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
@@ -33,6 +32,7 @@ const PREFIX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) struct CleanupController {
     client: Client,
+    executor: Executor<State>,
     cache: Arc<RequestsCache>,
     providers: Arc<ProviderRegistry>,
     prefix_policies: Arc<PrefixPolicies>,
@@ -68,7 +68,17 @@ impl CleanupController {
         env: Env,
     ) -> Self {
         let started = env.now();
-        CleanupController { client, cache, providers, prefix_policies, env, started, history: Mutex::default() }
+        let executor = Executor::new(client.clone(), MANAGER, cache.clone());
+        CleanupController {
+            client,
+            executor,
+            cache,
+            providers,
+            prefix_policies,
+            env,
+            started,
+            history: Mutex::default(),
+        }
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
@@ -100,13 +110,6 @@ impl CleanupController {
         Work { sweep: has_leftovers || marked || (older && !history.swept.contains(uid)), prefixes, next_scan }
     }
 
-    async fn write(&self, write: &Write) -> Result<(), ReconcileError> {
-        if let Some(written) = execute(&self.client, MANAGER, write).await? {
-            self.cache.took(written);
-        }
-        Ok(())
-    }
-
     /// Deletes the objects of AccessRequests that are no longer active in the cluster. Returns whether a listed
     /// leftover belongs to one that still is.
     async fn sweep(&self, cluster: &Cluster, uid: &str, admin: &AdminAccess) -> Result<bool, ReconcileError> {
@@ -126,7 +129,7 @@ impl CleanupController {
         };
         rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await?;
         if let Some(write) = strike_leftovers(cluster, &active) {
-            self.write(&write).await?;
+            self.executor.apply(&write).await?;
         }
         self.history().swept.insert(uid.to_owned());
         Ok(cluster.status.iter().flat_map(|status| &status.leftovers).any(|leftover| active.contains(&leftover.uid)))
@@ -144,7 +147,7 @@ impl CleanupController {
         let current = self.cache.read().clusters.get(key).cloned();
         let current = current.filter(|current| current.uid().as_deref() == Some(uid));
         if let Some(write) = current.and_then(|current| end_quarantine(&current, &free)) {
-            self.write(&write).await?;
+            self.executor.apply(&write).await?;
         }
         // Record the scan only after the write, so that a failed write is retried soon.
         self.history().scans.insert(uid.to_owned(), (prefixes, self.env.now()));

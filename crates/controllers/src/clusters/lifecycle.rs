@@ -7,12 +7,11 @@ use std::time::Duration;
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::ClusterRequest;
 use allotment_core::requests::{ClusterPlan, ConfirmAbsent, decide_cluster};
-use allotment_core::write::Write;
 use async_trait::async_trait;
 use kube::{Api, Client, ResourceExt};
 
-use crate::cache::RequestsCache;
-use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, execute};
+use crate::cache::{RequestsCache, State};
+use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit_warning, run_steps};
 
 const MANAGER: &str = "allot-clusters";
 /// Maximum steps per reconcile.
@@ -22,23 +21,15 @@ const STALE_CACHE_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct LifecycleController {
     client: Client,
+    executor: Executor<State>,
     cache: Arc<RequestsCache>,
     env: Env,
 }
 
 impl LifecycleController {
     pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, env: Env) -> Self {
-        LifecycleController { client, cache, env }
-    }
-
-    /// Carries the write out; false if its effect is known only once the watch tells of it.
-    async fn write(&self, write: &Write) -> Result<bool, ReconcileError> {
-        let written = execute(&self.client, MANAGER, write).await?;
-        let seen = written.is_some();
-        if let Some(written) = written {
-            self.cache.took(written);
-        }
-        Ok(seen)
+        let executor = Executor::new(client.clone(), MANAGER, cache.clone());
+        LifecycleController { client, executor, cache, env }
     }
 
     /// Confirms with a live read that the request no longer exists.
@@ -46,6 +37,39 @@ impl LifecycleController {
         let requests = Api::<ClusterRequest>::namespaced(self.client.clone(), &confirm.request.namespace);
         let live = requests.get_opt(&confirm.request.name).await?;
         Ok(live.is_none_or(|request| request.uid().as_deref() != Some(&confirm.uid)))
+    }
+
+    async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
+        let plan = decide_cluster(&self.cache.read().snapshot, key, self.env.now());
+        Ok(match &plan {
+            ClusterPlan::Done { again } => Step::done_until(*again, &self.env),
+            ClusterPlan::ReleaseOrphan { confirm, write } => {
+                if !self.is_absent(confirm).await? {
+                    return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
+                }
+                Step::after_write(self.executor.apply(write).await?)
+            }
+            ClusterPlan::Delete(write) => {
+                self.executor.apply(write).await?;
+                Step::AWAIT_CHANGE
+            }
+            ClusterPlan::RemoveFinalizer { write, told: warning } => {
+                let cluster = self.cache.read().clusters.get(key).cloned();
+                if let (Some(cluster), Some(warning)) = (cluster, warning) {
+                    let reason = EventReason::DeletedByForce;
+                    emit_warning(&self.client, &self.env, cluster.as_ref(), reason, warning).await?;
+                }
+                self.executor.apply(write).await?;
+                Step::AWAIT_CHANGE
+            }
+            ClusterPlan::AddFinalizer(write)
+            | ClusterPlan::FollowPurposes(write)
+            | ClusterPlan::MarkIdle(write)
+            | ClusterPlan::MarkUsed(write)
+            | ClusterPlan::MarkDraining(write)
+            | ClusterPlan::NoteLost(write)
+            | ClusterPlan::WriteStatus(write) => Step::after_write(self.executor.apply(write).await?),
+        })
     }
 }
 
@@ -56,43 +80,6 @@ impl Reconcile for LifecycleController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for _ in 0..MAX_STEPS {
-            let plan = decide_cluster(&self.cache.read().snapshot, key, self.env.now());
-            let seen = match &plan {
-                ClusterPlan::Done { again } => {
-                    return Ok(again.map_or(Next::Change, |at| Next::After(self.env.until(at))));
-                }
-                ClusterPlan::ReleaseOrphan { confirm, write } => {
-                    if !self.is_absent(confirm).await? {
-                        return Ok(Next::After(STALE_CACHE_DELAY));
-                    }
-                    self.write(write).await?
-                }
-                ClusterPlan::Delete(write) => {
-                    self.write(write).await?;
-                    false
-                }
-                ClusterPlan::RemoveFinalizer { write, told } => {
-                    let cluster = self.cache.read().clusters.get(key).cloned();
-                    if let (Some(cluster), Some(told)) = (cluster, told) {
-                        let reason = EventReason::DeletedByForce;
-                        emit_warning(&self.client, &self.env, cluster.as_ref(), reason, told).await?;
-                    }
-                    self.write(write).await?;
-                    false
-                }
-                ClusterPlan::AddFinalizer(write)
-                | ClusterPlan::FollowPurposes(write)
-                | ClusterPlan::MarkIdle(write)
-                | ClusterPlan::MarkUsed(write)
-                | ClusterPlan::MarkDraining(write)
-                | ClusterPlan::NoteLost(write)
-                | ClusterPlan::WriteStatus(write) => self.write(write).await?,
-            };
-            if !seen {
-                return Ok(Next::Change);
-            }
-        }
-        Ok(Next::After(Duration::from_millis(1)))
+        run_steps(MAX_STEPS, (), |()| self.step(key)).await
     }
 }

@@ -1,23 +1,21 @@
 //! Provisions and removes the Clusters of built-in providers, following the plans of `allotment_core::providers`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use allotment_core::providers::{Answer, PlaneObserved, PlanePlan, decide_plane};
-use allotment_core::write::Write;
 use async_trait::async_trait;
 use kube::Client;
 
-use crate::cache::RequestsCache;
-use crate::framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, execute};
-use crate::providers::{Provider, ProviderRegistry};
+use crate::cache::{RequestsCache, State};
+use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
+use crate::providers::ProviderRegistry;
 
 const MANAGER: &str = "allot-planes";
 /// Maximum steps per reconcile. A new Cluster needs three.
 const MAX_STEPS: usize = 8;
 
 pub(crate) struct ProvisioningController {
-    client: Client,
+    executor: Executor<State>,
     cache: Arc<RequestsCache>,
     providers: Arc<ProviderRegistry>,
     env: Env,
@@ -25,14 +23,37 @@ pub(crate) struct ProvisioningController {
 
 impl ProvisioningController {
     pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, providers: Arc<ProviderRegistry>, env: Env) -> Self {
-        ProvisioningController { client, cache, providers, env }
+        let executor = Executor::new(client, MANAGER, cache.clone());
+        ProvisioningController { executor, cache, providers, env }
     }
 
-    async fn write(&self, write: &Write) -> Result<(), ReconcileError> {
-        if let Some(written) = execute(&self.client, MANAGER, write).await? {
-            self.cache.took(written);
-        }
-        Ok(())
+    /// Decides and applies once. `response` is the provider's latest result in this reconcile.
+    async fn step(&self, key: &ObjectKey, response: Answer) -> Result<Step<Answer>, ReconcileError> {
+        let Some(cluster) = self.cache.read().clusters.get(key).cloned() else { return Ok(Step::AWAIT_CHANGE) };
+        let Some(provider) = self.providers.of_cluster(&self.cache, &cluster) else { return Ok(Step::AWAIT_CHANGE) };
+        let context = || self.providers.context(&self.cache, provider.as_ref(), &cluster);
+        let published = self.cache.read().snapshot.publishes_profile_of(&cluster);
+        let observed = PlaneObserved {
+            cluster: &cluster,
+            finalizer: provider.finalizer(),
+            published,
+            remote: provider.is_remote(),
+            answer: &response,
+            now: self.env.now(),
+        };
+        Ok(match decide_plane(&observed) {
+            PlanePlan::Done { again } => Step::Done(again.map_or(Next::Change, Next::After)),
+            PlanePlan::Serve => Step::Continue(Answer::Served(provider.ensure(&context()).await?)),
+            PlanePlan::Remove => Step::Continue(Answer::Removed(provider.remove(&context()).await?)),
+            PlanePlan::AddFinalizer(write) | PlanePlan::WriteStatus(write) => {
+                self.executor.apply(&write).await?;
+                Step::Continue(response)
+            }
+            PlanePlan::RemoveFinalizer(write) => {
+                self.executor.apply(&write).await?;
+                Step::AWAIT_CHANGE
+            }
+        })
     }
 }
 
@@ -47,28 +68,6 @@ impl Reconcile for ProvisioningController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let mut answer = Answer::None;
-        for _ in 0..MAX_STEPS {
-            // Looked up each time: what follows a write is decided on what is there by then.
-            let Some(cluster) = self.cache.read().clusters.get(key).cloned() else { return Ok(Next::Change) };
-            let Some(provider) = self.providers.of_cluster(&self.cache, &cluster) else { return Ok(Next::Change) };
-            let context =
-                |provider: &Arc<dyn Provider>| self.providers.context(&self.cache, provider.as_ref(), &cluster);
-            let (finalizer, now) = (provider.finalizer(), self.env.now());
-            let published = self.cache.read().snapshot.publishes_profile_of(&cluster);
-            let (remote, answer_now) = (provider.is_remote(), &answer);
-            let observed = PlaneObserved { cluster: &cluster, finalizer, published, remote, answer: answer_now, now };
-            match decide_plane(&observed) {
-                PlanePlan::Done { again } => return Ok(again.map_or(Next::Change, Next::After)),
-                PlanePlan::Serve => answer = Answer::Served(provider.ensure(&context(&provider)).await?),
-                PlanePlan::Remove => answer = Answer::Removed(provider.remove(&context(&provider)).await?),
-                PlanePlan::AddFinalizer(write) | PlanePlan::WriteStatus(write) => self.write(&write).await?,
-                PlanePlan::RemoveFinalizer(write) => {
-                    self.write(&write).await?;
-                    return Ok(Next::Change);
-                }
-            }
-        }
-        Ok(Next::After(Duration::from_millis(1)))
+        run_steps(MAX_STEPS, Answer::None, |response| self.step(key, response)).await
     }
 }

@@ -1,13 +1,15 @@
-//! Guarded writes: every change says which state it was decided on, and writes no more than it changes.
+//! Writes for callers that have no cache, and predicates for common API errors. Every write has a timeout.
 
 use std::fmt::Debug;
 
-use allotment_core::write::merge_diff;
-use kube::api::{Patch, PatchParams, PostParams};
-use kube::{Api, Resource, ResourceExt};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Purpose};
+use allotment_core::write::{Kind, Write};
+use kube::api::PostParams;
+use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+
+use super::{Operation, with_timeout};
 
 /// Returns whether the error is a 409: a precondition failed or the object already exists.
 pub fn is_conflict(error: &kube::Error) -> bool {
@@ -26,14 +28,14 @@ pub(super) fn is_namespace_terminating(error: &kube::Error) -> bool {
     status.code == 403 && causes.into_iter().any(|cause| cause.reason == "NamespaceTerminating")
 }
 
-/// Writes in the name of one controller.
+/// A writer of typed objects under one field manager.
 #[derive(Clone, Copy, Debug)]
 pub struct Writer {
     field_manager: &'static str,
 }
 
 impl Writer {
-    /// A writer under that field manager's name.
+    /// Creates a writer for `field_manager`.
     pub const fn new(field_manager: &'static str) -> Self {
         Writer { field_manager }
     }
@@ -44,67 +46,101 @@ impl Writer {
         K: Clone + Debug + DeserializeOwned + Serialize,
     {
         let params = PostParams { field_manager: Some(self.field_manager.to_owned()), ..PostParams::default() };
-        api.create(&params, object).await
+        with_timeout(api.create(&params, object)).await
     }
 
-    /// Makes `after` of `before`, status aside, provided that `before` is still what is there. Absent if
-    /// there is nothing to change.
+    /// Patches everything but the status from `before` to `after`. Returns `None` if there is nothing to change.
+    ///
+    /// Fails with a conflict if the stored object is no longer `before`.
     pub async fn update<K>(&self, api: &Api<K>, before: &K, after: &K) -> Result<Option<K>, kube::Error>
     where
         K: Clone + Debug + DeserializeOwned + Serialize + Resource,
     {
-        self.patch(
-            api,
-            before,
-            after,
-            |members| {
-                members.remove("status");
-            },
-            false,
-        )
-        .await
+        let Some(operation) = Operation::update(before, after)? else { return Ok(None) };
+        let client = api.clone().into_client();
+        operation.send_to(&client, self.field_manager, api.resource_url().to_owned(), &before.name_any()).await
     }
 
-    /// Makes the status of `after` of that of `before`, provided that `before` is still what is there.
+    /// Patches the status from `before` to `after`. Returns `None` if there is nothing to change.
+    ///
+    /// Fails with a conflict if the stored object is no longer `before`.
     pub async fn update_status<K>(&self, api: &Api<K>, before: &K, after: &K) -> Result<Option<K>, kube::Error>
     where
         K: Clone + Debug + DeserializeOwned + Serialize + Resource,
     {
-        self.patch(api, before, after, |members| members.retain(|key, _| key == "status"), true).await
+        let Some(operation) = Operation::update_status(before, after)? else { return Ok(None) };
+        let client = api.clone().into_client();
+        operation.send_to(&client, self.field_manager, api.resource_url().to_owned(), &before.name_any()).await
+    }
+}
+
+/// The object that a write returned.
+#[derive(Clone, Debug)]
+pub enum Written {
+    /// A ClusterProvider.
+    Provider(Box<ClusterProvider>),
+    /// A Purpose.
+    Purpose(Box<Purpose>),
+    /// A Cluster.
+    Cluster(Box<Cluster>),
+    /// A ClusterRequest.
+    Request(Box<ClusterRequest>),
+    /// A ClusterRequestGrant.
+    Grant(Box<ClusterRequestGrant>),
+    /// An AccessRequest.
+    Access(Box<AccessRequest>),
+}
+
+/// Sends a planned write as field manager `manager`. Returns `None` if the response to a delete has no object.
+///
+/// # Errors
+/// Fails if the server rejects the write or the request times out.
+pub async fn execute(client: &Client, manager: &str, write: &Write) -> Result<Option<Written>, kube::Error> {
+    let (kind, key, operation) = Operation::from_write(write);
+    Ok(match kind {
+        Kind::ClusterProvider => operation.send(client, manager, key).await?.map(Box::new).map(Written::Provider),
+        Kind::Purpose => operation.send(client, manager, key).await?.map(Box::new).map(Written::Purpose),
+        Kind::Cluster => operation.send(client, manager, key).await?.map(Box::new).map(Written::Cluster),
+        Kind::ClusterRequest => operation.send(client, manager, key).await?.map(Box::new).map(Written::Request),
+        Kind::ClusterRequestGrant => operation.send(client, manager, key).await?.map(Box::new).map(Written::Grant),
+        Kind::AccessRequest => operation.send(client, manager, key).await?.map(Box::new).map(Written::Access),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+    use crate::framework::ObjectKey;
+    use crate::framework::operation::API_TIMEOUT;
+
+    #[tokio::test(start_paused = true)]
+    async fn write_times_out() {
+        let unresponsive = tower::service_fn(|_: http::Request<kube::client::Body>| {
+            std::future::pending::<Result<http::Response<kube::client::Body>, kube::Error>>()
+        });
+        let client = Client::new(unresponsive, "default");
+        let key = ObjectKey::new("team", "c");
+        let write = Write::Delete { kind: Kind::Cluster, key, uid: "u".to_owned(), resource_version: None };
+        let started = Instant::now();
+        let written =
+            timeout(API_TIMEOUT * 2, execute(&client, "test", &write)).await.expect("the write has its own timeout");
+        let error = crate::framework::error_chain(&written.expect_err("the server never responds"));
+        assert!(error.contains("timed out after 30 s"), "{error}");
+        assert_eq!(started.elapsed(), API_TIMEOUT);
     }
 
-    async fn patch<K>(
-        &self,
-        api: &Api<K>,
-        before: &K,
-        after: &K,
-        scope: impl Fn(&mut Map<String, Value>),
-        status: bool,
-    ) -> Result<Option<K>, kube::Error>
-    where
-        K: Clone + Debug + DeserializeOwned + Serialize + Resource,
-    {
-        let scoped = |object: &K| -> Result<Value, kube::Error> {
-            let mut value = serde_json::to_value(object).map_err(kube::Error::SerdeError)?;
-            if let Value::Object(members) = &mut value {
-                scope(members);
-            }
-            Ok(value)
-        };
-        let Some(mut patch) = merge_diff(&scoped(before)?, &scoped(after)?) else { return Ok(None) };
-        if let Value::Object(members) = &mut patch {
-            let metadata = members.entry("metadata").or_insert_with(|| json!({}));
-            metadata["resourceVersion"] = json!(before.resource_version());
-            metadata["uid"] = json!(before.uid());
-        }
-        let params = PatchParams { field_manager: Some(self.field_manager.to_owned()), ..PatchParams::default() };
-        let name = before.name_any();
-        let patch = Patch::Merge(patch);
-        let written = if status {
-            api.patch_status(&name, &params, &patch).await?
-        } else {
-            api.patch(&name, &params, &patch).await?
-        };
-        Ok(Some(written))
+    #[tokio::test]
+    async fn write_sets_the_span_name() {
+        let echo = tower::service_fn(|request: http::Request<kube::client::Body>| async move {
+            let name = request.extensions().get::<&'static str>().copied().unwrap_or("HTTP");
+            let object = serde_json::json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose",
+                "metadata": {"name": name}, "spec": {}});
+            Ok::<_, kube::Error>(http::Response::new(kube::client::Body::from(object.to_string().into_bytes())))
+        });
+        let (client, key) = (Client::new(echo, "default"), ObjectKey::cluster_wide("p"));
+        let sent = Operation::Create("{}").send::<Purpose>(&client, "test", &key).await;
+        assert_eq!(sent.expect("a response").and_then(|created| created.metadata.name).as_deref(), Some("create"));
     }
 }

@@ -13,8 +13,8 @@ use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 
 use super::{Config, OfferedProfile, ProviderRegistry};
-use crate::cache::RequestsCache;
-use crate::framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, execute};
+use crate::cache::{RequestsCache, State};
+use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 
 const MANAGER: &str = "allot-providers";
 /// Maximum steps per reconcile. A new ClusterProvider needs two.
@@ -25,6 +25,7 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The controller for ClusterProviders.
 pub struct ProviderController {
     client: Client,
+    executor: Executor<State>,
     cache: Arc<RequestsCache>,
     providers: Arc<ProviderRegistry>,
     env: Env,
@@ -33,7 +34,8 @@ pub struct ProviderController {
 impl ProviderController {
     /// Creates the controller.
     pub fn new(client: Client, cache: Arc<RequestsCache>, providers: Arc<ProviderRegistry>, env: Env) -> Self {
-        ProviderController { client, cache, providers, env }
+        let executor = Executor::new(client.clone(), MANAGER, cache.clone());
+        ProviderController { client, executor, cache, providers, env }
     }
 
     /// Returns the provider's ProviderConfigs in name order.
@@ -168,9 +170,7 @@ impl Reconcile for ProviderController {
                 }
             }
             let Some(write) = plan.write() else { break };
-            if let Some(written) = execute(&self.client, MANAGER, write).await? {
-                self.cache.took(written);
-            }
+            self.executor.apply(write).await?;
             if matches!(plan, ProviderPlan::RemoveFinalizer { .. }) {
                 break;
             }

@@ -9,16 +9,14 @@ mod batch;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use allotment_core::requests::{Plan, decide_request, proposals};
-use allotment_core::write::Write;
 use async_trait::async_trait;
 use futures::future::join_all;
 use kube::Client;
 
-use crate::cache::RequestsCache;
-use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, execute};
+use crate::cache::{RequestsCache, State};
+use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
 use batch::Batch;
 
 const MANAGER: &str = "allot-scheduler";
@@ -30,7 +28,7 @@ pub(crate) type SchedulingLock = Arc<tokio::sync::Mutex<()>>;
 
 /// The controller for ClusterRequests.
 pub(crate) struct Scheduler {
-    client: Client,
+    executor: Executor<State>,
     cache: Arc<RequestsCache>,
     env: Env,
     scheduling_lock: SchedulingLock,
@@ -39,22 +37,13 @@ pub(crate) struct Scheduler {
 
 impl Scheduler {
     pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, env: Env, scheduling_lock: SchedulingLock) -> Self {
-        Scheduler { client, cache, env, scheduling_lock, batch: Batch::default() }
+        let executor = Executor::new(client, MANAGER, cache.clone());
+        Scheduler { executor, cache, env, scheduling_lock, batch: Batch::default() }
     }
 
     fn decide(&self, key: &ObjectKey) -> Plan {
         let mut names = proposals(self.env.entropy.as_ref());
         decide_request(&self.cache.read().snapshot, key, self.env.now(), &mut names)
-    }
-
-    /// Carries a write out; false if its effect is known only once the watch tells of it.
-    async fn write(&self, write: &Write) -> Result<bool, ReconcileError> {
-        let written = execute(&self.client, MANAGER, write).await?;
-        let seen = written.is_some();
-        if let Some(written) = written {
-            self.cache.took(written);
-        }
-        Ok(seen)
     }
 
     /// Selects or creates a Cluster for `key` under the scheduling lock, together with the other waiting requests.
@@ -72,7 +61,7 @@ impl Scheduler {
             if steps.is_empty() {
                 return Ok(());
             }
-            let written = join_all(steps.iter().map(|step| self.write(step.write()))).await;
+            let written = join_all(steps.iter().map(|step| self.executor.apply(step.write()))).await;
             let mut own = Ok(true);
             for (step, written) in steps.iter().zip(written) {
                 match written {
@@ -93,21 +82,21 @@ impl Scheduler {
         Ok(())
     }
 
-    async fn pass(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for _ in 0..MAX_STEPS {
-            let plan = self.decide(key);
-            match (&plan, plan.write()) {
-                (_, Some(_)) if plan.chooses() => self.schedule(key).await?,
-                (plan, Some(write)) => {
-                    if !self.write(write).await? || matches!(plan, Plan::RemoveFinalizer(_)) {
-                        return Ok(Next::Change);
-                    }
-                }
-                (Plan::Done { again: Some(at) }, None) => return Ok(Next::After(self.env.until(*at))),
-                (_, None) => return Ok(Next::Change),
+    async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
+        let plan = self.decide(key);
+        Ok(match (&plan, plan.write()) {
+            (_, Some(_)) if plan.chooses() => {
+                self.schedule(key).await?;
+                Step::Continue(())
             }
-        }
-        Ok(Next::After(Duration::from_millis(1)))
+            (Plan::RemoveFinalizer(write), _) => {
+                self.executor.apply(write).await?;
+                Step::AWAIT_CHANGE
+            }
+            (_, Some(write)) => Step::after_write(self.executor.apply(write).await?),
+            (Plan::Done { again }, None) => Step::done_until(*again, &self.env),
+            (_, None) => Step::AWAIT_CHANGE,
+        })
     }
 }
 
@@ -118,7 +107,7 @@ impl Reconcile for Scheduler {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let result = self.pass(key).await;
+        let result = run_steps(MAX_STEPS, (), |()| self.step(key)).await;
         if result.as_ref().is_err_and(ReconcileError::is_permanent_rejection) {
             self.cache.mark_rejected(key);
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::write::merge_apply;
@@ -16,7 +17,6 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::cache::State;
 use crate::framework::{Cached, FailureSignal};
 
 #[derive(Debug, Default)]

@@ -1,0 +1,173 @@
+//! Write operations for objects of any kind, and the one function that sends them.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use allotment_core::write::{Kind, ObjectKey, Write, merge_diff};
+use http::header::{ACCEPT, HeaderValue};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::core::Request;
+use kube::{Client, Resource, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+/// Timeout for one API call. Connections have no timeout of their own, so a frozen server would block a worker
+/// forever. Writes are conditional, which makes the retry safe.
+pub(super) const API_TIMEOUT: Duration = Duration::from_secs(30);
+const METADATA_ONLY: HeaderValue =
+    HeaderValue::from_static("application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1");
+
+/// One write to one object.
+///
+/// Bodies are JSON text and are sent unchanged. A body that modifies an object must include the observed
+/// `metadata.uid` and `metadata.resourceVersion` as preconditions. [`Operation::update`] and
+/// [`Operation::update_status`] add them.
+pub(crate) enum Operation<'a> {
+    Create(&'a str),
+    /// A forced server-side apply.
+    Apply(&'a str),
+    /// A forced server-side apply to the status subresource.
+    ApplyStatus(&'a str),
+    /// A JSON merge patch.
+    Patch(Cow<'a, str>),
+    /// A JSON merge patch of the status subresource.
+    PatchStatus(Cow<'a, str>),
+    ReplaceStatus(&'a str),
+    Delete {
+        uid: &'a str,
+        resource_version: Option<&'a str>,
+    },
+}
+
+impl<'a> Operation<'a> {
+    /// Returns the conditional patch from `before` to `after`, ignoring the status, or `None` if nothing changes.
+    pub(crate) fn update<K: Resource + Serialize>(before: &K, after: &K) -> Result<Option<Self>, kube::Error> {
+        Ok(conditional_patch(before, after, |field| field != "status")?.map(|patch| Operation::Patch(patch.into())))
+    }
+
+    /// Returns the conditional patch of the status from `before` to `after`, or `None` if nothing changes.
+    pub(crate) fn update_status<K: Resource + Serialize>(before: &K, after: &K) -> Result<Option<Self>, kube::Error> {
+        Ok(conditional_patch(before, after, |field| field == "status")?
+            .map(|patch| Operation::PatchStatus(patch.into())))
+    }
+
+    /// Splits a planned write into its kind, key and operation.
+    pub(crate) fn from_write(write: &'a Write) -> (Kind, &'a ObjectKey, Self) {
+        match write {
+            Write::Create { kind, key, object } => (*kind, key, Operation::Create(object.as_str())),
+            Write::Apply { kind, key, object } => (*kind, key, Operation::Apply(object.as_str())),
+            Write::ApplyStatus { kind, key, object } => (*kind, key, Operation::ApplyStatus(object.as_str())),
+            Write::Patch { kind, key, patch } => (*kind, key, Operation::Patch(patch.as_str().into())),
+            Write::PatchStatus { kind, key, patch } => (*kind, key, Operation::PatchStatus(patch.as_str().into())),
+            Write::Delete { kind, key, uid, resource_version } => {
+                (*kind, key, Operation::Delete { uid, resource_version: resource_version.as_deref() })
+            }
+        }
+    }
+
+    /// Sends the operation for the object at `key`, as field manager `manager`.
+    ///
+    /// Returns `None` if the response has no object, which happens only for deletes. If `K` is a
+    /// [`PartialObjectMeta`](kube::core::PartialObjectMeta), the server returns only the metadata.
+    pub(crate) async fn send<K>(
+        &self,
+        client: &Client,
+        manager: &str,
+        key: &ObjectKey,
+    ) -> Result<Option<K>, kube::Error>
+    where
+        K: Resource<DynamicType = ()> + DeserializeOwned,
+    {
+        let namespace = Some(key.namespace.as_str()).filter(|namespace| !namespace.is_empty());
+        self.send_to(client, manager, K::url_path(&(), namespace), &key.name).await
+    }
+
+    /// Sends the operation for the object `name` in the collection at `url_path`.
+    pub(super) async fn send_to<K>(
+        &self,
+        client: &Client,
+        manager: &str,
+        url_path: String,
+        name: &str,
+    ) -> Result<Option<K>, kube::Error>
+    where
+        K: Resource + DeserializeOwned,
+    {
+        let mut request = self.request(&Request::new(url_path), manager, name).map_err(kube::Error::BuildRequest)?;
+        if K::metadata_api() {
+            request.headers_mut().insert(ACCEPT, METADATA_ONLY);
+        }
+        match self {
+            Operation::Delete { .. } => Ok(with_timeout(client.request_status(request)).await?.left()),
+            _ => with_timeout(client.request(request)).await.map(Some),
+        }
+    }
+
+    fn request(
+        &self,
+        collection: &Request,
+        manager: &str,
+        name: &str,
+    ) -> Result<http::Request<Vec<u8>>, kube::core::request::Error> {
+        let post = || PostParams { field_manager: Some(manager.to_owned()), ..PostParams::default() };
+        let merge = || PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
+        let apply = || PatchParams::apply(manager).force();
+        // kube serializes patches itself, so build the request with an empty patch and then replace its body.
+        let with_body = |request: http::Request<Vec<u8>>, body: &str| request.map(|_| body.as_bytes().to_vec());
+        let (span_name, mut request) = match self {
+            Operation::Create(body) => ("create", collection.create(&post(), body.as_bytes().to_vec())?),
+            Operation::Apply(body) => ("patch", with_body(collection.patch(name, &apply(), &Patch::Apply(()))?, body)),
+            Operation::Patch(body) => ("patch", with_body(collection.patch(name, &merge(), &Patch::Merge(()))?, body)),
+            Operation::ApplyStatus(body) => {
+                let request = collection.patch_subresource("status", name, &apply(), &Patch::Apply(()))?;
+                ("patch_subresource", with_body(request, body))
+            }
+            Operation::PatchStatus(body) => {
+                let request = collection.patch_subresource("status", name, &merge(), &Patch::Merge(()))?;
+                ("patch_subresource", with_body(request, body))
+            }
+            Operation::ReplaceStatus(body) => {
+                let request = collection.replace_subresource("status", name, &post(), body.as_bytes().to_vec())?;
+                ("replace_subresource", request)
+            }
+            Operation::Delete { uid, resource_version } => {
+                let (uid, resource_version) = (Some((*uid).to_owned()), resource_version.map(str::to_owned));
+                let params = DeleteParams::default().preconditions(Preconditions { uid, resource_version });
+                ("delete", collection.delete(name, &params)?)
+            }
+        };
+        // kube's tracing layer names the request's span after this extension.
+        request.extensions_mut().insert(span_name);
+        Ok(request)
+    }
+}
+
+/// Limits an API call to [`API_TIMEOUT`]. A write that times out may still have been applied.
+pub(crate) async fn with_timeout<T>(call: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
+    tokio::time::timeout(API_TIMEOUT, call).await.map_err(|_| kube::Error::Service(Box::new(TimedOut)))?
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("timed out after {} s", API_TIMEOUT.as_secs())]
+struct TimedOut;
+
+/// Returns the merge patch of the top-level fields that `include` selects, with the preconditions of `before`.
+fn conditional_patch<K>(before: &K, after: &K, include: fn(&str) -> bool) -> Result<Option<String>, kube::Error>
+where
+    K: Resource + Serialize,
+{
+    let select = |object: &K| -> Result<Value, kube::Error> {
+        let mut value = serde_json::to_value(object).map_err(kube::Error::SerdeError)?;
+        if let Value::Object(fields) = &mut value {
+            fields.retain(|field, _| include(field));
+        }
+        Ok(value)
+    };
+    let Some(mut patch) = merge_diff(&select(before)?, &select(after)?) else { return Ok(None) };
+    if patch.is_object() {
+        patch["metadata"]["resourceVersion"] = json!(before.resource_version());
+        patch["metadata"]["uid"] = json!(before.uid());
+    }
+    Ok(Some(patch.to_string()))
+}
