@@ -160,7 +160,7 @@ mod tests {
                 let (code, reply) = match method {
                     Method::POST if !stored.0.is_null() => (
                         409,
-                        json!({"kind": "Status", "status": "Failure", "reason": "AlreadyExists", "code": 409, "message": "there"}),
+                        json!({"kind": "Status", "status": "Failure", "reason": "AlreadyExists", "code": 409, "message": "exists"}),
                     ),
                     Method::GET => (200, stored.0.clone()),
                     Method::POST => {

@@ -297,16 +297,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn earliest_deadline_wins() {
         let queue = Queue::<_>::default();
-        let begin = Instant::now();
+        let started = Instant::now();
         queue.add_after("late", Duration::from_secs(60));
         queue.add_after("late", Duration::from_secs(10));
         queue.add_after("late", Duration::from_secs(30));
         queue.add_after("now", Duration::from_secs(60));
         queue.add("now");
         assert_eq!(queue.take().await, "now");
-        assert_eq!(begin.elapsed(), Duration::ZERO);
+        assert_eq!(started.elapsed(), Duration::ZERO);
         assert_eq!(queue.take().await, "late");
-        assert_eq!(begin.elapsed(), Duration::from_secs(10));
+        assert_eq!(started.elapsed(), Duration::from_secs(10));
         queue.done(&"now");
         queue.done(&"late");
         let more = tokio::time::timeout(Duration::from_secs(120), queue.take()).await;

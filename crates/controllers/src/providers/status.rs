@@ -58,8 +58,8 @@ impl ProviderController {
         }
         let built_in = self.providers.packages();
         let Some(external) = self.providers.external() else {
-            let refused = outside_group(&name, PackageRef::parse(package), &built_in).err();
-            return Ok(Some(Package::Refused(refused.unwrap_or_else(|| Refusal::no_folder(package)))));
+            let refusal = outside_group(&name, PackageRef::parse(package), &built_in).err();
+            return Ok(Some(Package::Refused(refusal.unwrap_or_else(|| Refusal::no_folder(package)))));
         };
         match external.admit(&name, package, &built_in) {
             Err(refusal) => Ok(Some(Package::Refused(refusal))),

@@ -35,7 +35,7 @@ pub(super) async fn read_claim(cluster: &Client, context: &ClusterContext) -> Re
     if value(UID) == context.uid {
         return Ok(Claim::Ours);
     }
-    Ok(Claim::Others { whose: format!("that of Cluster {} (UID {})", value(CLUSTER), value(UID)) })
+    Ok(Claim::Others { whose: format!("Cluster {} (UID {})", value(CLUSTER), value(UID)) })
 }
 
 /// Claims the cluster, unless it already has a claim.

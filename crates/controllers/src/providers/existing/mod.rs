@@ -195,8 +195,8 @@ impl Provider for Existing {
         let mut offers = Offers::default();
         for config in configs {
             let ConfigSettings::Existing(spec) = &config.settings else { continue };
-            let sight = self.connection(&config.name).last_probe();
-            let versions = match &sight {
+            let probe = self.connection(&config.name).last_probe();
+            let versions = match &probe {
                 Sight::NotLooked => {
                     offers.settled = false;
                     Vec::new()
@@ -205,14 +205,14 @@ impl Provider for Existing {
                 // Publish the profile for any existing Cluster, but without versions so that no new one uses it.
                 Sight::NotUsable { .. } | Sight::Unreachable { .. } | Sight::Refused { .. } => Vec::new(),
             };
-            if let Some((_, message)) = sight.trouble() {
+            if let Some((_, message)) = probe.trouble() {
                 offers.unusable.push(format!("ProviderConfig {}: {message}", config.name));
             }
             offers.profiles.push(OfferedProfile {
                 name: config.name.clone(),
                 config: config.name.clone(),
                 versions,
-                traits: sight.traits(&spec.traits),
+                traits: probe.traits(&spec.traits),
                 max_clusters: Some(1),
                 oidc: spec.oidc.clone(),
             });
@@ -244,12 +244,12 @@ impl Provider for Existing {
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let mut record = self.records.read(context).await?;
         let (connection, secret_ref) = self.connect(context, record.as_ref()).await?;
-        let (sight, client) = connection.view();
+        let (probe, client) = connection.view();
         let mut claim = Claim::NotRead;
         for _ in 0..MAX_STEPS {
             let taken = record.as_ref().map(|record| record.identity.as_str());
             let observed =
-                ExistingObserved { asked: &context.version, going: context.going, sight: &sight, taken, claim: &claim };
+                ExistingObserved { asked: &context.version, going: context.going, sight: &probe, taken, claim: &claim };
             let plan = decide_existing(&observed);
             let (Some((client, _)), Some(secret_ref)) = (&client, &secret_ref) else {
                 return Ok(match plan {
@@ -295,9 +295,9 @@ impl Provider for Existing {
     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let record = self.records.read(context).await?;
         let (connection, _) = self.connect(context, record.as_ref()).await?;
-        let (sight, client) = connection.view();
+        let (probe, client) = connection.view();
         let taken = record.as_ref().map(|record| record.identity.as_str());
-        let claim = match (&sight, client) {
+        let claim = match (&probe, client) {
             (Sight::Seen(_), Some((client, _))) => match claim::read_claim(&client, context).await {
                 Ok(claim) => claim,
                 Err(error) => return Ok(unreachable(&error)),
@@ -305,7 +305,7 @@ impl Provider for Existing {
             _ => Claim::NotRead,
         };
         let observed =
-            ExistingObserved { asked: &context.version, going: context.going, sight: &sight, taken, claim: &claim };
+            ExistingObserved { asked: &context.version, going: context.going, sight: &probe, taken, claim: &claim };
         match decide_existing(&observed) {
             ExistingPlan::Say(health) => Ok(health),
             ExistingPlan::ReadClaim | ExistingPlan::Take { .. } | ExistingPlan::Claim => {
@@ -317,11 +317,11 @@ impl Provider for Existing {
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         let Some(record) = self.records.read(context).await? else { return Ok(Removal::Gone) };
         let (connection, _) = self.connect(context, Some(&record)).await?;
-        let (sight, client) = connection.view();
+        let (probe, client) = connection.view();
         let mut failed = None;
         loop {
             let leaving = ExistingLeaving {
-                sight: &sight,
+                sight: &probe,
                 taken: &record.identity,
                 failed: failed.as_deref(),
                 forced: context.forced,
@@ -357,9 +357,9 @@ impl Provider for Existing {
         let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
         let record = self.records.read(context).await?.ok_or_else(absent)?;
         let (connection, _) = self.connect(context, Some(&record)).await?;
-        let (sight, client) = connection.view();
-        let Sight::Seen(seen) = &sight else {
-            let (_, message) = sight.trouble().unwrap_or((ClusterConditionReason::NotHealthy, ""));
+        let (probe, client) = connection.view();
+        let Sight::Seen(seen) = &probe else {
+            let (_, message) = probe.trouble().unwrap_or((ClusterConditionReason::NotHealthy, ""));
             return Err(ProviderError::Unreachable(message.to_owned()));
         };
         if seen.identity != record.identity {

@@ -183,14 +183,14 @@ impl Kind {
             if record.as_ref().is_some_and(|record| record.is_created) && needs_probe {
                 connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
             }
-            let (job, sight) = (self.jobs().status(&context.uid), connection.last_probe());
+            let (job, probe) = (self.jobs().status(&context.uid), connection.last_probe());
             let listed = record.as_ref().and_then(|record| self.is_listed(&record.name));
             let plan = decide_kind(&KindObserved {
                 going: context.going,
                 not_offered: desired.as_ref().err().map(String::as_str),
                 recorded: record.as_ref().map(|record| record.is_created),
                 job: &job,
-                sight: &sight,
+                sight: &probe,
                 listed,
             });
             match (plan, &desired, &record) {
@@ -378,8 +378,8 @@ impl Provider for Kind {
         if connection.last_probe() == Sight::NotLooked {
             connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
         }
-        let (sight, client) = connection.view();
-        if let Some((_, message)) = sight.trouble() {
+        let (probe, client) = connection.view();
+        if let Some((_, message)) = probe.trouble() {
             return Err(ProviderError::Unreachable(message.to_owned()));
         }
         let (client, endpoint) = client.ok_or_else(absent)?;

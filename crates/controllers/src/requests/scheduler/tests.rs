@@ -177,8 +177,9 @@ async fn reserves_capacity_for_higher_ranked_queued_requests() {
     for key in [&first, &low, &high] {
         scheduler.reconcile(key).await.expect("reconcile succeeds");
     }
-    let reason =
-        |key: &ObjectKey| cache.read().requests.get(key).expect("there").status.clone().unwrap_or_default().reason;
+    let reason = |key: &ObjectKey| {
+        cache.read().requests.get(key).expect("the request is cached").status.clone().unwrap_or_default().reason
+    };
     assert_eq!((reason(&low), reason(&high)), ("MaxClustersReached".to_owned(), "MaxClustersReached".to_owned()));
     // Add capacity for one tenant, then reconcile only the low-priority request.
     taken.iter().for_each(|key| cache.queues.requests.done(key));
