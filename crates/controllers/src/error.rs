@@ -49,6 +49,28 @@ pub enum ReconcileError {
     Provider(#[from] ProviderError),
 }
 
+impl ReconcileError {
+    /// Wraps a controller's own error type. The worker logs it and retries with backoff.
+    ///
+    /// Convert a [`kube::Error`] with `?` instead, so that conflicts are recognized and not logged as warnings.
+    pub fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        // A new variant would break exhaustive matches, so the error travels in kube's boxed variant.
+        ReconcileError::Api(kube::Error::Service(Box::new(OtherError(error.into()))))
+    }
+
+    /// Returns the error that [`Self::other`] wrapped, or else `self`.
+    pub(crate) fn unwrapped(&self) -> &(dyn std::error::Error + 'static) {
+        match self {
+            ReconcileError::Api(kube::Error::Service(inner)) if inner.is::<OtherError>() => inner.as_ref(),
+            _ => self,
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct OtherError(Box<dyn std::error::Error + Send + Sync>);
+
 /// The reason why a provider operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {

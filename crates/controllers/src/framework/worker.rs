@@ -124,7 +124,7 @@ async fn process_key<R>(
             }
         }
         Ok(Err(error)) => {
-            let (name, text, delay) = (controller.name(), error_chain(&error), queue.retry(key.clone()));
+            let (name, text, delay) = (controller.name(), error_chain(error.unwrapped()), queue.retry(key.clone()));
             if error.is_race() {
                 debug!(controller = name, object = %key, ?delay, error = %text, "lost a race with a concurrent write");
             } else if let Some(suppressed) = throttle.record(&text) {
@@ -169,6 +169,13 @@ mod tests {
             assert_ne!(key.name, "late", "injected");
             Ok(Next::Change)
         }
+    }
+
+    #[test]
+    fn custom_errors_keep_their_message() {
+        let error = ReconcileError::other("invalid manifest");
+        assert_eq!(error_chain(error.unwrapped()), "invalid manifest");
+        assert!(!error.is_race() && !error.is_permanent_rejection());
     }
 
     #[tokio::test(start_paused = true)]
