@@ -52,6 +52,50 @@ impl ReconcileError {
 }
 
 /// A controller that moves one object at a time towards its desired state.
+///
+/// # Examples
+/// A controller that keeps a label on Namespaces:
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use allotment_controllers::framework::{
+///     Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, Tasks, Writer, run_controller, run_watch,
+/// };
+/// use k8s_openapi::api::core::v1::Namespace;
+/// use kube::runtime::watcher::Event;
+/// use kube::{Api, ResourceExt};
+///
+/// struct Labeler {
+///     api: Api<Namespace>,
+/// }
+///
+/// #[async_trait::async_trait]
+/// impl Reconcile for Labeler {
+///     fn name(&self) -> &'static str {
+///         "labeler"
+///     }
+///
+///     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+///         let Some(current) = self.api.get_opt(&key.name).await? else { return Ok(Next::Change) };
+///         let mut desired = current.clone();
+///         desired.labels_mut().insert("example.com/managed".into(), "true".into());
+///         // This writes only if the label is missing. After a conflict, the worker retries.
+///         Writer::new("labeler").update(&self.api, &current, &desired).await?;
+///         Ok(Next::Change)
+///     }
+/// }
+///
+/// fn start(tasks: &Tasks, api: Api<Namespace>) {
+///     let queue = Arc::new(Queue::<ObjectKey>::default());
+///     tasks.spawn(run_controller(Arc::new(Labeler { api: api.clone() }), queue.clone(), 4));
+///     tasks.spawn(run_watch(api, "", Synced::default(), move |event| {
+///         if let Event::Apply(namespace) | Event::InitApply(namespace) = event {
+///             queue.add(ObjectKey::of(&namespace.metadata));
+///         }
+///     }));
+/// }
+/// ```
 #[async_trait]
 pub trait Reconcile: Send + Sync + 'static {
     /// Returns the controller's name for logs.

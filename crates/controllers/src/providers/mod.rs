@@ -83,6 +83,69 @@ pub struct ProbeOutcome {
 /// A built-in provider that creates, monitors and deletes clusters.
 ///
 /// All methods must be idempotent, and must recover from a crash at any point.
+///
+/// # Examples
+/// A provider that offers one small profile of logical clusters:
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use allotment_controllers::providers::{
+///     AdminAccess, ClusterContext, Config, Health, OfferedProfile, OfferedVersion, Offers, Provider, ProviderError,
+///     ProviderRegistry, Removal,
+/// };
+/// use allotment_controllers::runtimes::logical::LogicalRuntime;
+///
+/// #[derive(Debug)]
+/// struct Sandbox(LogicalRuntime);
+///
+/// #[async_trait::async_trait]
+/// impl Provider for Sandbox {
+///     fn package(&self) -> &'static str {
+///         "builtin:sandbox"
+///     }
+///
+///     fn finalizer(&self) -> &'static str {
+///         "sandbox.cluster.openmcp.cloud/cluster"
+///     }
+///
+///     fn offers(&self, _configs: &[Config]) -> Offers {
+///         let profile = OfferedProfile {
+///             name: "sandbox".into(),
+///             config: "sandbox".into(),
+///             versions: vec![OfferedVersion { version: "1.36.2".into(), deprecated: false }],
+///             traits: vec!["cluster.openmcp.cloud/workerless".into()],
+///             max_clusters: Some(3),
+///             oidc: None,
+///         };
+///         Offers { profiles: vec![profile], ..Offers::default() }
+///     }
+///
+///     fn keeps_prefixes(&self) -> bool {
+///         true
+///     }
+///
+///     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+///         self.0.ensure(context).await
+///     }
+///
+///     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+///         self.0.observe(context).await
+///     }
+///
+///     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+///         self.0.remove(context).await
+///     }
+///
+///     async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+///         self.0.admin_access(context).await
+///     }
+/// }
+///
+/// fn providers(runtime: LogicalRuntime) -> ProviderRegistry {
+///     ProviderRegistry::new(vec![Arc::new(Sandbox(runtime))])
+/// }
+/// ```
 #[async_trait]
 pub trait Provider: Debug + Send + Sync + 'static {
     /// Returns the `ClusterProvider.spec.package` that selects this provider: `builtin:NAME`.
