@@ -387,7 +387,7 @@ fn namespaced_name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-fn first_violation(text: &str, faults: names::Faults) -> Result<String, String> {
+fn first_violation(text: &str, faults: names::ErrorMessages) -> Result<String, String> {
     faults.into_iter().next().map_or_else(|| Ok(text.to_owned()), |fault| Err(fault.to_string()))
 }
 

@@ -13,7 +13,7 @@ use allotment_apiserver::auth::AccessConfig;
 use allotment_apiserver::builtin;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_store::{Embedded, Options, Resource, Store, Tenant};
 
 #[derive(Debug)]

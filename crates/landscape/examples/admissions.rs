@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, UserInfo};
 use allotment_controllers::Settings;
-use allotment_controllers::frame::{Seams, Tasks};
+use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::kind::NoPrograms;
 use allotment_landscape::{Config, Landscape, client_of};
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
 use allotment_store::{HistoryLimits, Memory, Tenant};
 use jiff::Timestamp;
@@ -78,7 +78,7 @@ fn shoot(number: u32) -> Value {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let env = Seams { clock: Arc::new(FixedClock), entropy: Arc::<Counter>::default() };
+    let env = Env { clock: Arc::new(FixedClock), entropy: Arc::<Counter>::default() };
     let config = Config {
         store: Arc::new(Memory::new(0, HistoryLimits::default())),
         seams: env.clone(),

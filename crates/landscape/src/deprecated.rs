@@ -1,7 +1,7 @@
 //! Former names of public items.
 
 use allotment_controllers::Settings;
-use allotment_controllers::frame::{Candidate, Holdings, Pace, Tasks, Term};
+use allotment_controllers::frame::{DataDirId, LeaderElector, LeaseTiming, Tasks, Term};
 use kube::Client;
 
 use crate::webhook::WebhookCa;
@@ -40,7 +40,7 @@ impl ExternalLandscape {
 
     /// Calls [`Self::leader_elector`].
     #[deprecated(note = "use `leader_elector`")]
-    pub fn candidate(&self, timing: Pace, data_dir: Holdings) -> Candidate {
+    pub fn candidate(&self, timing: LeaseTiming, data_dir: DataDirId) -> LeaderElector {
         self.leader_elector(timing, data_dir)
     }
 

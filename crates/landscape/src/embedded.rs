@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{ApiServer, TenantConfig};
-use allotment_controllers::frame::{Seams, Tasks, keep};
+use allotment_controllers::framework::{Env, Tasks, supervise};
 use allotment_controllers::providers::Runner;
 use allotment_controllers::providers::kind::Programs;
 use allotment_controllers::{Controllers, Settings};
@@ -37,7 +37,7 @@ pub struct Config {
     /// Storage for the platform and its logical clusters.
     pub store: Arc<dyn Store>,
     /// The clock and random source.
-    pub seams: Seams,
+    pub seams: Env,
     /// Source of private keys for new control planes.
     pub keys: Arc<dyn KeySource>,
     /// The platform's certificate authority.
@@ -165,7 +165,7 @@ impl Landscape {
                 landscape.clear_caches();
                 ready.cancel();
             };
-            keep(&parent, start_set, on_failure).await
+            supervise(&parent, start_set, on_failure).await
         });
         started.cancelled().await;
     }

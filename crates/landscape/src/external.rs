@@ -12,7 +12,9 @@ use std::time::Duration;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
-use allotment_controllers::frame::{Candidate, Holdings, Pace, Seams, Tasks, Term, Troubles, advice, chain, tell};
+use allotment_controllers::framework::{
+    DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, error_chain, error_hint, log_failure,
+};
 use allotment_controllers::providers::Deployments;
 use allotment_controllers::{Controllers, Settings, observe};
 use allotment_machinery::backoff::exponential;
@@ -51,7 +53,7 @@ pub struct ExternalConfig {
     /// A client of the external API server.
     pub client: Client,
     /// The clock and random source.
-    pub seams: Seams,
+    pub seams: Env,
     /// Source of new private keys.
     pub keys: Arc<dyn KeySource>,
     /// The address at which the API server reaches the webhooks.
@@ -73,13 +75,13 @@ impl fmt::Debug for ExternalConfig {
 /// A landscape on an external API server.
 pub struct ExternalLandscape {
     client: Client,
-    env: Seams,
+    env: Env,
     keys: Arc<dyn KeySource>,
     address: WebhookAddress,
     settings: Settings,
     environment: String,
     identity: String,
-    throttle: Troubles,
+    throttle: LogThrottle,
     /// The platform's user name on the API server.
     user: String,
     areas: Vec<Area>,
@@ -113,7 +115,7 @@ impl ExternalLandscape {
         let admission = Arc::new(Context::new(&user, env.clock.clone()));
         let webhook = Webhook::new(areas::admission_chain(&areas, &admission));
         admission.set_client(client.clone());
-        let throttle = Troubles::default();
+        let throttle = LogThrottle::default();
         Ok(ExternalLandscape {
             client,
             env,
@@ -172,9 +174,10 @@ impl ExternalLandscape {
     }
 
     /// Returns this replica's leader elector.
-    pub fn leader_elector(&self, timing: Pace, data_dir: Holdings) -> Candidate {
+    pub fn leader_elector(&self, timing: LeaseTiming, data_dir: DataDirId) -> LeaderElector {
         let (client, identity) = (self.client.clone(), self.identity.clone());
-        Candidate::new(client, SYSTEM_NAMESPACE, LEASE, identity, self.env.clone(), timing).holding(data_dir)
+        LeaderElector::new(client, SYSTEM_NAMESPACE, LEASE, identity, self.env.clone(), timing)
+            .with_data_dir_id(data_dir)
     }
 
     /// Returns the webhook CA, if a leader has created it.
@@ -199,7 +202,7 @@ impl ExternalLandscape {
 
     /// Returns a client that rejects writes after leadership is lost.
     pub fn leader_client(&self, term: &Term) -> Client {
-        term.guard(self.client.clone())
+        term.fenced_client(self.client.clone())
     }
 
     /// Installs the webhook CA and configurations. The leader calls it with its [`Self::leader_client`].
@@ -252,13 +255,17 @@ impl ExternalLandscape {
                 () = sleep(RESYNC_INTERVAL) => changed = 0,
             }
             if let Err(error) = with_timeout(self.ensure_webhooks(client)).await {
-                tell(&self.throttle, "failed to reconcile webhooks, retrying", &error);
+                log_failure(&self.throttle, "failed to reconcile webhooks, retrying", &error);
             }
             if let Err(error) = with_timeout(installer.crds()).await {
-                tell(&self.throttle, "failed to reconcile CRDs, retrying", &error);
+                log_failure(&self.throttle, "failed to reconcile CRDs, retrying", &error);
             }
             if let Err(error) = with_timeout(conflicts::check_api_services(client, &self.areas)).await {
-                tell(&self.throttle, "the check for conflicting APIServices failed, retrying in a minute", &error);
+                log_failure(
+                    &self.throttle,
+                    "the check for conflicting APIServices failed, retrying in a minute",
+                    &error,
+                );
             }
         }
     }
@@ -314,20 +321,20 @@ async fn retry<F>(mut operation: impl FnMut() -> F) -> Result<(), LandscapeError
 where
     F: Future<Output = Result<(), LandscapeError>>,
 {
-    let (mut retries, throttle) = (0_u32, Troubles::default());
+    let (mut retries, throttle) = (0_u32, LogThrottle::default());
     loop {
         let error = match with_timeout(operation()).await {
             Ok(()) => return Ok(()),
             Err(error) if is_transient(&error) => error,
             Err(error) => return Err(error),
         };
-        let text = chain(&error);
+        let text = error_chain(&error);
         let wait = exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries);
         // Brief delays are normal during startup. Warn about longer ones once a minute.
         if wait < Duration::from_secs(1) {
             info!(error = %text, "waiting for the API server");
-        } else if throttle.again(&text).is_some() {
-            warn!(error = %text, "waiting for the API server{}", advice(&error));
+        } else if throttle.record(&text).is_some() {
+            warn!(error = %text, "waiting for the API server{}", error_hint(&error));
         }
         sleep(wait).await;
         retries = retries.saturating_add(1);

@@ -8,8 +8,8 @@ use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, bootstrap_template};
-use allotment_controllers::frame::{Seams, Tasks};
-use allotment_controllers::providers::Directory;
+use allotment_controllers::framework::{Env, Tasks};
+use allotment_controllers::providers::ProviderRegistry;
 use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
@@ -28,7 +28,7 @@ pub struct LogicalClustersConfig {
     /// Storage for the logical clusters.
     pub store: Arc<dyn Store>,
     /// The clock and random source.
-    pub seams: Seams,
+    pub seams: Env,
     /// Source of private keys for new control planes.
     pub keys: Arc<dyn KeySource>,
     /// The PEM-encoded CA that clients use to verify the server.
@@ -46,7 +46,7 @@ pub struct LogicalClustersConfig {
 /// An API server for logical clusters.
 pub struct LogicalClusters {
     server: ApiServer,
-    env: Seams,
+    env: Env,
     keys: Arc<dyn KeySource>,
     url: String,
     home: String,
@@ -88,7 +88,7 @@ impl LogicalClusters {
     }
 
     /// Returns the built-in providers, which store their records through `platform`.
-    pub fn providers(&self, platform: Client) -> Directory {
+    pub fn providers(&self, platform: Client) -> ProviderRegistry {
         let tenants = LogicalTenants::new(
             self.server.clone(),
             self.template.clone(),
@@ -100,7 +100,7 @@ impl LogicalClusters {
         let existing = Existing::new(platform.clone(), self.env.clone());
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
         let runtime = LogicalRuntime::new(platform, Arc::new(tenants), self.keys.clone(), self.env.clone());
-        Directory::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
+        ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
     }
 
     /// Starts all controllers in `tasks` and connects the name prefix policy to their cache. The caller decides when
@@ -109,8 +109,8 @@ impl LogicalClusters {
         &self,
         tasks: &Tasks,
         client: &Client,
-        providers: Directory,
-        env: &Seams,
+        providers: ProviderRegistry,
+        env: &Env,
         settings: &Settings,
     ) -> Arc<Controllers> {
         let controllers = Arc::new(start(tasks, client, providers, env, settings));
@@ -140,7 +140,7 @@ impl LogicalClusters {
         &self.root_ca_pem
     }
 
-    pub(crate) fn env(&self) -> &Seams {
+    pub(crate) fn env(&self) -> &Env {
         &self.env
     }
 }

@@ -5,10 +5,10 @@ use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
-use allotment_apiserver::status::{About, ApiError};
+use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::Controllers;
-use allotment_controllers::frame::ObjectKey;
-use allotment_core::access::{NamesAllowed, Writing, names_allowed};
+use allotment_controllers::framework::ObjectKey;
+use allotment_core::access::{ClusterScopedWrite, NamesAllowed, names_allowed};
 use allotment_core::requests::owns;
 use allotment_machinery::json::Value;
 use async_trait::async_trait;
@@ -62,7 +62,7 @@ impl PrefixPolicy {
         let controllers = self.controllers.get();
         // The cache of stopped controllers is still correct, because no prefix is assigned while they are down.
         let cached = controllers.zip(self.index.get(id)).and_then(|(controllers, (cluster, uid))| {
-            controllers.with_whole_snapshot(|snapshot| names_allowed(snapshot, &cluster, &uid, username))
+            controllers.try_with_snapshot(|snapshot| names_allowed(snapshot, &cluster, &uid, username))
         });
         match cached {
             Some(allowed) => allowed,
@@ -82,12 +82,12 @@ impl InProcessAdmission for PrefixPolicy {
         if request.tenant.is_platform() || request.operation == AdmissionOperation::Connect {
             return Ok(Vec::new());
         }
-        let about = About { group: request.group, resource: request.resource, name: request.name };
+        let about = ErrorSubject { group: request.group, resource: request.resource, name: request.name };
         match self.allowed(request.tenant.as_str(), &request.user.name) {
             NamesAllowed::Any => Ok(Vec::new()),
             NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
                 let AdmissionRequest { group, resource, subresource, .. } = *request;
-                let write = Writing { group, resource, subresource, object: &*request.object };
+                let write = ClusterScopedWrite { group, resource, subresource, object: &*request.object };
                 write.refusal(&prefix).map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
             }
             NamesAllowed::Prefix { prefix, request } => {

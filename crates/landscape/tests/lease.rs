@@ -9,9 +9,9 @@ use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, UserInfo};
 use allotment_apiserver::builtin;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
-use allotment_controllers::frame::{Acquired, Candidate, Pace, Seams, Term};
+use allotment_controllers::framework::{Acquired, Env, LeaderElector, LeaseTiming, Term};
 use allotment_landscape::client_of;
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_store::{HistoryLimits, Memory, Tenant};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -106,13 +106,13 @@ impl Connection {
 struct Fixture {
     server: ApiServer,
     wall: Arc<WallClock>,
-    env: Seams,
+    env: Env,
 }
 
 impl Fixture {
     async fn new() -> Self {
         let wall = Arc::new(WallClock { start: Instant::now(), suspended: AtomicI64::new(0) });
-        let env = Seams { clock: wall.clone(), entropy: Arc::<Counter>::default() };
+        let env = Env { clock: wall.clone(), entropy: Arc::<Counter>::default() };
         let server = ApiServer::start(ServerConfig {
             store: Arc::new(Memory::new(0, HistoryLimits::default())),
             clock: env.clock.clone(),
@@ -133,11 +133,11 @@ impl Fixture {
         Fixture { server, wall, env }
     }
 
-    fn candidate(&self, name: &str) -> (Candidate, Connection) {
+    fn candidate(&self, name: &str) -> (LeaderElector, Connection) {
         let connection = Connection::new(&self.server);
-        let timing = Pace::new(DURATION);
+        let timing = LeaseTiming::new(DURATION);
         (
-            Candidate::new(connection.client.clone(), "default", LEASE, name.to_owned(), self.env.clone(), timing),
+            LeaderElector::new(connection.client.clone(), "default", LEASE, name.to_owned(), self.env.clone(), timing),
             connection,
         )
     }
@@ -153,11 +153,11 @@ impl Fixture {
 
     /// Returns a leader's client on a healthy connection, so that only lost leadership can fail a write.
     fn leader_client(&self, term: &Term) -> Api<ConfigMap> {
-        Api::namespaced(term.guard(Connection::new(&self.server).client), "default")
+        Api::namespaced(term.fenced_client(Connection::new(&self.server).client), "default")
     }
 }
 
-async fn acquire(candidate: &Candidate) -> Term {
+async fn acquire(candidate: &LeaderElector) -> Term {
     let (stop, others) = (CancellationToken::new(), CancellationToken::new());
     let acquired = timeout(Duration::from_secs(600), candidate.acquire(&stop, &others)).await;
     match acquired.expect("the Lease within ten minutes") {
@@ -190,7 +190,7 @@ async fn partitioned_leader_stops_writing_before_failover() {
     let ((first, connection), (second, _)) = (fixture.candidate("first"), fixture.candidate("second"));
     let mut term = acquire(&first).await;
     let maps = fixture.leader_client(&term);
-    let renewal = tokio::spawn(async move { (term.keep().await, Instant::now()) });
+    let renewal = tokio::spawn(async move { (term.keep_renewing().await, Instant::now()) });
     let next = tokio::spawn(async move {
         let term = acquire(&second).await;
         (term, Instant::now())
@@ -224,7 +224,7 @@ async fn lost_renewal_does_not_end_leadership() {
     let (first, connection) = fixture.candidate("first");
     let mut term = acquire(&first).await;
     let maps = fixture.leader_client(&term);
-    let renewal = tokio::spawn(async move { term.keep().await });
+    let renewal = tokio::spawn(async move { term.keep_renewing().await });
     for fault in [Fault::LostResponse, Fault::HangOnce, Fault::LostResponse, Fault::HangOnce] {
         connection.next(fault);
         for _ in 0..200 {
@@ -277,7 +277,7 @@ async fn stolen_or_deleted_lease_ends_leadership() {
         } else {
             leases.delete(LEASE, &DeleteParams::default()).await.expect("deleted");
         }
-        let reason = timeout(RETRY_PERIOD * 2, term.keep()).await.expect("the next renewal shows it");
+        let reason = timeout(RETRY_PERIOD * 2, term.keep_renewing()).await.expect("the next renewal shows it");
         assert_eq!(reason, if taken { "other holds it" } else { "nobody holds it" });
         assert!(!can_write(&maps).await);
     }
@@ -292,7 +292,7 @@ async fn suspended_leader_cannot_write_after_resuming() {
     assert!(can_write(&maps).await);
     fixture.wall.suspended.store(3600, Ordering::SeqCst);
     assert!(!can_write(&maps).await, "the monotonic clock did not advance");
-    let reason = timeout(RETRY_PERIOD * 2, term.keep()).await.expect("it is noticed");
+    let reason = timeout(RETRY_PERIOD * 2, term.keep_renewing()).await.expect("it is noticed");
     assert!(reason.contains("could not be renewed"), "{reason}");
 }
 
@@ -317,20 +317,20 @@ async fn cancelled_candidate_does_not_acquire() {
 #[tokio::test(start_paused = true)]
 async fn lease_duration_is_rounded_up() {
     let fixture = Fixture::new().await;
-    let timing = Pace::new(Duration::from_millis(3900));
+    let timing = LeaseTiming::new(Duration::from_millis(3900));
     let connection = Connection::new(&fixture.server);
     let candidate =
-        Candidate::new(connection.client, "default", LEASE, "first".to_owned(), fixture.env.clone(), timing);
+        LeaderElector::new(connection.client, "default", LEASE, "first".to_owned(), fixture.env.clone(), timing);
     let _term = acquire(&candidate).await;
     let lease = fixture.leases().get(LEASE).await.expect("the Lease");
     assert_eq!(lease.spec.and_then(|spec| spec.lease_duration_seconds), Some(4));
 }
 
 /// Gives a candidate a data directory ID that the test can change later.
-fn with_data_dir(candidate: Candidate, data: Option<&str>) -> (Candidate, Arc<Mutex<Option<String>>>) {
+fn with_data_dir(candidate: LeaderElector, data: Option<&str>) -> (LeaderElector, Arc<Mutex<Option<String>>>) {
     let data = Arc::new(Mutex::new(data.map(str::to_owned)));
     let shared = data.clone();
-    (candidate.holding(Arc::new(move || shared.lock().expect("not poisoned").clone())), data)
+    (candidate.with_data_dir_id(Arc::new(move || shared.lock().expect("not poisoned").clone())), data)
 }
 
 #[tokio::test(start_paused = true)]
@@ -341,7 +341,7 @@ async fn candidate_with_different_data_cannot_acquire() {
     // The first leader creates its data directory after the election.
     *data.lock().expect("not poisoned") = Some("original".to_owned());
     let renewal = tokio::spawn(async move {
-        let lost = timeout(RETRY_PERIOD * 3, term.keep()).await;
+        let lost = timeout(RETRY_PERIOD * 3, term.keep_renewing()).await;
         assert!(lost.is_err(), "{lost:?}");
         term
     });

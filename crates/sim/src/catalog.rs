@@ -9,7 +9,7 @@ use std::time::Duration;
 use allotment_api::catalog::{
     CloudProfile, Date, PrivateCloudProfile, REMOVE_EXPIRED_VERSIONS, RenderedProfile, Shoot,
 };
-use allotment_core::catalog::{KeptShoot, Parent, ProfileKey, VersionKey, render};
+use allotment_core::catalog::{CachedShoot, Parent, ProfileKey, VersionKey, render};
 use allotment_core::write::ObjectKey;
 use allotment_store::Event;
 use jiff::{SignedDuration, Timestamp};
@@ -65,8 +65,8 @@ impl CatalogModel {
         Ok(())
     }
 
-    fn users(&self, profile: &ProfileKey) -> impl Iterator<Item = (&ObjectKey, KeptShoot)> {
-        let shoots = self.shoots.iter().map(|(key, shoot)| (key, KeptShoot::read(shoot)));
+    fn users(&self, profile: &ProfileKey) -> impl Iterator<Item = (&ObjectKey, CachedShoot)> {
+        let shoots = self.shoots.iter().map(|(key, shoot)| (key, CachedShoot::read(shoot)));
         shoots.filter(move |(_, shoot)| shoot.profile.as_ref() == Some(profile))
     }
 

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use allotment_api::names;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
+use allotment_machinery::env::Clock;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
-use allotment_machinery::seams::Clock;
-use allotment_store::{Event, EventKind, Observer, Seen};
+use allotment_store::{Event, EventKind, ObservedWrite, Observer};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use serde_json::Value;
@@ -52,7 +52,7 @@ impl InvariantChecker {
 }
 
 impl Observer for InvariantChecker {
-    fn seen(&self, seen: Seen<'_>) {
+    fn seen(&self, seen: ObservedWrite<'_>) {
         let now = self.clock.now();
         let mut report = self.report();
         report.writes += 1;
@@ -66,15 +66,15 @@ impl Observer for InvariantChecker {
         }
         report.trace.record(seen);
         match seen {
-            Seen::Object(event) => {
+            ObservedWrite::Object(event) => {
                 let mut violations = Vec::new();
                 check_write(&mut report.model, event, now, &mut violations);
                 report
                     .violations
                     .extend(violations.into_iter().map(|text| format!("at revision {}: {text}", event.revision)));
             }
-            Seen::Dropped { tenant, .. } => report.model.remove_tenant(tenant.as_str()),
-            Seen::Instantiated { .. } => {}
+            ObservedWrite::Dropped { tenant, .. } => report.model.remove_tenant(tenant.as_str()),
+            ObservedWrite::Instantiated { .. } => {}
         }
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
-use allotment_controllers::frame::{Seams, Tasks};
+use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::kind::NoPrograms;
 use allotment_controllers::{Controllers, Settings};
 use allotment_landscape::{CONTROLLERS, Config, Landscape, client_of};
-use allotment_machinery::seams::Clock as _;
+use allotment_machinery::env::Clock as _;
 use allotment_pki::{CertificateAuthority, KeySource as _, PrivateKey};
 use allotment_store::{Faults, HistoryLimits, Memory, Tenant};
 use kube::Client;
@@ -76,7 +76,7 @@ struct Process {
 pub(crate) struct Platform {
     memory: Memory,
     pub(crate) checker: Arc<InvariantChecker>,
-    seams: Seams,
+    seams: Env,
     keys: Arc<FixedKeys>,
     authority: CertificateAuthority,
     service_account_key: PrivateKey,
@@ -107,7 +107,7 @@ impl Platform {
         let mut platform = Platform {
             memory,
             checker,
-            seams: Seams { clock, entropy },
+            seams: Env { clock, entropy },
             keys,
             authority,
             service_account_key,
@@ -230,7 +230,7 @@ impl Platform {
     /// Panics if a controller has panicked. Production would recover, but in a simulation it is a failure.
     pub(crate) fn is_idle(&self) -> bool {
         for Instance { tasks, controllers } in self.process.iter().flat_map(|process| &process.instances) {
-            assert_eq!((tasks.alarm().why(), controllers.panics()), (None, 0), "the controllers panicked");
+            assert_eq!((tasks.failure_signal().reason(), controllers.panics()), (None, 0), "the controllers panicked");
         }
         self.process.as_ref().is_some_and(|process| {
             process.instances.iter().all(|instance| instance.controllers.is_synced() && instance.controllers.is_idle())

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use allotment_machinery::seams::Entropy;
+use allotment_machinery::env::Entropy;
 
 /// A small generator (SplitMix64: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators").
 #[derive(Clone, Debug)]

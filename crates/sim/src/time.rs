@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_machinery::seams::Clock;
+use allotment_machinery::env::Clock;
 use jiff::Timestamp;
 
 /// Seconds since 1970 at which every simulation begins: 2026-01-01T00:00:00Z.

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use allotment_api::names;
-use allotment_store::{Event, EventKind, Seen};
+use allotment_store::{Event, EventKind, ObservedWrite};
 use serde_json::Value;
 
 /// The writes of a run, in order. Signatures are random, so they are excluded.
@@ -27,9 +27,9 @@ impl Trace {
         Some(format!("write {at}: {:?} and {:?}", self.lines.get(at), other.lines.get(at)))
     }
 
-    pub(crate) fn record(&mut self, seen: Seen<'_>) {
+    pub(crate) fn record(&mut self, seen: ObservedWrite<'_>) {
         self.lines.push(match seen {
-            Seen::Object(event) => {
+            ObservedWrite::Object(event) => {
                 let entry = &event.entry;
                 let (tenant, resource) = (event.tenant.as_str(), entry.resource.as_str());
                 let kind = match event.kind {
@@ -43,8 +43,8 @@ impl Trace {
                     event.revision, entry.namespace, entry.name
                 )
             }
-            Seen::Instantiated { tenant, revision } => format!("{revision} instantiated {}", tenant.as_str()),
-            Seen::Dropped { tenant, revision } => format!("{revision} dropped {}", tenant.as_str()),
+            ObservedWrite::Instantiated { tenant, revision } => format!("{revision} instantiated {}", tenant.as_str()),
+            ObservedWrite::Dropped { tenant, revision } => format!("{revision} dropped {}", tenant.as_str()),
         });
     }
 }

@@ -10,7 +10,7 @@ use allotment_apiserver::listener;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
 use allotment_apiserver::service::ApiService;
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_pki::{CertificateAuthority, KeySource, RandomKeys, ServiceAccountKeys};
 use allotment_store::{Embedded, Options, Tenant};
 use anyhow::{Context, Result};

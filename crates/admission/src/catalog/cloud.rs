@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::catalog::{ACCEPT_CHILD_ERRORS, CloudProfileSpec, KeptProfile};
+use allotment_api::catalog::{ACCEPT_CHILD_ERRORS, CachedProfile, CloudProfileSpec};
 use allotment_core::catalog::{
-    Effect, KeptShoot, Parent, Part, ProfileKey, VersionKey, dropped_in_use, dropped_versions, effects,
-    faults_of_change, lacks_room, offers, stands_alone, validate_cloud_profile,
+    CachedShoot, Effect, Parent, Part, ProfileKey, VersionKey, dropped_in_use, dropped_versions, effects,
+    errors_from_parent_change, is_self_contained, offers, size_limit_error, validate_cloud_profile,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
@@ -93,7 +93,7 @@ fn check_type_change(old: &CloudProfileSpec, new: &CloudProfileSpec, dependents:
 
 /// Warns about removed machine types, volume types and regions that Shoots use.
 fn removal_warnings(old: &CloudProfileSpec, new: &CloudProfileSpec, dependents: &Dependents) -> Vec<String> {
-    let child_defines = |shoot: &KeptShoot, part: Part, name: &str| {
+    let child_defines = |shoot: &CachedShoot, part: Part, name: &str| {
         let Some(ProfileKey::Private(profile)) = &shoot.profile else { return false };
         let Some(child) = child(dependents, profile) else { return false };
         match part {
@@ -189,7 +189,7 @@ fn is_full_version(version: &str) -> bool {
 
 /// Returns whether the Shoot's private profile defines an equivalent image version itself and will keep it.
 fn is_provided_by_child(
-    shoot: &KeptShoot,
+    shoot: &CachedShoot,
     key: &VersionKey<'_>,
     old: &Parent,
     dependents: &Dependents,
@@ -198,10 +198,10 @@ fn is_provided_by_child(
     let (Some(ProfileKey::Private(profile)), VersionKey::Image(image, version)) = (&shoot.profile, key) else {
         return false;
     };
-    child(dependents, profile).is_some_and(|child| stands_alone(old, &child.spec, image, version, now))
+    child(dependents, profile).is_some_and(|child| is_self_contained(old, &child.spec, image, version, now))
 }
 
-fn child<'a>(dependents: &'a Dependents, key: &ObjectKey) -> Option<&'a KeptProfile> {
+fn child<'a>(dependents: &'a Dependents, key: &ObjectKey) -> Option<&'a CachedProfile> {
     // The children are sorted by key.
     let index = dependents.children.binary_search_by(|(candidate, _)| candidate.cmp(key)).ok()?;
     dependents.children.get(index).map(|(_, child)| &**child)
@@ -220,14 +220,14 @@ fn invalidated_children(
     if !drops && !grows {
         return None;
     }
-    let exceeds_limit = |child: &KeptProfile| {
-        let size_error = |parent: &Parent| lacks_room(&child.metadata, &child.spec, parent);
+    let exceeds_limit = |child: &CachedProfile| {
+        let size_error = |parent: &Parent| size_limit_error(&child.metadata, &child.spec, parent);
         size_error(after).filter(|_| grows && size_error(before).is_none())
     };
     let live = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
     let invalid: Vec<String> = live
         .filter_map(|(key, child)| {
-            let errors = faults_of_change(before, after, &child.spec, request.write.now);
+            let errors = errors_from_parent_change(before, after, &child.spec, request.write.now);
             errors.into_iter().next().or_else(|| exceeds_limit(child)).map(|error| format!("{key} ({error})"))
         })
         .collect();
@@ -247,7 +247,7 @@ pub(super) fn describe_dependents(request: &ParsedRequest<'_>, results: &LookupR
         users.push(format!("PrivateCloudProfiles {}", list_undecodable(&dependents.unread)));
     }
     let direct = dependents.shoots.iter().filter(|(_, shoot)| shoot.may_use(&itself));
-    let mut shoots = direct.map(|(key, shoot)| format!("{}/{}", key.namespace, shoot.shown())).peekable();
+    let mut shoots = direct.map(|(key, shoot)| format!("{}/{}", key.namespace, shoot.display_name())).peekable();
     if shoots.peek().is_some() {
         users.push(format!("Shoots {}", list(shoots)));
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use allotment_api::catalog::KeptProfile;
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey, Verb};
+use allotment_api::catalog::CachedProfile;
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, Verb};
 use allotment_core::write::ObjectKey;
 
 use crate::lookup::Results;
@@ -27,13 +27,13 @@ pub enum Lookup {
 }
 
 /// The Shoots that use a profile, with their keys.
-pub type DependentShoots = Vec<(ObjectKey, Arc<KeptShoot>)>;
+pub type DependentShoots = Vec<(ObjectKey, Arc<CachedShoot>)>;
 
 /// The objects that depend on a CloudProfile.
 #[derive(Clone, Debug, Default)]
 pub struct Dependents {
     /// Its decodable PrivateCloudProfiles, sorted by key.
-    pub children: Vec<(ObjectKey, Arc<KeptProfile>)>,
+    pub children: Vec<(ObjectKey, Arc<CachedProfile>)>,
     /// Undecodable PrivateCloudProfiles that may have it as their parent.
     pub unread: Vec<ObjectKey>,
     /// Shoots that use, or may use, the CloudProfile or one of its children.
@@ -44,8 +44,8 @@ impl Dependents {
     /// Collects the dependents of the named CloudProfile.
     pub fn of(catalog: &Catalog, name: &str) -> Self {
         let children = catalog.children(name).map(|(key, child)| (key.clone(), child.clone())).collect();
-        let shoots = catalog.shoots_of_family(name).map(|(key, shoot)| (key.clone(), shoot.clone())).collect();
-        let unread = catalog.unread_children(name).map(|(key, _)| key.clone()).collect();
+        let shoots = catalog.dependent_shoots(name).map(|(key, shoot)| (key.clone(), shoot.clone())).collect();
+        let unread = catalog.undecodable_children(name).map(|(key, _)| key.clone()).collect();
         Dependents { children, unread, shoots }
     }
 }
@@ -54,9 +54,9 @@ impl Dependents {
 #[derive(Clone, Debug)]
 pub enum Found {
     /// The CloudProfile, if it exists.
-    Profile(Option<Arc<Offer>>),
+    Profile(Option<Arc<IndexedCloudProfile>>),
     /// The PrivateCloudProfile, if it exists.
-    Private(Option<Arc<KeptProfile>>),
+    Private(Option<Arc<CachedProfile>>),
     /// The decoding error of a profile that exists.
     Unread(String),
     /// The dependents of a CloudProfile.
@@ -71,14 +71,14 @@ pub enum Found {
 pub type LookupResults = Results<Lookup, Found>;
 
 impl LookupResults {
-    pub(super) fn profile(&self, name: &str) -> Option<&Arc<Offer>> {
+    pub(super) fn profile(&self, name: &str) -> Option<&Arc<IndexedCloudProfile>> {
         match self.get(&Lookup::Profile(name.to_owned())) {
             Some(Found::Profile(profile)) => profile.as_ref(),
             _ => None,
         }
     }
 
-    pub(super) fn private(&self, name: &str) -> Option<&Arc<KeptProfile>> {
+    pub(super) fn private(&self, name: &str) -> Option<&Arc<CachedProfile>> {
         match self.get(&Lookup::Private(name.to_owned())) {
             Some(Found::Private(profile)) => profile.as_ref(),
             _ => None,
@@ -100,7 +100,7 @@ impl LookupResults {
         }
     }
 
-    pub(super) fn users(&self, name: &str) -> &[(ObjectKey, Arc<KeptShoot>)] {
+    pub(super) fn users(&self, name: &str) -> &[(ObjectKey, Arc<CachedShoot>)] {
         match self.get(&Lookup::Users(name.to_owned())) {
             Some(Found::Users(users)) => users,
             _ => &[],

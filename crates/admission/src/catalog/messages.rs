@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_core::catalog::{KeptShoot, listed};
+use allotment_core::catalog::{CachedShoot, join_truncated};
 use allotment_core::write::ObjectKey;
 
 /// Maximum number of objects that one message names.
@@ -10,12 +10,12 @@ const MAX_LISTED: usize = 10;
 
 /// Formats a list such as `team/a, team/b and 3 more`.
 pub(super) fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    listed(items, MAX_LISTED)
+    join_truncated(items, MAX_LISTED)
 }
 
 /// Lists Shoots without their namespace, which they must all share.
-pub(super) fn list_shoots<'a>(shoots: impl IntoIterator<Item = &'a (ObjectKey, Arc<KeptShoot>)>) -> String {
-    list(shoots.into_iter().map(|(_, shoot)| shoot.shown()))
+pub(super) fn list_shoots<'a>(shoots: impl IntoIterator<Item = &'a (ObjectKey, Arc<CachedShoot>)>) -> String {
+    list(shoots.into_iter().map(|(_, shoot)| shoot.display_name()))
 }
 
 /// Formats the warning for a removed entry that Shoots still use.

@@ -5,8 +5,9 @@ use std::sync::OnceLock;
 
 use allotment_api::catalog::{PrivateCloudProfileStatus, RemovedVersion};
 use allotment_core::catalog::{
-    Found, KeptShoot, NoParent, Offer, PrivateView, PrivateWrite, Verb, VersionKey, denial, dropped_in_use, gone_with,
-    lacks_room, needed, over, private_status, render, settled, validate_private_profile, why_no_parent,
+    CachedShoot, IndexedCloudProfile, NoParent, PrivateView, PrivateWrite, ValidationResult, Verb, VersionKey, denial,
+    dropped_in_use, expired_entries, missing_parent_error, private_status, removed_by_write, render, required_verbs,
+    size_limit_error, validate_private_profile, without_expired,
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
@@ -74,7 +75,7 @@ impl Private {
         &self,
         request: &ParsedRequest<'_>,
         results: &LookupResults,
-        read: impl FnOnce(&PrivateWrite<'_>, &Offer) -> T,
+        read: impl FnOnce(&PrivateWrite<'_>, &IndexedCloudProfile) -> T,
     ) -> Option<T> {
         self.with_write_options(request, results, true, read)
     }
@@ -85,7 +86,7 @@ impl Private {
         request: &ParsedRequest<'_>,
         results: &LookupResults,
         consider_shoots: bool,
-        read: impl FnOnce(&PrivateWrite<'_>, &Offer) -> T,
+        read: impl FnOnce(&PrivateWrite<'_>, &IndexedCloudProfile) -> T,
     ) -> Option<T> {
         let profile = results.profile(&self.specs.new.parent.name)?;
         let in_use = |image: &str, version: &str| {
@@ -107,7 +108,7 @@ impl Private {
         request: &ParsedRequest<'_>,
         results: &LookupResults,
     ) -> BTreeSet<VersionKey<'_>> {
-        self.with_write(request, results, |write, _| over(&self.specs.new, write)).unwrap_or_default()
+        self.with_write(request, results, |write, _| expired_entries(&self.specs.new, write)).unwrap_or_default()
     }
 
     /// Returns the expired versions that this write removes from the stored object.
@@ -117,7 +118,7 @@ impl Private {
         results: &LookupResults,
         consider_shoots: bool,
     ) -> Vec<RemovedVersion> {
-        let removals = |write: &PrivateWrite<'_>, _: &Offer| gone_with(&self.specs.new, write);
+        let removals = |write: &PrivateWrite<'_>, _: &IndexedCloudProfile| removed_by_write(&self.specs.new, write);
         self.with_write_options(request, results, consider_shoots, removals).unwrap_or_default()
     }
 
@@ -131,11 +132,11 @@ impl Private {
         if request.platform {
             return Vec::new();
         }
-        let required_verbs = self.with_write(request, results, |write, _| {
-            let (pruned, pruned_old) = (settled(new, write), old.and_then(|old| settled(old, write)));
-            needed(pruned_old.as_ref().or(old), pruned.as_ref().unwrap_or(new))
+        let verbs = self.with_write(request, results, |write, _| {
+            let (pruned, pruned_old) = (without_expired(new, write), old.and_then(|old| without_expired(old, write)));
+            required_verbs(pruned_old.as_ref().or(old), pruned.as_ref().unwrap_or(new))
         });
-        required_verbs.unwrap_or_else(|| needed(old, new))
+        verbs.unwrap_or_else(|| required_verbs(old, new))
     }
 
     pub(super) fn validate(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Result<Vec<String>, Denial> {
@@ -148,7 +149,7 @@ impl Private {
         let report = self.with_write(request, results, |write, profile| {
             let mut report = validate_private_profile(&self.specs.new, write);
             // Existing children of a terminating parent can still be updated.
-            if profile.is_going() && request.write.operation == Operation::Create {
+            if profile.is_terminating() && request.write.operation == Operation::Create {
                 let name = profile.parent.name();
                 let detail = format!("CloudProfile {name:?} is being deleted; choose another parent");
                 report.errors.insert(0, FieldError::invalid(&parent(), name, detail));
@@ -172,10 +173,10 @@ impl Private {
 
     /// Checks the size of the rendered profile. Only warns if it was already too large, which a change of the parent
     /// can cause.
-    fn check_size(&self, request: &ParsedRequest<'_>, write: &PrivateWrite<'_>, report: &mut Found) {
+    fn check_size(&self, request: &ParsedRequest<'_>, write: &PrivateWrite<'_>, report: &mut ValidationResult) {
         let Some(metadata) = metadata(request.write.object) else { return };
-        let Some(error) = lacks_room(&metadata, &self.specs.new, write.parent) else { return };
-        match self.specs.old.as_ref().filter(|old| lacks_room(&metadata, old, write.parent).is_some()) {
+        let Some(error) = size_limit_error(&metadata, &self.specs.new, write.parent) else { return };
+        match self.specs.old.as_ref().filter(|old| size_limit_error(&metadata, old, write.parent).is_some()) {
             Some(_) => report.warnings.push(format!("{error}; the stored profile already exceeded this limit")),
             None => report.errors.push(error),
         }
@@ -202,7 +203,7 @@ impl Private {
         let conditions = request.write.object.at(&["status", "conditions"]);
         let conditions: Option<Vec<Condition>> =
             conditions.and_then(|conditions| serde_json::from_slice(&conditions.to_vec()).ok());
-        let shoots: Vec<&KeptShoot> = results.users(request.name()).iter().map(|(_, shoot)| &**shoot).collect();
+        let shoots: Vec<&CachedShoot> = results.users(request.name()).iter().map(|(_, shoot)| &**shoot).collect();
         Some(private_status(&PrivateView {
             metadata: &metadata,
             generation: metadata.generation,
@@ -232,7 +233,7 @@ impl Private {
             None if is_private => NoParent::Private(request.write.namespace),
             None => NoParent::Missing(missing),
         };
-        why_no_parent(reference, self.specs.old.as_ref().map(|old| &old.parent), cause)
+        missing_parent_error(reference, self.specs.old.as_ref().map(|old| &old.parent), cause)
     }
 }
 

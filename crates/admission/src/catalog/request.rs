@@ -4,8 +4,8 @@ use allotment_api::catalog::{
     CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileSpec, PrivateCloudProfileStatus, REMOVED_VERSIONS,
     RemovedVersion, ShootSpec,
 };
-use allotment_core::catalog::{reference, removed_versions, written};
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_core::catalog::{reference, reference_fields, removed_versions};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::Value;
 use serde::de::DeserializeOwned;
 
@@ -81,7 +81,7 @@ fn parse<S: DeserializeOwned>(object: &Value) -> Result<S, FieldError> {
         let detail = error.to_string();
         // The position refers to re-encoded JSON, which the user never sees.
         let detail = detail.split(" at line ").next().unwrap_or_default().to_owned();
-        FieldError::invalid(&Path::new("spec"), ShownValue::raw("object"), detail)
+        FieldError::invalid(&Path::new("spec"), BadValue::raw("object"), detail)
     })
 }
 
@@ -217,7 +217,7 @@ impl<'a> ParsedRequest<'a> {
         }
         if let Subject::Shoot(Ok(specs)) = &self.subject {
             // Validation reports an invalid reference later.
-            let desired = reference(&specs.new, specs.old.as_ref()).ok().map(|desired| written(&desired));
+            let desired = reference(&specs.new, specs.old.as_ref()).ok().map(|desired| reference_fields(&desired));
             changes.reference = desired.filter(|(reference, legacy)| {
                 specs.new.cloud_profile.as_ref() != Some(reference) || specs.new.cloud_profile_name != *legacy
             });

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec};
 use allotment_core::catalog::{
-    Going, ProfileKind, Reference, check_switch, check_switch_usage, check_usage, reference, render, used_profile,
+    ProfileKind, Reference, TerminatingProfile, check_switch, check_switch_usage, check_usage, reference, render,
+    used_profile,
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 
@@ -44,7 +45,7 @@ fn previous(specs: &Specs<ShootSpec>) -> Option<Reference> {
 struct Target<'a> {
     spec: Cow<'a, CloudProfileSpec>,
     /// Set if the profile or its parent is terminating.
-    terminating: Option<Going>,
+    terminating: Option<TerminatingProfile>,
 }
 
 /// Resolves and renders the referenced profile. The error is a message for the user.
@@ -59,7 +60,7 @@ fn target<'a>(
     match reference.kind {
         ProfileKind::CloudProfile => {
             let profile = results.profile(&reference.name).ok_or("there is no CloudProfile of that name")?;
-            let terminating = Going::of(reference, None, profile);
+            let terminating = TerminatingProfile::of(reference, None, profile);
             Ok(Target { spec: Cow::Borrowed(profile.parent.spec()), terminating })
         }
         ProfileKind::PrivateCloudProfile => {
@@ -73,7 +74,7 @@ fn target<'a>(
             }
             let profile =
                 results.profile(parent).ok_or_else(|| format!("its parent CloudProfile {parent:?} does not exist"))?;
-            let terminating = Going::of(reference, Some(&private.metadata), profile);
+            let terminating = TerminatingProfile::of(reference, Some(&private.metadata), profile);
             Ok(Target { spec: Cow::Owned(render(&profile.parent, &private.spec).spec), terminating })
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use allotment_core::requests::Version;
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use serde_json::Value;
 
 use super::review::Report;
@@ -90,7 +90,7 @@ fn check_printable(value: &Value, at: &Path, report: &mut Report) {
             for (field, value) in object {
                 if has_control(field) {
                     let detail = "has a field whose name contains control characters";
-                    report.errors.push(FieldError::invalid(at, ShownValue::raw("object"), detail));
+                    report.errors.push(FieldError::invalid(at, BadValue::raw("object"), detail));
                 } else {
                     check_printable(value, &at.child(field), report);
                 }

@@ -85,11 +85,11 @@ fn check_cluster(request: &Request<'_>, provider: &str) -> Result<(), Denial> {
     }
     let finalizers = |object: &Value| -> Vec<String> {
         let list = object["metadata"]["finalizers"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        let own = format!("{}{provider}", names::OUTSIDE_FINALIZER_PREFIX);
+        let own = format!("{}{provider}", names::EXTERNAL_FINALIZER_PREFIX);
         list.filter(|finalizer| **finalizer != own).map(str::to_owned).collect()
     };
     if finalizers(new) != finalizers(old) {
-        let own = format!("{}{provider}", names::OUTSIDE_FINALIZER_PREFIX);
+        let own = format!("{}{provider}", names::EXTERNAL_FINALIZER_PREFIX);
         return forbidden(format!("metadata.finalizers: a provider may only add or remove its own finalizer, {own}"));
     }
     let metadata = ["labels", "annotations", "ownerReferences"];

@@ -133,7 +133,7 @@ pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_
 }
 
 fn stores_platform_kind(request: &Request<'_>) -> bool {
-    names::is_judged_group(request.group) && request.operation != Operation::Delete
+    names::is_platform_group(request.group) && request.operation != Operation::Delete
 }
 
 /// Returns whether to validate the spec. Skips subresources, and terminating objects so that finalizers can always be

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::traits::{MAX_DEPTH, MAX_ENTRIES, MAX_LEAVES, MAX_TRAIT_BYTES, TraitEntry, is_known};
 use allotment_core::requests::{Constancy, Equivalences, Expression, Snapshot};
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 
 use super::review::Report;
 use serde_json::Value;
@@ -30,10 +30,10 @@ pub(crate) fn check(
             report.errors.push(FieldError::forbidden(&at, "or, and, xor and not are only allowed in ClusterRequests"));
         } else if depth > MAX_DEPTH {
             let detail = format!("nested {depth} deep, at most {MAX_DEPTH}");
-            report.errors.push(FieldError::invalid(&at, ShownValue::raw("expression"), detail));
+            report.errors.push(FieldError::invalid(&at, BadValue::raw("expression"), detail));
         } else if leaves > MAX_LEAVES {
             let detail = format!("{leaves} leaves, at most {MAX_LEAVES}");
-            report.errors.push(FieldError::invalid(&at, ShownValue::raw("expression"), detail));
+            report.errors.push(FieldError::invalid(&at, BadValue::raw("expression"), detail));
         } else {
             check_structure(entry, &at, true, snapshot, report);
             if report.errors.len() == before && entry.is_expression() {
@@ -91,7 +91,7 @@ fn wrong_type(path: &Path, value: &Value, expected: &str) -> FieldError {
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    FieldError::type_invalid(path, ShownValue::raw(type_name), format!("must be {expected}"))
+    FieldError::type_invalid(path, BadValue::raw(type_name), format!("must be {expected}"))
 }
 
 /// Validates a trait name's length and rejects invisible characters.

@@ -60,7 +60,7 @@ pub(crate) fn with_spec<T: DeserializeOwned>(object: &Value, report: &mut Report
     match serde_json::from_value::<T>(object["spec"].clone()) {
         Ok(spec) => check(&spec, report),
         Err(error) => {
-            let shown = allotment_machinery::field::ShownValue::raw("object");
+            let shown = allotment_machinery::field::BadValue::raw("object");
             report.errors.push(FieldError::invalid(&spec(), shown, error.to_string()));
         }
     }

@@ -7,8 +7,8 @@ use allotment_admission::catalog::{
     Dependents, Found, Lookup, LookupResults, ParsedRequest, Stage, Write, dependent_shoots,
 };
 use allotment_admission::{Caller, Config, Denial, Operation};
-use allotment_api::catalog::{CloudProfile, KeptProfile, Parts, RemovedVersion, Shoot, Stored};
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey, UnreadProfile, Verb};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, RemovedVersion, Shoot, Stored};
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::{Value, parse};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -38,13 +38,13 @@ pub(crate) struct Fixture {
 impl Fixture {
     pub(crate) fn profile(mut self, object: Value) -> Self {
         let name = text(&object, &["metadata", "name"]);
-        self.catalog.set_profile(&name, Some(Arc::new(Offer::new(typed::<CloudProfile>(&object)))));
+        self.catalog.set_profile(&name, Some(Arc::new(IndexedCloudProfile::new(typed::<CloudProfile>(&object)))));
         self.profiles.insert(name, object);
         self
     }
 
     pub(crate) fn private(mut self, object: Value) -> Self {
-        let profile: KeptProfile = typed(&object);
+        let profile: CachedProfile = typed(&object);
         let key = ObjectKey::of(&profile.metadata);
         self.catalog.set_private(&key, Some(Arc::new(profile)));
         self.private.insert((key.namespace, key.name), object);
@@ -54,7 +54,7 @@ impl Fixture {
     pub(crate) fn shoot(mut self, object: Value) -> Self {
         let shoot: Shoot = typed(&object);
         let key = ObjectKey::of(&shoot.metadata);
-        self.catalog.set_shoot(&key, Some(Arc::new(KeptShoot::read(&shoot))));
+        self.catalog.set_shoot(&key, Some(Arc::new(CachedShoot::read(&shoot))));
         self.shoots.insert((key.namespace, key.name), object);
         self
     }
@@ -66,9 +66,13 @@ impl Fixture {
         };
         let key = ObjectKey::of(&unread.metadata);
         match kind {
-            "CloudProfile" => self.catalog.set_unread_profile(&key.name, Arc::new(UnreadProfile::read(*unread))),
-            "PrivateCloudProfile" => self.catalog.set_unread_private(&key, Arc::new(UnreadProfile::read(*unread))),
-            _ => self.catalog.set_shoot(&key, Some(Arc::new(KeptShoot::unread(&unread)))),
+            "CloudProfile" => {
+                self.catalog.set_undecodable_profile(&key.name, Arc::new(UndecodableProfile::read(*unread)))
+            }
+            "PrivateCloudProfile" => {
+                self.catalog.set_undecodable_private(&key, Arc::new(UndecodableProfile::read(*unread)))
+            }
+            _ => self.catalog.set_shoot(&key, Some(Arc::new(CachedShoot::from_undecodable(&unread)))),
         }
         self
     }
@@ -82,7 +86,7 @@ impl Fixture {
         let holds = |verbs: &BTreeMap<String, Vec<Verb>>, verb: &Verb| {
             Found::Allowed(verbs.get(user).is_some_and(|held| held.contains(verb)))
         };
-        let unread = |key: ProfileKey| self.catalog.unread(&key).map(|unread| Found::Unread(unread.why.clone()));
+        let unread = |key: ProfileKey| self.catalog.undecodable(&key).map(|unread| Found::Unread(unread.why.clone()));
         let unread = match lookup {
             Lookup::Profile(name) => unread(ProfileKey::Cloud(name.clone())),
             Lookup::Private(name) => unread(ProfileKey::Private(ObjectKey::new(namespace, name))),

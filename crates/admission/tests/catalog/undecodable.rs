@@ -1,6 +1,6 @@
 //! Tests admission when stored objects cannot be decoded.
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Shoot};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot};
 use allotment_machinery::json::Value;
 
 use crate::fixture::*;
@@ -18,7 +18,7 @@ fn undecodable_dependents_only_cause_warnings() {
     let fixture = Fixture::default().profile(parent()).private(private(types("large")));
     let fixture = fixture
         .undecodable::<Shoot>("Shoot", undecodable_shoot())
-        .undecodable::<KeptProfile>("PrivateCloudProfile", undecodable_private());
+        .undecodable::<CachedProfile>("PrivateCloudProfile", undecodable_private());
     fixture.write("alice", "Shoot", &Value::Null, &shoot("s", on_mine(), "1.31.0")).expect("accepted");
     fixture.write("alice", "PrivateCloudProfile", &private(types("large")), &private(types("huge"))).expect("accepted");
     let mut spec = parent_spec();
@@ -65,7 +65,7 @@ fn undecodable_profile_blocks_only_new_usage() {
     spec.insert("purpose", "evaluation");
     fixture.write("alice", "Shoot", &stored, &same).expect("accepted");
 
-    let fixture = Fixture::default().profile(parent()).undecodable::<KeptProfile>(
+    let fixture = Fixture::default().profile(parent()).undecodable::<CachedProfile>(
         "PrivateCloudProfile",
         object("PrivateCloudProfile", "team", "mine", serde_json::json!({"parent": 5})),
     );

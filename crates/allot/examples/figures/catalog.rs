@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, PrivateCloudProfile};
+use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfile};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::Namespace;
@@ -156,7 +156,7 @@ async fn wait_for_rendering(client: &Client, types: usize) -> Result<()> {
 }
 
 async fn check_rendered(client: &Client, types: usize) -> Result<()> {
-    let api = Api::<KeptProfile>::all(client.clone());
+    let api = Api::<CachedProfile>::all(client.clone());
     let (mut token, mut seen) = (None::<String>, 0);
     loop {
         let params = ListParams { limit: Some(PAGE_SIZE), continue_token: token.take(), ..ListParams::default() };
@@ -180,13 +180,13 @@ async fn check_rendered(client: &Client, types: usize) -> Result<()> {
 struct Updates {
     events: futures::stream::BoxStream<
         'static,
-        watcher::Result<watcher::Event<kube::core::PartialObjectMeta<KeptProfile>>>,
+        watcher::Result<watcher::Event<kube::core::PartialObjectMeta<CachedProfile>>>,
     >,
 }
 
 impl Updates {
     async fn watch(client: &Client) -> Result<Updates> {
-        let api = Api::<kube::core::PartialObjectMeta<KeptProfile>>::all(client.clone());
+        let api = Api::<kube::core::PartialObjectMeta<CachedProfile>>::all(client.clone());
         let mut events = watcher(api, watcher::Config::default()).boxed();
         while !matches!(events.try_next().await?.context("the watch ended")?, watcher::Event::InitDone) {}
         Ok(Updates { events })

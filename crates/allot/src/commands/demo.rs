@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_controllers::frame::Alarm;
+use allotment_controllers::framework::FailureSignal;
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::api::{ListParams, ObjectMeta, PostParams};
@@ -28,7 +28,7 @@ const NAMESPACE: &str = "team-a";
 /// Runs the demo, and removes its directory even if the demo fails.
 pub(crate) async fn run(arguments: Demo) -> Outcome {
     let dir = private_temp_dir("allot-demo-").context("cannot create a temporary directory")?;
-    let (stop, failure_signal) = (stop_signal()?, Alarm::default());
+    let (stop, failure_signal) = (stop_signal()?, FailureSignal::default());
     let result =
         run_supervised(&failure_signal, run_until_stopped(dir.path(), &arguments, &failure_signal, stop)).await;
     dir.close().context("cannot remove the temporary directory")?;
@@ -43,7 +43,7 @@ pub(crate) async fn run(arguments: Demo) -> Outcome {
 async fn run_until_stopped(
     dir: &Path,
     arguments: &Demo,
-    failure_signal: &Alarm,
+    failure_signal: &FailureSignal,
     stop: impl Future<Output = ()>,
 ) -> Outcome {
     let mut stop = std::pin::pin!(stop);
@@ -59,7 +59,7 @@ async fn run_until_stopped(
         ));
         tokio::select! {
             biased;
-            _ = failure_signal.rung() => {}
+            _ = failure_signal.triggered() => {}
             () = stop => {}
         }
     }
@@ -80,7 +80,7 @@ impl Steps {
     }
 }
 
-async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &Alarm) -> Result<Platform, Failure> {
+async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal) -> Result<Platform, Failure> {
     let start = Instant::now();
     let mut steps = Steps { last: start };
     let options = Options {

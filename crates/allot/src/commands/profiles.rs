@@ -8,8 +8,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Parts, Shoot, Stored, Unread as UnreadObject};
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, Parent, ProfileKey, UnreadProfile};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, Shoot, Stored, Undecodable as UnreadObject};
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, Parent, ProfileKey, UndecodableProfile};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_subdomain;
 use anyhow::anyhow;
@@ -31,17 +31,17 @@ pub(super) async fn private_with_parent(
     platform: &Platform,
     namespace: &str,
     name: &str,
-) -> anyhow::Result<(KeptProfile, Parent)> {
-    let api = Api::<Stored<KeptProfile>>::namespaced(platform.client.clone(), namespace);
+) -> anyhow::Result<(CachedProfile, Parent)> {
+    let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), namespace);
     let private = get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
     let parent = cloud_profile(platform, &private.spec.parent.name).await?;
     Ok((private, parent.parent))
 }
 
 /// Fetches and indexes a CloudProfile.
-pub(super) async fn cloud_profile(platform: &Platform, name: &str) -> anyhow::Result<Offer> {
+pub(super) async fn cloud_profile(platform: &Platform, name: &str) -> anyhow::Result<IndexedCloudProfile> {
     let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
-    Ok(Offer::new(get(&all, "CloudProfile", name, name).await?))
+    Ok(IndexedCloudProfile::new(get(&all, "CloudProfile", name, name).await?))
 }
 
 /// Fetches a parent profile. Returns `None` if it does not exist, and an inner error if it is undecodable.
@@ -50,7 +50,7 @@ pub(super) async fn find_parent(platform: &Platform, name: &str) -> anyhow::Resu
     let found = all.get_opt(name).await;
     let found = found.map_err(|error| anyhow!("CloudProfile {name}: {}", client::explain(&error)))?;
     Ok(found.map(|found| match found {
-        Stored::Read(profile) => Ok(Offer::new(profile).parent),
+        Stored::Read(profile) => Ok(IndexedCloudProfile::new(profile).parent),
         Stored::Unread(profile) => {
             Err(format!("on the server cannot be decoded: {}; fix its spec, or add its file", profile.why))
         }
@@ -107,7 +107,7 @@ impl CatalogView {
         // List dependents first, so that a profile created between the lists is not reported as missing.
         let mut view = CatalogView::dependents(platform, namespace).await?;
         let convert = |profile: Stored<CloudProfile>| match profile {
-            Stored::Read(profile) => Ok(Offer::new(profile)),
+            Stored::Read(profile) => Ok(IndexedCloudProfile::new(profile)),
             Stored::Unread(profile) => Err(profile),
         };
         let profiles =
@@ -135,7 +135,7 @@ impl CatalogView {
     /// Lists the Shoots in one namespace or all.
     pub(super) async fn shoots(platform: &Platform, namespace: Option<&str>) -> anyhow::Result<Self> {
         let mut view = CatalogView::default();
-        let convert = |shoot: Stored<Shoot>| KeptShoot::from(shoot);
+        let convert = |shoot: Stored<Shoot>| CachedShoot::from(shoot);
         let shoots = view
             .allow_forbidden(listing::list_with::<Stored<Shoot>, _, _>(platform, namespace, convert, |_| {}).await)?;
         view.shoots_listed = shoots.is_some();
@@ -185,9 +185,9 @@ impl CatalogView {
         platform: &Platform,
         namespace: Option<&str>,
     ) -> anyhow::Result<()> {
-        let convert = |private: Stored<KeptProfile>| private;
+        let convert = |private: Stored<CachedProfile>| private;
         let private =
-            listing::list_paged::<Stored<KeptProfile>, _, _>(platform, namespace, PRIVATE_PAGE_SIZE, convert, |_| {});
+            listing::list_paged::<Stored<CachedProfile>, _, _>(platform, namespace, PRIVATE_PAGE_SIZE, convert, |_| {});
         let private = self.allow_forbidden(private.await)?;
         self.private_listed = private.is_some();
         for private in private.into_iter().flatten() {
@@ -211,7 +211,7 @@ impl CatalogView {
         }
     }
 
-    pub(super) fn add_profile(&mut self, indexed: Offer) {
+    pub(super) fn add_profile(&mut self, indexed: IndexedCloudProfile) {
         let name = indexed.parent.name().to_owned();
         self.catalog.set_profile(&name, Some(Arc::new(indexed)));
         self.cloud_profiles.push(name);
@@ -219,7 +219,7 @@ impl CatalogView {
         self.cloud_profiles.dedup();
     }
 
-    pub(super) fn add_private(&mut self, private: KeptProfile) {
+    pub(super) fn add_private(&mut self, private: CachedProfile) {
         let key = ObjectKey::of(&private.metadata);
         self.catalog.set_private(&key, Some(Arc::new(private)));
         self.private.push(key);
@@ -228,16 +228,16 @@ impl CatalogView {
     fn add_undecodable_profile(&mut self, profile: UnreadObject) {
         let name = profile.metadata.name.clone().unwrap_or_default();
         self.decode_errors.push(decode_error(&format!("CloudProfile {name}"), &profile.why));
-        self.catalog.set_unread_profile(&name, Arc::new(UnreadProfile::read(profile)));
+        self.catalog.set_undecodable_profile(&name, Arc::new(UndecodableProfile::read(profile)));
     }
 
     fn add_undecodable_private(&mut self, profile: UnreadObject) {
         let key = ObjectKey::of(&profile.metadata);
         self.decode_errors.push(decode_error(&format!("PrivateCloudProfile {key}"), &profile.why));
-        self.catalog.set_unread_private(&key, Arc::new(UnreadProfile::read(profile)));
+        self.catalog.set_undecodable_private(&key, Arc::new(UndecodableProfile::read(profile)));
     }
 
-    pub(super) fn add_shoot(&mut self, shoot: KeptShoot) {
+    pub(super) fn add_shoot(&mut self, shoot: CachedShoot) {
         let key = ObjectKey::of(&shoot.metadata);
         match &shoot.unclear {
             None => self.shoots.push((key.clone(), shoot.profile.clone())),
@@ -282,11 +282,11 @@ impl CatalogView {
         let private = self.private.iter().filter_map(|key| {
             let parent = self.catalog.private(key)?.spec.parent.name.as_str();
             let named = ProfileKey::Cloud(parent.to_owned());
-            let is_missing = self.catalog.profile(parent).is_none() && self.catalog.unread(&named).is_none();
+            let is_missing = self.catalog.profile(parent).is_none() && self.catalog.undecodable(&named).is_none();
             is_missing.then(|| format!("PrivateCloudProfile {key}: CloudProfile {parent:?} not found"))
         });
         let shoots = self.shoots.iter().filter_map(|(shoot, profile)| {
-            let is_undecodable = profile.as_ref().is_some_and(|profile| self.catalog.unread(profile).is_some());
+            let is_undecodable = profile.as_ref().is_some_and(|profile| self.catalog.undecodable(profile).is_some());
             let cause = match profile {
                 _ if is_undecodable => return None,
                 None => "no profile is specified".to_owned(),

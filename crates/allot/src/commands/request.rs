@@ -2,7 +2,7 @@
 
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::ClusterRequest;
-use allotment_controllers::frame::is_conflict;
+use allotment_controllers::framework::is_conflict;
 use anyhow::anyhow;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};

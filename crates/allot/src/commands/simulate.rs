@@ -11,7 +11,7 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
     Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, Purpose, TraitEquivalence,
 };
-use allotment_core::requests::{Fate, Object, Snapshot, Trial};
+use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
 use allotment_core::write::ObjectKey;
 use anyhow::{Context as _, anyhow, bail};
 use k8s_openapi::api::core::v1::Namespace;
@@ -58,17 +58,18 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
         Some(manifest) => Some(validated_spec(&snapshot, manifest, &namespace)?),
         None => None,
     };
-    let mut simulation = Trial::new(snapshot, system_env().now());
+    let mut simulation = WhatIf::new(snapshot, system_env().now());
     let waiting: Vec<ObjectKey> = simulation.snapshot().waiting().cloned().collect();
     apply_changes(&mut simulation, &arguments, purposes)?;
     let count = usize::try_from(arguments.count).unwrap_or(usize::MAX);
-    let keys = spec.as_ref().map_or_else(Vec::new, |spec| simulation.ask(&namespace, NAME_PREFIX, spec, count));
+    let keys =
+        spec.as_ref().map_or_else(Vec::new, |spec| simulation.add_requests(&namespace, NAME_PREFIX, spec, count));
     let on_progress = |decided: usize, queued: usize| {
         if decided.is_multiple_of(DECISIONS_PER_UPDATE) {
             progress.hint(format!("scheduled {decided} requests, {queued} queued"));
         }
     };
-    simulation.run_telling(on_progress).context("the simulation did not converge; please report this bug")?;
+    simulation.run_with_progress(on_progress).context("the simulation did not converge; please report this bug")?;
     progress.end();
 
     let report = Report::new(&simulation, &keys, &waiting);
@@ -232,7 +233,7 @@ fn with_permission_hint(error: ListError) -> anyhow::Error {
     }
 }
 
-fn apply_changes(simulation: &mut Trial, arguments: &Simulate, purposes: Vec<Purpose>) -> anyhow::Result<()> {
+fn apply_changes(simulation: &mut WhatIf, arguments: &Simulate, purposes: Vec<Purpose>) -> anyhow::Result<()> {
     for purpose in purposes {
         simulation.put(Object::Purpose(Arc::new(purpose)));
     }
@@ -271,17 +272,19 @@ struct Rejection {
 }
 
 impl Tally {
-    fn new(simulation: &Trial, keys: &[ObjectKey]) -> Self {
+    fn new(simulation: &WhatIf, keys: &[ObjectKey]) -> Self {
         let mut tally = Tally { count: keys.len(), ..Tally::default() };
         for key in keys {
-            let (verdict, reason, message) = match simulation.fate(key) {
-                Fate::Granted { cluster } => {
+            let (verdict, reason, message) = match simulation.outcome(key) {
+                WhatIfOutcome::Granted { cluster } => {
                     tally.granted += 1;
                     *tally.by_cluster.entry(cluster.to_string()).or_default() += 1;
                     continue;
                 }
-                Fate::Refused { verdict, reason, message } => (verdict.as_str(), reason, message),
-                Fate::Undecided => (Verdict::Pending.as_str(), "Scheduling".to_owned(), "not decided".to_owned()),
+                WhatIfOutcome::Refused { verdict, reason, message } => (verdict.as_str(), reason, message),
+                WhatIfOutcome::Undecided => {
+                    (Verdict::Pending.as_str(), "Scheduling".to_owned(), "not decided".to_owned())
+                }
             };
             let purposes = simulation.snapshot().request(key).map(|request| request.spec.purposes.clone());
             let rejected = Rejection { verdict, reason, purposes: purposes.unwrap_or_default(), message };
@@ -352,14 +355,14 @@ struct Report {
 }
 
 impl Report {
-    fn new(simulation: &Trial, keys: &[ObjectKey], waiting: &[ObjectKey]) -> Self {
+    fn new(simulation: &WhatIf, keys: &[ObjectKey], waiting: &[ObjectKey]) -> Self {
         let (simulated, waiting) = (Tally::new(simulation, keys), Tally::new(simulation, waiting));
         let mut existing: BTreeMap<String, usize> = BTreeMap::new();
         for (cluster, count) in simulated.by_cluster.iter().chain(&waiting.by_cluster) {
             *existing.entry(cluster.clone()).or_default() += count;
         }
         let mut created: BTreeMap<(String, String), NewClusters> = BTreeMap::new();
-        for key in simulation.made() {
+        for key in simulation.created_clusters() {
             let Some(cluster) = simulation.snapshot().cluster(key) else { continue };
             let provider = &cluster.spec.cluster_provider_ref;
             let kind = (format!("{}/{}", provider.name, provider.profile), cluster.spec.purposes.join(", "));

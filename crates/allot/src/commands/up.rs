@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use allotment_controllers::frame::Alarm;
+use allotment_controllers::framework::FailureSignal;
 use anyhow::anyhow;
 
 use crate::cli::{Lifetimes, Target, Up};
@@ -44,7 +44,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         provider_dir: arguments.provider_dir,
         environment: arguments.environment,
     };
-    let failure_signal = Alarm::default();
+    let failure_signal = FailureSignal::default();
     let result =
         run_supervised(&failure_signal, serve(options, &failure_signal, stop, arguments.pid_file.as_ref(), started))
             .await;
@@ -56,7 +56,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
 
 async fn serve(
     options: Options,
-    failure_signal: &Alarm,
+    failure_signal: &FailureSignal,
     stop: impl Future<Output = ()>,
     pid_file: Option<&PathBuf>,
     started: tokio::time::Instant,
@@ -77,7 +77,7 @@ async fn serve(
     announce(&platform, started.elapsed());
     tokio::select! {
         biased;
-        _ = failure_signal.rung() => {}
+        _ = failure_signal.triggered() => {}
         () = stop => note("stopping"),
     }
     platform.stop().await;

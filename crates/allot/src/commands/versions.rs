@@ -1,7 +1,7 @@
 //! Formats profile versions as a table with their expiry dates, profiles and Shoots.
 
 use allotment_api::catalog::Date;
-use allotment_core::catalog::{Expiring, ProfileName, listed};
+use allotment_core::catalog::{Expiring, ProfileName, join_truncated};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::output;
@@ -32,7 +32,7 @@ pub(super) fn table(rows: &[Expiring], now: Timestamp) -> String {
 
 /// Joins the first few names and counts the rest.
 pub(super) fn abbreviate(names: &[String]) -> String {
-    if names.is_empty() { "-".to_owned() } else { listed(names, MAX_NAMES) }
+    if names.is_empty() { "-".to_owned() } else { join_truncated(names, MAX_NAMES) }
 }
 
 /// Formats a time offset in its largest unit, such as `12d` or `3h ago`.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_apiserver::tls::ServingCertificates;
-use allotment_controllers::frame::Seams;
+use allotment_controllers::framework::Env;
 use allotment_pki::{CertificateAuthority, CertificatePair, KeySource as _, Leaf, LeafUsage, RandomKeys, SubjectName};
 use jiff::Timestamp;
 use tracing::{info, warn};
@@ -78,7 +78,7 @@ impl Issuer {
 pub(super) async fn renew<F>(
     issuer: Issuer,
     certificates: Arc<ServingCertificates>,
-    env: Seams,
+    env: Env,
     issued_at: Timestamp,
     on_renewal: impl Fn(Timestamp) -> F,
 ) where
@@ -117,7 +117,7 @@ fn after(time: Timestamp, span: Duration) -> Timestamp {
 mod tests {
     use std::sync::Mutex;
 
-    use allotment_machinery::seams::Clock;
+    use allotment_machinery::env::Clock;
     use tokio::time::Instant;
 
     use super::*;
@@ -136,7 +136,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn renews_in_last_third_and_retries_failures() {
         let issued_at = Timestamp::from_second(1_800_000_000).expect("a time");
-        let env = Seams { clock: Arc::new(PausedClock(Instant::now(), issued_at)), ..system_env() };
+        let env = Env { clock: Arc::new(PausedClock(Instant::now(), issued_at)), ..system_env() };
         let key = RandomKeys.generate().expect("a key");
         let ca = CertificateAuthority::new("test", key, issued_at.as_second(), 86_400).expect("a CA");
         let issuer = Issuer::new(&ca, &["example.com".into()], Duration::from_secs(60));

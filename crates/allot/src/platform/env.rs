@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use allotment_controllers::frame::Seams;
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_controllers::framework::Env;
+use allotment_machinery::env::{Clock, Entropy};
 use jiff::Timestamp;
 
 /// The system clock.
@@ -60,8 +60,8 @@ fn fill_from_system(out: &mut [u8]) {
 }
 
 /// Returns the system clock and random source.
-pub(crate) fn system_env() -> Seams {
-    Seams { clock: Arc::new(WallClock), entropy: Arc::new(RandomBytes) }
+pub(crate) fn system_env() -> Env {
+    Env { clock: Arc::new(WallClock), entropy: Arc::new(RandomBytes) }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use allotment_apiserver::server::ApiServer;
-use allotment_controllers::frame::{Alarm, Tasks};
+use allotment_controllers::framework::{FailureSignal, Tasks};
 use allotment_store::Embedded;
 use futures::FutureExt as _;
 
@@ -15,14 +15,14 @@ pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Triggers the failure signal of `tasks` when the API server fails or the store's writer stops.
 pub(super) fn monitor(tasks: &Tasks, server: &ApiServer, store: &Embedded) {
-    let (failure_signal, server, store) = (tasks.alarm().clone(), server.clone(), store.clone());
+    let (failure_signal, server, store) = (tasks.failure_signal().clone(), server.clone(), store.clone());
     tasks.spawn(async move {
         let cause = tokio::select! {
             biased;
-            cause = server.broken() => cause,
+            cause = server.fatal_error() => cause,
             () = store.ended() => "the store's writer stopped".to_owned(),
         };
-        failure_signal.ring(cause);
+        failure_signal.trigger(cause);
     });
 }
 
@@ -39,17 +39,17 @@ pub(super) fn failure(cause: &str) -> Failure {
 ///
 /// After the signal, `run` has [`SHUTDOWN_TIMEOUT`] to finish and its own result is ignored. Stuck tasks end with the
 /// process.
-pub(crate) async fn run_supervised(failure_signal: &Alarm, run: impl Future<Output = Outcome>) -> Outcome {
+pub(crate) async fn run_supervised(failure_signal: &FailureSignal, run: impl Future<Output = Outcome>) -> Outcome {
     let mut run = std::pin::pin!(AssertUnwindSafe(run).catch_unwind());
     let ended = tokio::select! {
         biased;
         ended = &mut run => Some(ended),
-        _ = failure_signal.rung() => tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut run).await.ok(),
+        _ = failure_signal.triggered() => tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut run).await.ok(),
     };
     if ended.is_none() {
         tracing::error!("shutdown timed out after {} s", SHUTDOWN_TIMEOUT.as_secs());
     }
-    match (failure_signal.why(), ended) {
+    match (failure_signal.reason(), ended) {
         (None, Some(Ok(outcome))) => outcome,
         (cause, _) => Err(failure(cause.unwrap_or("the main task panicked"))),
     }
@@ -57,27 +57,27 @@ pub(crate) async fn run_supervised(failure_signal: &Alarm, run: impl Future<Outp
 
 #[cfg(test)]
 mod tests {
-    use allotment_controllers::frame::Alarm;
+    use allotment_controllers::framework::FailureSignal;
 
     use super::super::{Options, Platform};
     use super::*;
 
     /// Returns the exit code and whether the message reports an internal error.
-    async fn exit_of(failure_signal: &Alarm, run: impl Future<Output = Outcome>) -> (u8, bool) {
+    async fn exit_of(failure_signal: &FailureSignal, run: impl Future<Output = Outcome>) -> (u8, bool) {
         let failure = run_supervised(failure_signal, run).await.expect_err("a failure");
         (failure.code as u8, failure.error.to_string().contains("internal error"))
     }
 
     #[tokio::test(start_paused = true)]
     async fn fatal_error_sets_exit_code_within_timeout() {
-        let failure_signal = Alarm::default();
+        let failure_signal = FailureSignal::default();
         assert!(run_supervised(&failure_signal, async { Ok(()) }).await.is_ok());
         let in_use = async { Err(Failure::new(Code::DataDirInUse, "injected failure")) };
         assert_eq!(exit_of(&failure_signal, in_use).await, (10, false));
         assert_eq!(exit_of(&failure_signal, async { panic!("injected failure") }).await, (15, true));
         // The fatal error takes precedence over later errors and over a shutdown that hangs.
         let secondary = async {
-            failure_signal.ring("injected failure");
+            failure_signal.trigger("injected failure");
             Err(Failure::new(Code::Failed, "the API does not answer"))
         };
         assert_eq!(exit_of(&failure_signal, secondary).await, (15, true));
@@ -102,27 +102,27 @@ mod tests {
             provider_dir: None,
             environment: "test".to_owned(),
         };
-        let failure_signal = Alarm::default();
+        let failure_signal = FailureSignal::default();
         let platform = Platform::start(options(), failure_signal.clone())
             .await
             .map_err(|failure| failure.error)
             .expect("startup succeeds");
-        assert_eq!(failure_signal.why(), None);
+        assert_eq!(failure_signal.reason(), None);
         platform.tasks.spawn(async { panic!("injected failure") });
         let serve = async {
-            failure_signal.rung().await;
+            failure_signal.triggered().await;
             platform.stop().await;
             Ok(())
         };
         assert_eq!(exit_of(&failure_signal, serve).await, (15, true));
         // The data directory is unlocked again. A stopped store writer is also fatal.
-        let failure_signal = Alarm::default();
+        let failure_signal = FailureSignal::default();
         let restarted = Platform::start(options(), failure_signal.clone())
             .await
             .map_err(|failure| failure.error)
             .expect("startup succeeds");
         restarted.store.close().await;
-        assert!(failure_signal.rung().await.contains("store"));
+        assert!(failure_signal.triggered().await.contains("store"));
         restarted.stop().await;
     }
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
-use allotment_controllers::frame::{Alarm, Tasks};
+use allotment_controllers::framework::{FailureSignal, Tasks};
 use allotment_landscape::{Config, Landscape};
 use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys, SubjectName};
 use allotment_store::{Embedded, OpenError};
@@ -79,7 +79,7 @@ impl Platform {
     /// Starts the platform, and returns once the controller caches have synced and the kubeconfig is written.
     ///
     /// `failure_signal` is triggered if an essential task fails, including during startup.
-    pub(crate) async fn start(options: Options, failure_signal: Alarm) -> Result<Self, Failure> {
+    pub(crate) async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
         if let Some(path) = &options.kubeconfig {
             outputs::check_kubeconfig(path)?;
         }
@@ -112,7 +112,7 @@ impl Platform {
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         let server = landscape.server().clone();
 
-        let tasks = Tasks::ringing(failure_signal);
+        let tasks = Tasks::with_failure_signal(failure_signal);
         fatal::monitor(&tasks, &server, &store);
         let children = Children::new(ChildrenConfig {
             provider_dir,
@@ -132,7 +132,7 @@ impl Platform {
             provisioning_deadline: options.provisioning_deadline,
             without_catalog: false,
         };
-        landscape.keep_controllers(&tasks, settings).await;
+        landscape.supervise_controllers(&tasks, settings).await;
 
         let default_path = dir.kubeconfig();
         let paths: Vec<PathBuf> =

@@ -8,7 +8,7 @@ use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
-use allotment_controllers::providers::kind::{MOST_OUTPUT, ProgramError, Programs, Ran};
+use allotment_controllers::providers::kind::{MAX_OUTPUT_BYTES, ProgramError, ProgramOutput, Programs};
 use async_trait::async_trait;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -29,7 +29,7 @@ impl Programs for MachinePrograms {
         arguments: &[String],
         input: &str,
         limit: Duration,
-    ) -> Result<Ran, ProgramError> {
+    ) -> Result<ProgramOutput, ProgramError> {
         let failed = |error: &io::Error| not_run(program, error);
         let dir = private_temp_dir("allot-run-").map_err(|error| failed(&error))?;
         let mut command = Command::new(program);
@@ -58,7 +58,7 @@ fn not_run(program: &str, error: &io::Error) -> ProgramError {
     ProgramError::NotRun { program: program.to_owned(), why: error.to_string() }
 }
 
-async fn run_to_completion(mut child: Child, input: &str) -> io::Result<Ran> {
+async fn run_to_completion(mut child: Child, input: &str) -> io::Result<ProgramOutput> {
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let write_input = async {
         if let Some(mut stdin) = stdin {
@@ -68,7 +68,7 @@ async fn run_to_completion(mut child: Child, input: &str) -> io::Result<Ran> {
     };
     let ((), stdout, stderr) = tokio::join!(write_input, read_capped(stdout), read_capped(stderr));
     let status = child.wait().await?;
-    Ok(Ran { success: status.success(), stdout: stdout?, stderr: stderr? })
+    Ok(ProgramOutput { success: status.success(), stdout: stdout?, stderr: stderr? })
 }
 
 /// Reads a stream to its end, discarding everything beyond the output limit.
@@ -81,7 +81,7 @@ async fn read_capped(stream: Option<impl AsyncRead + Unpin>) -> io::Result<Strin
         if count == 0 {
             return Ok(String::from_utf8_lossy(&kept).into_owned());
         }
-        let remaining = MOST_OUTPUT.saturating_sub(kept.len());
+        let remaining = MAX_OUTPUT_BYTES.saturating_sub(kept.len());
         kept.extend_from_slice(&chunk[..count.min(remaining)]);
     }
 }
@@ -104,7 +104,7 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(20);
 
-    async fn sh(script: &str, input: &str, limit: Duration) -> Result<Ran, ProgramError> {
+    async fn sh(script: &str, input: &str, limit: Duration) -> Result<ProgramOutput, ProgramError> {
         MachinePrograms.run("sh", &["-c".to_owned(), script.to_owned()], input, limit).await
     }
 
@@ -146,6 +146,6 @@ mod tests {
     async fn truncates_large_output() {
         let output = sh("head -c 3000000 /dev/zero", "", TIMEOUT).await.expect("the process exits");
         assert!(output.success);
-        assert_eq!(output.stdout.len(), MOST_OUTPUT);
+        assert_eq!(output.stdout.len(), MAX_OUTPUT_BYTES);
     }
 }

@@ -19,12 +19,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::names::{HOLDINGS, SYSTEM_NAMESPACE};
+use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
-use allotment_controllers::frame::{Acquired, Anew, Candidate, Pace, Tasks, Term, keep};
+use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
 use allotment_landscape::webhook::WebhookAddress;
-use allotment_landscape::{Beside, BesideConfig, LEASE, Planes, PlanesConfig};
+use allotment_landscape::{ExternalConfig, ExternalLandscape, LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_pki::{RandomKeys, SubjectName};
 use allotment_store::Embedded;
 use anyhow::Context as _;
@@ -84,8 +84,8 @@ pub(crate) enum Role {
 
 /// A running replica.
 pub(crate) struct Replica {
-    external: Arc<Beside>,
-    elector: Candidate,
+    external: Arc<ExternalLandscape>,
+    elector: LeaderElector,
     dir: PathBuf,
     /// The UID of the `kube-system` namespace, which identifies the external API server.
     platform: String,
@@ -133,7 +133,7 @@ impl Replica {
         let env = system_env();
         let identity = format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), env.entropy.uid());
         let names = [advertised.server_name().as_str().into(), SubjectName::Ip(address.ip())];
-        let config = BesideConfig {
+        let config = ExternalConfig {
             client: options.client.clone(),
             seams: env.clone(),
             keys: Arc::new(RandomKeys),
@@ -142,8 +142,8 @@ impl Replica {
             environment: options.environment,
             identity,
         };
-        let external = Arc::new(Beside::connect(config).await.map_err(anyhow::Error::from)?);
-        let missing = external.missing_rights().await.map_err(anyhow::Error::from)?;
+        let external = Arc::new(ExternalLandscape::connect(config).await.map_err(anyhow::Error::from)?);
+        let missing = external.missing_permissions().await.map_err(anyhow::Error::from)?;
         if !missing.is_empty() {
             return Err(Failure::new(Code::Failed, missing_permissions_message(external.user(), &missing)));
         }
@@ -152,7 +152,8 @@ impl Replica {
         let system = Api::<Namespace>::all(options.client).get("kube-system").await;
         let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
         let data_dir = options.data_dir.clone();
-        let elector = external.candidate(Pace::new(options.lease_duration), Arc::new(move || data_dir_id(&data_dir)));
+        let elector =
+            external.leader_elector(LeaseTiming::new(options.lease_duration), Arc::new(move || data_dir_id(&data_dir)));
         let (tasks, metrics) = (Tasks::default(), Metrics::default());
         let webhooks =
             Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
@@ -174,12 +175,12 @@ impl Replica {
 
     /// Takes part in leader election until the replica is stopped or fails. Calls `on_role` after each role change.
     pub(crate) async fn run(self, on_role: impl FnMut(Role)) -> Result<(), Failure> {
-        let failure_signal = self.tasks.alarm().clone();
+        let failure_signal = self.tasks.failure_signal().clone();
         fatal::run_supervised(&failure_signal, self.election_loop(on_role)).await
     }
 
     async fn election_loop(self, mut on_role: impl FnMut(Role)) -> Result<(), Failure> {
-        let (mut served, mut backoff, mut elector) = (None, Anew::default(), self.elector.clone());
+        let (mut served, mut backoff, mut elector) = (None, RestartBackoff::default(), self.elector.clone());
         let result = loop {
             let mut term = match self.stand_by(&elector, &mut served, &mut on_role).await {
                 Ok(Some(term)) => term,
@@ -201,7 +202,7 @@ impl Replica {
                 TermEnd::Panicked(cause) => {
                     // Wait long enough for a standby to notice the free Lease. Keep serving clusters until it does.
                     term.release().await;
-                    let wait = backoff.after(since.elapsed()).max(self.lease_duration / 5);
+                    let wait = backoff.next_delay(since.elapsed()).max(self.lease_duration / 5);
                     elector = self.elector.not_before(Instant::now() + wait);
                     error!(
                         ?wait,
@@ -226,7 +227,7 @@ impl Replica {
 
     /// Waits for a fatal failure in the tasks that serve clusters or webhooks.
     async fn fatal_error(&self) -> Failure {
-        fatal::failure(&self.tasks.alarm().rung().await)
+        fatal::failure(&self.tasks.failure_signal().triggered().await)
     }
 
     /// Waits for the Lease, and closes `served` as soon as another replica becomes leader.
@@ -235,7 +236,7 @@ impl Replica {
     /// webhooks.
     async fn stand_by(
         &self,
-        elector: &Candidate,
+        elector: &LeaderElector,
         served: &mut Option<ClusterServer>,
         on_role: &mut impl FnMut(Role),
     ) -> Result<Option<Term>, Failure> {
@@ -243,7 +244,7 @@ impl Replica {
         let acquired = {
             let mut acquired = std::pin::pin!(elector.acquire(&give_up, &other_leader));
             let synced = CancellationToken::new();
-            let sync_caches = keep(
+            let sync_caches = supervise(
                 &tasks,
                 |group: Tasks| {
                     let synced = synced.clone();
@@ -253,7 +254,7 @@ impl Replica {
                         std::future::pending::<Infallible>().await
                     }
                 },
-                || self.external.rest(),
+                || self.external.clear_caches(),
             );
             let report_standby = async {
                 synced.cancelled().await;
@@ -330,7 +331,7 @@ impl Replica {
         served: &mut Option<ClusterServer>,
         on_role: &mut impl FnMut(Role),
     ) -> TermEnd {
-        let client = self.external.guarded(term);
+        let client = self.external.leader_client(term);
         let end = {
             let leading = async {
                 let started = self.start_term(&client, tasks, served).await;
@@ -339,22 +340,22 @@ impl Replica {
                 }
                 self.metrics.set_leader(true);
                 on_role(Role::Leader);
-                self.external.keep(&client).await;
+                self.external.reconcile_installation(&client).await;
                 Failure::new(Code::Failed, "reconciliation of CRDs and webhooks stopped unexpectedly")
             };
             tokio::select! {
                 biased;
-                cause = term.keep() => TermEnd::Lost(cause),
+                cause = term.keep_renewing() => TermEnd::Lost(cause),
                 () = self.stop.cancelled() => TermEnd::Stopped,
                 failure = self.fatal_error() => TermEnd::Failed(failure),
-                cause = tasks.alarm().rung() => TermEnd::Panicked(cause),
+                cause = tasks.failure_signal().triggered() => TermEnd::Panicked(cause),
                 failure = self.webhooks.failed() => TermEnd::Failed(failure),
                 failure = leading => TermEnd::Failed(failure),
             }
         };
         self.metrics.set_leader(false);
         tasks.stop().await;
-        self.external.rest();
+        self.external.clear_caches();
         end
     }
 
@@ -390,7 +391,7 @@ impl Replica {
         // Delay new connections until the first reconciles finish. Otherwise existing clusters would return 404, and
         // requests would be denied briefly because no provider is ready.
         let start = Instant::now();
-        while !controllers.first_turns_are_done() {
+        while !controllers.initial_reconciles_done() {
             if start.elapsed() >= FIRST_RECONCILE_TIMEOUT {
                 warn!("existing clusters are still starting, and return 404 until they are ready");
                 break;
@@ -423,7 +424,7 @@ impl Replica {
         let names = [name.as_str().into(), SubjectName::Ip(address.ip())];
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
-        let config = PlanesConfig {
+        let config = LogicalClustersConfig {
             store: Arc::new(store.clone()),
             seams: env,
             keys: Arc::new(RandomKeys),
@@ -433,8 +434,8 @@ impl Replica {
             home: identity.authority.certificate().fingerprint(),
             programs: Arc::new(MachinePrograms),
         };
-        let clusters = Planes::serve(config, None, Vec::new());
-        let tasks = Tasks::ringing(self.tasks.alarm().clone());
+        let clusters = LogicalClusters::serve(config, None, Vec::new());
+        let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
         fatal::monitor(&tasks, clusters.server(), &store);
         Ok(ClusterServer {
             clusters,
@@ -498,7 +499,7 @@ struct Claimed {
 
 /// The server for logical clusters.
 struct ClusterServer {
-    clusters: Planes,
+    clusters: LogicalClusters,
     store: Embedded,
     /// The tasks for the listener and its connections.
     tasks: Tasks,
@@ -536,7 +537,7 @@ fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<&str>) -> S
         None => format!("--data-dir {path} contains no clusters"),
     };
     format!(
-        "{problem}. Use this platform's data directory ({expected}, according to annotation {HOLDINGS} on Lease \
+        "{problem}. Use this platform's data directory ({expected}, according to annotation {DATA_DIR_ID} on Lease \
          {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation; the Clusters \
          that it stored then stay unhealthy until you delete them"
     )

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allotment_apiserver::listener::{self, Limits};
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::ApiService;
-use allotment_controllers::frame::Tasks;
+use allotment_controllers::framework::Tasks;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tracing::{error, warn};

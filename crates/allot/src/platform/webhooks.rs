@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use allotment_apiserver::listener;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::frame::Tasks;
-use allotment_landscape::Beside;
-use allotment_landscape::webhook::is_due;
+use allotment_controllers::framework::Tasks;
+use allotment_landscape::ExternalLandscape;
+use allotment_landscape::webhook::needs_renewal;
 use allotment_pki::{CertificatePair, RandomKeys, SubjectName};
 use anyhow::Context as _;
 use tokio::net::TcpListener;
@@ -42,7 +42,7 @@ impl Webhooks {
     /// Reviews in flight complete when the tasks stop. Cancelling `shutdown` makes the readiness probe fail.
     pub(super) fn start(
         tasks: &Tasks,
-        external: Arc<Beside>,
+        external: Arc<ExternalLandscape>,
         listener: TcpListener,
         names: Vec<SubjectName>,
         shutdown: CancellationToken,
@@ -78,7 +78,7 @@ impl Webhooks {
 /// Serves reviews and renews the certificate. Returns only on failure.
 async fn run(
     tasks: &Tasks,
-    external: &Arc<Beside>,
+    external: &Arc<ExternalLandscape>,
     listener: TcpListener,
     names: Vec<SubjectName>,
     (shutdown, metrics): (CancellationToken, Metrics),
@@ -141,10 +141,10 @@ struct WebhookCertificate {
 
 impl WebhookCertificate {
     /// Issues a new certificate if there is none, it expires soon, or the CA has changed. Does nothing without a CA.
-    async fn renew_if_needed(&mut self, external: &Beside) -> anyhow::Result<Option<CertificatePair>> {
-        let Some(authority) = external.authority().await? else { return Ok(None) };
+    async fn renew_if_needed(&mut self, external: &ExternalLandscape) -> anyhow::Result<Option<CertificatePair>> {
+        let Some(authority) = external.webhook_ca().await? else { return Ok(None) };
         let now = system_env().now().as_second();
-        let expiring = self.pair.as_ref().is_none_or(|pair| is_due(pair.certificate(), now));
+        let expiring = self.pair.as_ref().is_none_or(|pair| needs_renewal(pair.certificate(), now));
         if !expiring && self.issuer == authority.fingerprint() {
             return Ok(None);
         }

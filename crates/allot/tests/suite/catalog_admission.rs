@@ -220,7 +220,7 @@ async fn foreign_catalog_crds_are_not_modified() {
     let env = TestEnv::new();
     env.kubernetes().await;
     let admin = client(&env.kubeconfig()).await;
-    let mut foreign = allotment_api::catalog_crds().pop().expect("the Shoot CRD");
+    let mut foreign = allotment_api::catalog::crds().pop().expect("the Shoot CRD");
     for version in &mut foreign.spec.versions {
         version.additional_printer_columns = None;
     }

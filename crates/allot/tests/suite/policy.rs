@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
-use allotment_core::access::guard::{Policy, in_force, probe, table};
+use allotment_core::access::prefix_policy::{Policy, enforced_stamp, probe, table};
 use allotment_core::access::{NamesAllowed, names_allowed};
 use allotment_core::requests::{Object, Snapshot, owns};
 use allotment_core::write::ObjectKey;
@@ -113,7 +113,7 @@ async fn wait_for_enforcement(admin: &Client, stamp: &str) {
             Err(kube::Error::Api(status)) => status.message,
             other => format!("{other:?}"),
         };
-        if in_force(&message) == Some(stamp) {
+        if enforced_stamp(&message) == Some(stamp) {
             return;
         }
         assert!(started.elapsed() < TIMEOUT, "the policy is not enforced: {message}");

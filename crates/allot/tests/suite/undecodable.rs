@@ -1,6 +1,6 @@
 //! Undecodable catalog objects that bypassed admission are reported and skipped, without affecting other objects.
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, PrivateCloudProfile, Shoot, Stored};
+use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfile, Shoot, Stored};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -67,7 +67,7 @@ fn has_condition(conditions: &[Condition], kind: &str, reason: &str, message: &s
         .any(|condition| condition.type_ == kind && condition.reason == reason && condition.message.contains(message))
 }
 
-fn conditions(profile: &Stored<KeptProfile>) -> &[Condition] {
+fn conditions(profile: &Stored<CachedProfile>) -> &[Condition] {
     match profile {
         Stored::Read(profile) => &profile.status.conditions,
         Stored::Unread(profile) => &profile.status.conditions,
@@ -137,7 +137,7 @@ async fn undecodable_objects_do_not_affect_others() {
     private.delete("mine", &DeleteParams::default()).await.expect("the write succeeds");
     wait_for_deletion(&private, "mine").await;
 
-    let stored = Api::<Stored<KeptProfile>>::namespaced(admin.clone(), "one");
+    let stored = Api::<Stored<CachedProfile>>::namespaced(admin.clone(), "one");
     let message = "it cannot be read: spec.parent: invalid type: integer `5`";
     wait_for(&stored, "odd", |profile| has_condition(conditions(profile), "Rendered", "Unreadable", message)).await;
     assert!(wait_for_event(&admin, "one", "PrivateCloudProfile").await.contains(message));

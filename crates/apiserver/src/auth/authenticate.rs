@@ -216,7 +216,7 @@ fn verified_claims(tenant: &TenantState, issuer: &ServiceAccountIssuer, token: &
         TokenError::Malformed => TokenRejection::Unknown,
         other => TokenRejection::Invalid(other.to_string()),
     })?;
-    if claims.iss != issuer.issuer && !claims.is_of_secret() {
+    if claims.iss != issuer.issuer && !claims.is_legacy() {
         return Err(TokenRejection::Unknown);
     }
     let account = &claims.kubernetes;
@@ -262,7 +262,7 @@ async fn check_bindings(
     for (resource, namespace, object) in objects {
         let Some(object) = object else { continue };
         let found = get_object(server, tenant, resource, namespace, &object.name).await?.ok_or_else(invalidated)?;
-        let same = if claims.is_of_secret() { found.contains_token(token) } else { found.uid == object.uid };
+        let same = if claims.is_legacy() { found.contains_token(token) } else { found.uid == object.uid };
         if !same || found.is_deleted_at(now) {
             return Err(invalidated());
         }

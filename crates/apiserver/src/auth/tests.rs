@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
 use allotment_machinery::json::{Value, parse};
-use allotment_machinery::seams::{Clock, Entropy};
 use allotment_pki::{CertificateAuthority, KeySource as _, Leaf, LeafUsage, RandomKeys, ServiceAccountKeys};
 use allotment_store::{HistoryLimits, Memory, Tenant};
 use base64::Engine as _;

@@ -1,7 +1,7 @@
 //! PodDisruptionBudgets, PriorityClasses and RuntimeClasses (`k8s.io/kubernetes/pkg/apis/policy/validation`,
 //! `pkg/apis/scheduling/validation`, `pkg/apis/node/validation`).
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use allotment_machinery::object::metadata_str;
@@ -108,7 +108,7 @@ fn validate_budget(budget: &Map, errors: &mut Errors) {
 }
 
 /// Formats a PodDisruptionBudget spec as Kubernetes error messages do, with the field names of the internal Go type.
-fn format_budget_spec(spec: &Map) -> ShownValue {
+fn format_budget_spec(spec: &Map) -> BadValue {
     let fields = ["minAvailable", "selector", "maxUnavailable", "unhealthyPodEvictionPolicy"].map(|name| {
         let go_name = name[..1].to_uppercase() + &name[1..];
         let selector = object(spec, name).filter(|_| name == "selector");
@@ -117,7 +117,7 @@ fn format_budget_spec(spec: &Map) -> ShownValue {
             None => format!("\"{go_name}\":{}", spec.get(name).unwrap_or(&Value::Null)),
         }
     });
-    ShownValue::raw(format!("{{{}}}", fields.join(",")))
+    BadValue::raw(format!("{{{}}}", fields.join(",")))
 }
 
 fn validate_priority(class: &Map, errors: &mut Errors) {

@@ -1,6 +1,6 @@
 //! Defaulting and validation of roles and bindings. [`crate::auth`] handles authorization and escalation checks.
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json, names, selector};
 use jiff::Timestamp;
@@ -87,7 +87,7 @@ fn validate_aggregation(rule: &Map, errors: &mut Errors) {
         let path = path.index(index);
         errors.extend(selector.as_object().map(|map| selector::validate_object(map, &path)).unwrap_or_default());
         if selector::LabelSelector::from_object(Some(selector)).is_err() {
-            errors.push(FieldError::invalid(&path, ShownValue::raw("null"), "invalid label selector."));
+            errors.push(FieldError::invalid(&path, BadValue::raw("null"), "invalid label selector."));
         }
     }
 }

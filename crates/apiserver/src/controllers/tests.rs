@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
 use allotment_machinery::json::{Value, parse};
 use allotment_machinery::object::Encoded;
-use allotment_machinery::seams::{Clock, Entropy};
 use allotment_store::{
     Expect, HistoryLimits, Key, ListQuery, Memory, Resource, Scope, Store, Template, Tenant, WatchScope, Write,
 };

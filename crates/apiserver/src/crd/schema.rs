@@ -5,7 +5,9 @@ use std::sync::Arc;
 use allotment_machinery::apply::TypeRef;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json::{self, Map, Value};
-use allotment_machinery::schema::{self, check_embedded_metadata, normalise_but_floats, prune, settle_floats};
+use allotment_machinery::schema::{
+    self, check_embedded_metadata, convert_integral_floats, normalise_keeping_floats, prune,
+};
 use allotment_store::Entry;
 
 use super::spec;
@@ -38,14 +40,14 @@ impl Schema for CustomSchema {
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError> {
         check_embedded_metadata(&self.own, object)
             .map_err(|error| DecodeError { message: error.to_string(), at_once: true })?;
-        normalise_but_floats(object);
+        normalise_keeping_floats(object);
         Ok(Decoded { unknown: prune(&self.own, object) })
     }
 
     fn settle_numbers(&self, object: &mut Map) -> bool {
         let mut changed = false;
         for (name, value) in object.iter_mut() {
-            changed |= settle_floats(value) && !matches!(name, "metadata" | "status");
+            changed |= convert_integral_floats(value) && !matches!(name, "metadata" | "status");
         }
         changed
     }

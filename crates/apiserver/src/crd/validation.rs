@@ -9,7 +9,7 @@ mod names;
 mod selectable;
 mod versions;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
 
@@ -135,7 +135,7 @@ fn check_stored_versions(crd: &Map, errors: &mut Vec<FieldError>) {
     let stored: Vec<&str> = spec::strings(status, "storedVersions").collect();
     if stored.is_empty() {
         let detail = "must have at least one stored version";
-        return errors.push(FieldError::invalid(&path, ShownValue::raw("null"), detail));
+        return errors.push(FieldError::invalid(&path, BadValue::raw("null"), detail));
     }
     for version in spec::versions(crd).filter(|version| version.is_storage()) {
         let name = version.name();

@@ -3,7 +3,7 @@
 //! [`allotment_machinery::apply`] does the merge. The surrounding checks run in the same order as in kube-apiserver's
 //! patch handler.
 
-use allotment_machinery::apply::{Applied, Conflicts, Managers, UpdateError, Versions, set_managers, show_kind};
+use allotment_machinery::apply::{Applied, Conflicts, Managers, UpdateError, Versions, format_gvk, set_managers};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_machinery::schema::normalise_numbers;
@@ -56,7 +56,7 @@ impl Configuration {
         if given_version.matches('/').count() > 1 {
             (given_version, given_kind) = ("", "");
         }
-        Err(ApiError::bad_request(format!("invalid object type: {}", show_kind(given_version, given_kind))))
+        Err(ApiError::bad_request(format!("invalid object type: {}", format_gvk(given_version, given_kind))))
     }
 
     /// Rejects a configuration that sets `metadata.managedFields`.
@@ -176,7 +176,7 @@ fn normalize(resource: &RegisteredResource, config: &Map, object: &mut Map) -> R
     resource.version().schema.drop_empty(object);
     result.map_err(|error| {
         let name = |field: &str| metadata_str(config, field).unwrap_or_default();
-        let kind = show_kind(&resource.api_version(), &resource.kind.kind);
+        let kind = format_gvk(&resource.api_version(), &resource.kind.kind);
         field_manager_error(format!(
             "failed to convert new object ({}/{}; {kind}) to proper version: unable to convert unstructured object to \
              {kind}: {}",

@@ -3,7 +3,7 @@
 //! This module adapts the field manager in [`allotment_machinery::apply`] to registered kinds and their versions. Reads
 //! do no extra work, and a write decodes and encodes the entries once.
 
-use allotment_machinery::apply::{FieldSet, Managers, TypeRef, Versions, Writer, set_managers};
+use allotment_machinery::apply::{FieldManager, FieldSet, Managers, TypeRef, Versions, set_managers};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 
@@ -103,7 +103,7 @@ fn reset_fields(resource: &RegisteredResource, subresource: &str) -> Vec<(String
         .versions
         .iter()
         .filter(|version| if all { version.subresources.status } else { version.name == resource.version().name });
-    let set = FieldSet::of_members(fields.iter().copied());
+    let set = FieldSet::from_dotted_paths(fields.iter().copied());
     versions.map(|version| (version.api_version(&kind.group), set.clone())).collect()
 }
 
@@ -123,8 +123,8 @@ pub(super) fn writer<'a>(
     versions: &'a dyn Versions,
     api_version: &'a str,
     now: &'a str,
-) -> Writer<'a> {
-    Writer { versions, api_version, subresource: &cx.info.subresource, manager: &cx.manager, now }
+) -> FieldManager<'a> {
+    FieldManager { versions, api_version, subresource: &cx.info.subresource, manager: &cx.manager, now }
 }
 
 /// Returns the timestamp for new managedFields entries.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_machinery::field::note;
+use allotment_machinery::field::record_path;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
 
@@ -57,7 +57,7 @@ pub(super) fn decode(object: &mut Map, unknown: &mut Vec<String>) -> Result<(), 
     metadata.retain(|name, _| {
         let known = FIELDS.iter().any(|(field, _)| *field == name);
         if !known {
-            note(unknown, || format!("metadata.{name}"));
+            record_path(unknown, || format!("metadata.{name}"));
         }
         known
     });
@@ -158,7 +158,7 @@ fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> R
     map.retain(|name, value| {
         let known = OWNER_STRING_FIELDS.contains(&name) || OWNER_BOOL_FIELDS.contains(&name);
         if !known {
-            note(unknown, || format!("{path}.{name}"));
+            record_path(unknown, || format!("{path}.{name}"));
         }
         known && !value.is_null()
     });
@@ -189,7 +189,7 @@ fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> R
     map.retain(|name, value| {
         let known = ENTRY_STRING_FIELDS.contains(&name) || matches!(name, "fieldsV1" | "time");
         if !known {
-            note(unknown, || format!("{path}.{name}"));
+            record_path(unknown, || format!("{path}.{name}"));
         }
         known && !value.is_null()
     });

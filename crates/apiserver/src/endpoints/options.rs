@@ -3,7 +3,7 @@
 
 use std::num::{IntErrorKind, ParseIntError};
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json::Value;
 use allotment_machinery::selector::{FieldSelector, FieldSelectorError, LabelSelector, SelectorParseError};
@@ -89,11 +89,11 @@ impl WriteOptions {
 }
 
 /// Quotes a string like Go, which escapes BEL as `\a`.
-fn quoted(text: &str) -> ShownValue {
+fn quoted(text: &str) -> BadValue {
     if text.contains('\u{7}') {
-        ShownValue::raw(format!("\"{}\"", text.replace('\u{7}', "\\a")))
+        BadValue::raw(format!("\"{}\"", text.replace('\u{7}', "\\a")))
     } else {
-        ShownValue::from(text)
+        BadValue::from(text)
     }
 }
 

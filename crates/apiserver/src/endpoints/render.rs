@@ -324,7 +324,7 @@ enum IncludeObject {
 pub(super) struct Renderer {
     accept: Accept,
     include: IncludeObject,
-    clock: Arc<dyn allotment_machinery::seams::Clock>,
+    clock: Arc<dyn allotment_machinery::env::Clock>,
     /// Whether the column definitions have been sent. Later events omit them.
     sent_columns: bool,
 }

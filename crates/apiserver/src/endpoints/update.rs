@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::metadata as rules;
 use allotment_machinery::object::{metadata_mut, metadata_str};
@@ -418,6 +418,6 @@ async fn write(
 }
 
 /// Returns the placeholder for a value that an error must not reveal.
-pub(super) fn redacted() -> ShownValue {
-    ShownValue::raw("\"(not shown)\"")
+pub(super) fn redacted() -> BadValue {
+    BadValue::raw("\"(not shown)\"")
 }

@@ -15,8 +15,8 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::schema::Interner;
-use allotment_machinery::seams::{Clock, Entropy};
 use allotment_store::{Store, Tenant, Write};
 use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;

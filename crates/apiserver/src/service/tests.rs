@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json::{Value, parse};
 use allotment_machinery::object::Encoded;
-use allotment_machinery::seams::{Clock, Entropy};
 use allotment_store::{
     Entry, Event, Expect, Faults, HistoryLimits, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store,
     StoreError, Watch, WatchScope, Write,

@@ -23,7 +23,7 @@ use allotment_apiserver::server::{
 };
 use allotment_apiserver::service::ApiService;
 use allotment_apiserver::status::ApiError;
-use allotment_machinery::seams::Clock as _;
+use allotment_machinery::env::Clock as _;
 use allotment_store::{HistoryLimits, Memory, Tenant};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};

@@ -10,8 +10,8 @@ use allotment_api::names::ACCESS_SECRET;
 use allotment_api::reasons::{AccessReason, EventReason};
 use allotment_api::requests::{AccessRequest, Cluster, Leftover};
 use allotment_core::access::{
-    AccessObserved, AccessPlan, Change, Inside, InsideState, LeftBehind, Looked, PrefixSeen, SecretFacts,
-    TargetCluster, decide_access,
+    AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, PrefixScan, RemoteObservation,
+    RemoteState, TargetCluster, decide_access,
 };
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -50,7 +50,7 @@ pub(crate) struct AccessController {
     env: Env,
     token_lifetime_secs: i64,
     /// The last successful check of the target cluster, by AccessRequest UID.
-    last_checks: Mutex<BTreeMap<String, Looked>>,
+    last_checks: Mutex<BTreeMap<String, DriftCheck>>,
     /// Recent prefix obstacles and their expiry, by Cluster UID and prefix. Waiting requests share one scan this way.
     obstacles: Mutex<BTreeMap<(String, String), (Timestamp, Obstacle)>>,
 }
@@ -71,7 +71,7 @@ enum Observation {
     Unreachable(Option<String>),
     NotEnforced(AccessReason, String),
     Gone,
-    Read(InsideState),
+    Read(RemoteState),
 }
 
 impl Observation {
@@ -95,7 +95,7 @@ fn status_message(error: &ReconcileError) -> String {
 
 /// Returns the facts about a request's Secret. Prefers the Secret created for its provider, if the request owns it, and
 /// otherwise searches by owner reference.
-fn secret_facts(state: &State, key: &ObjectKey, request: &AccessRequest, uid: &str) -> Option<SecretFacts> {
+fn secret_facts(state: &State, key: &ObjectKey, request: &AccessRequest, uid: &str) -> Option<ObservedSecret> {
     let named = request.annotations().get(ACCESS_SECRET);
     let named = named.map(|name| ObjectKey::new(key.namespace.clone(), name.clone()));
     let named = named.and_then(|named| state.secrets.get(&named)).map(|secret| secret.facts(uid));
@@ -136,11 +136,11 @@ impl AccessController {
         let observed = AccessObserved {
             request: &request,
             inside: match observation {
-                Observation::NotRead => Inside::NotRead,
-                Observation::Unreachable(message) => Inside::Unreachable(message.as_deref()),
-                Observation::NotEnforced(reason, message) => Inside::Unguarded(*reason, message),
-                Observation::Gone => Inside::Gone,
-                Observation::Read(read) => Inside::Read(read),
+                Observation::NotRead => RemoteObservation::NotRead,
+                Observation::Unreachable(message) => RemoteObservation::Unreachable(message.as_deref()),
+                Observation::NotEnforced(reason, message) => RemoteObservation::Unguarded(*reason, message),
+                Observation::Gone => RemoteObservation::Gone,
+                Observation::Read(read) => RemoteObservation::Read(read),
             },
             secret: facts.as_ref(),
             looked: self.last_checks().get(&uid).copied(),
@@ -152,7 +152,7 @@ impl AccessController {
         Some((request, plan))
     }
 
-    fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, Looked>> {
+    fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, DriftCheck>> {
         self.last_checks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -165,7 +165,7 @@ impl AccessController {
         let uid = request.uid().unwrap_or_default();
         match observation {
             Observation::Read(_) => {
-                let check = Looked { generation: request.metadata.generation, at: self.env.now() };
+                let check = DriftCheck { generation: request.metadata.generation, at: self.env.now() };
                 self.last_checks().insert(uid, check);
             }
             Observation::Gone => _ = self.last_checks().remove(&uid),
@@ -253,14 +253,14 @@ impl AccessController {
                     obstacle
                 }
                 None => {
-                    state.prefix = PrefixSeen::Free;
+                    state.prefix = PrefixScan::Free;
                     return Ok(Observation::Read(state));
                 }
             },
         };
         Ok(match obstacle {
             Obstacle::InUse(kind) => {
-                state.prefix = PrefixSeen::Borne(kind);
+                state.prefix = PrefixScan::Borne(kind);
                 Observation::Read(state)
             }
             Obstacle::ScanFailed(message) => Observation::NotEnforced(AccessReason::PrefixNotKnown, message),

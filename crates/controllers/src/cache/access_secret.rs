@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use allotment_api::names::{ENDPOINT, LIVE_IN, OIDC_SCOPES, access_secret};
 use allotment_api::requests::AccessType;
-use allotment_core::access::SecretFacts;
+use allotment_core::access::ObservedSecret;
 use allotment_pki::Claims;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -77,13 +77,13 @@ impl AccessSecret {
 
     /// Returns the facts that decisions need for the AccessRequest with this UID. An undecodable token counts as
     /// expired.
-    pub fn facts(&self, request_uid: &str) -> SecretFacts {
+    pub fn facts(&self, request_uid: &str) -> ObservedSecret {
         let claims = self.claims.clone().unwrap_or_else(|| TokenFacts {
             service_account_uid: String::new(),
             issued_at: Timestamp::UNIX_EPOCH,
             expires_at: Timestamp::UNIX_EPOCH,
         });
-        SecretFacts {
+        ObservedSecret {
             name: self.name_any(),
             uid: self.uid().unwrap_or_default(),
             owned: self.request_uid == request_uid,

@@ -15,7 +15,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
     KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
 };
-use allotment_core::requests::{Rank, Snapshot, Step, choose_together};
+use allotment_core::requests::{Rank, Snapshot, Step, schedule_batch};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -86,7 +86,7 @@ impl State {
     pub(crate) fn new(provisioning_deadline: Duration) -> Self {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
-        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_standing_for_all(2 * MAX_CONCURRENCY);
+        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
         State { snapshot, ..State::default() }
     }
 
@@ -158,7 +158,7 @@ impl CacheState for State {
     type Queues = Queues;
 
     fn after_update(mut state: RwLockWriteGuard<'_, Self>, queues: &Queues) {
-        let due = state.snapshot.take_due();
+        let due = state.snapshot.take_dirty();
         // Enqueue requests under the lock. The scheduler reads the snapshot and this queue together, and must not
         // see new capacity without the requests that are waiting for it.
         for key in due.requests {
@@ -190,23 +190,23 @@ impl RequestsCache {
         // Scheduling modifies the snapshot temporarily and restores it before returning.
         let mut state = self.write();
         let mut requests: BTreeSet<ObjectKey> = requests.into_iter().collect();
-        let new = Rank::new_ones();
+        let new = Rank::undecided();
         let new = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
         requests.extend(new.into_iter().filter(|key| !excluded.contains(key)));
-        if let Some(last) = requests.iter().filter_map(|key| state.snapshot.turn(key)).max() {
+        if let Some(last) = requests.iter().filter_map(|key| state.snapshot.queue_order(key)).max() {
             let before = Rank::waiting_before(&last);
             let before = Some(before.start)..Some(before.end);
             let due = self.queues.requests.ready_within(before, 2 * MAX_CONCURRENCY);
             requests.extend(due.into_iter().filter(|key| !excluded.contains(key)));
         }
-        choose_together(&mut state.snapshot, requests, now, proposals)
+        schedule_batch(&mut state.snapshot, requests, now, proposals)
     }
 
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents
     /// equivalent pending requests.
     pub(crate) fn mark_rejected(&self, request: &ObjectKey) {
         let mut state = self.write();
-        state.snapshot.was_refused(request);
+        state.snapshot.record_rejected_write(request);
         State::after_update(state, &self.queues);
     }
 

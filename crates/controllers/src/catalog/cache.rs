@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::catalog::KeptProfile;
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey};
+use allotment_api::catalog::CachedProfile;
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
 use kube::Resource;
 use tracing::{info, warn};
 
@@ -21,9 +21,9 @@ const DEBOUNCE_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct State {
     catalog: Catalog,
-    pub(super) profiles: ObjectCache<Entry<Offer>>,
-    pub(super) private: ObjectCache<Entry<KeptProfile>>,
-    pub(super) shoots: ObjectCache<Entry<KeptShoot>>,
+    pub(super) profiles: ObjectCache<Entry<IndexedCloudProfile>>,
+    pub(super) private: ObjectCache<Entry<CachedProfile>>,
+    pub(super) shoots: ObjectCache<Entry<CachedShoot>>,
 }
 
 #[derive(Debug, Default)]
@@ -128,13 +128,13 @@ pub(super) fn profile_of(key: &ObjectKey) -> ProfileKey {
 /// Enqueues a profile whose dependents changed: immediately if it is terminating, and otherwise after a delay.
 fn dependents_changed(catalog: &Catalog, queue: &Queue<ObjectKey>, profile: &ProfileKey) {
     let terminating = match profile {
-        ProfileKey::Cloud(name) => catalog.profile(name).is_some_and(|offer| offer.is_going()),
+        ProfileKey::Cloud(name) => catalog.profile(name).is_some_and(|offer| offer.is_terminating()),
         ProfileKey::Private(key) => {
             catalog.private(key).is_some_and(|profile| profile.metadata.deletion_timestamp.is_some())
         }
     };
-    let terminating =
-        terminating || catalog.unread(profile).is_some_and(|profile| profile.metadata.deletion_timestamp.is_some());
+    let terminating = terminating
+        || catalog.undecodable(profile).is_some_and(|profile| profile.metadata.deletion_timestamp.is_some());
     queue.add_after(key_of(profile), if terminating { Duration::ZERO } else { DEBOUNCE_DELAY });
 }
 
@@ -147,7 +147,7 @@ fn enqueue_parents(catalog: &Catalog, queue: &Queue<ObjectKey>, parent: Option<&
     }
 }
 
-impl Cached<State> for Entry<Offer> {
+impl Cached<State> for Entry<IndexedCloudProfile> {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.profiles
     }
@@ -156,7 +156,7 @@ impl Cached<State> for Entry<Offer> {
         let name = &change.key.name;
         match change.after.as_deref() {
             Some(Entry::Decoded(offer)) => state.catalog.set_profile(name, Some(offer.clone())),
-            Some(Entry::Undecodable(profile)) => state.catalog.set_unread_profile(name, profile.clone()),
+            Some(Entry::Undecodable(profile)) => state.catalog.set_undecodable_profile(name, profile.clone()),
             None => state.catalog.set_profile(name, None),
         }
     }
@@ -191,7 +191,7 @@ impl Cached<State> for Entry<Offer> {
     }
 }
 
-impl Cached<State> for Entry<KeptProfile> {
+impl Cached<State> for Entry<CachedProfile> {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.private
     }
@@ -199,7 +199,7 @@ impl Cached<State> for Entry<KeptProfile> {
     fn index(state: &mut State, change: &Change<Self>) {
         match change.after.as_deref() {
             Some(Entry::Decoded(profile)) => state.catalog.set_private(&change.key, Some(profile.clone())),
-            Some(Entry::Undecodable(profile)) => state.catalog.set_unread_private(&change.key, profile.clone()),
+            Some(Entry::Undecodable(profile)) => state.catalog.set_undecodable_private(&change.key, profile.clone()),
             None => state.catalog.set_private(&change.key, None),
         }
     }
@@ -234,7 +234,7 @@ impl Cached<State> for Entry<KeptProfile> {
     }
 }
 
-impl Cached<State> for Entry<KeptShoot> {
+impl Cached<State> for Entry<CachedShoot> {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.shoots
     }
@@ -249,13 +249,13 @@ impl Cached<State> for Entry<KeptShoot> {
         }
         let (catalog, queue) = (&state.catalog, &queues.profiles);
         if let (Some(before), Some(after)) = (shoot(&change.before), shoot(&change.after))
-            && before.uses_the_same(after)
+            && before.has_same_usage(after)
         {
             return;
         }
         for side in [&change.before, &change.after].into_iter().filter_map(shoot) {
             if side.unclear.as_ref().is_some_and(|unclear| unclear.profile) {
-                for profile in catalog.open_to(&change.key.namespace) {
+                for profile in catalog.visible_to(&change.key.namespace) {
                     dependents_changed(catalog, queue, &profile);
                 }
             }
@@ -264,14 +264,14 @@ impl Cached<State> for Entry<KeptShoot> {
             let ProfileKey::Private(key) = profile else { continue };
             if let Some(private) = catalog.private(key) {
                 enqueue_parents(catalog, queue, Some(&private.spec.parent.name));
-            } else if let Some(private) = catalog.unread(profile) {
+            } else if let Some(private) = catalog.undecodable(profile) {
                 enqueue_parents(catalog, queue, private.parent.as_ref());
             }
         }
     }
 }
 
-fn shoot(side: &Option<Arc<Entry<KeptShoot>>>) -> Option<&Arc<KeptShoot>> {
+fn shoot(side: &Option<Arc<Entry<CachedShoot>>>) -> Option<&Arc<CachedShoot>> {
     match side.as_deref()? {
         Entry::Decoded(shoot) => Some(shoot),
         // Undecodable Shoots are also cached as `Decoded`.
@@ -279,7 +279,7 @@ fn shoot(side: &Option<Arc<Entry<KeptShoot>>>) -> Option<&Arc<KeptShoot>> {
     }
 }
 
-fn offer(side: &Option<Arc<Entry<Offer>>>) -> Option<&Arc<Offer>> {
+fn offer(side: &Option<Arc<Entry<IndexedCloudProfile>>>) -> Option<&Arc<IndexedCloudProfile>> {
     match side.as_deref()? {
         Entry::Decoded(offer) => Some(offer),
         Entry::Undecodable(_) => None,

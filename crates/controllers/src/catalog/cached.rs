@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Parts, Shoot, Stored, Unread};
-use allotment_core::catalog::{KeptShoot, Offer, UnreadProfile};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, Shoot, Stored, Undecodable};
+use allotment_core::catalog::{CachedShoot, IndexedCloudProfile, UndecodableProfile};
 use kube::Resource;
 use kube::api::ObjectMeta;
 
@@ -19,7 +19,7 @@ pub(crate) enum Entry<T> {
     /// A decoded object, or any Shoot.
     Decoded(Arc<T>),
     /// The recoverable parts of a profile that failed to decode.
-    Undecodable(Arc<UnreadProfile>),
+    Undecodable(Arc<UndecodableProfile>),
 }
 
 /// The cached form of an API kind.
@@ -31,8 +31,8 @@ pub(crate) trait CachedForm: Clone + Debug + Send + Sync + 'static {
     /// Converts a decoded object.
     fn from_object(object: Self::Kind) -> Self;
     /// Converts an object that failed to decode.
-    fn from_undecodable(object: Unread) -> Entry<Self> {
-        Entry::Undecodable(Arc::new(UnreadProfile::read(object)))
+    fn from_undecodable(object: Undecodable) -> Entry<Self> {
+        Entry::Undecodable(Arc::new(UndecodableProfile::read(object)))
     }
     fn metadata(&self) -> &ObjectMeta;
     fn metadata_mut(&mut self) -> &mut ObjectMeta;
@@ -42,7 +42,7 @@ pub(crate) trait CachedForm: Clone + Debug + Send + Sync + 'static {
     }
 }
 
-impl CachedForm for Offer {
+impl CachedForm for IndexedCloudProfile {
     type Kind = CloudProfile;
 
     fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
@@ -50,7 +50,7 @@ impl CachedForm for Offer {
     }
 
     fn from_object(profile: CloudProfile) -> Self {
-        Offer::new(profile)
+        IndexedCloudProfile::new(profile)
     }
 
     fn metadata(&self) -> &ObjectMeta {
@@ -62,14 +62,14 @@ impl CachedForm for Offer {
     }
 }
 
-impl CachedForm for KeptProfile {
-    type Kind = KeptProfile;
+impl CachedForm for CachedProfile {
+    type Kind = CachedProfile;
 
     fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
         &state.private
     }
 
-    fn from_object(profile: KeptProfile) -> Self {
+    fn from_object(profile: CachedProfile) -> Self {
         profile
     }
 
@@ -82,7 +82,7 @@ impl CachedForm for KeptProfile {
     }
 }
 
-impl CachedForm for KeptShoot {
+impl CachedForm for CachedShoot {
     type Kind = Shoot;
 
     fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
@@ -90,11 +90,11 @@ impl CachedForm for KeptShoot {
     }
 
     fn from_object(shoot: Shoot) -> Self {
-        KeptShoot::read(&shoot)
+        CachedShoot::read(&shoot)
     }
 
-    fn from_undecodable(shoot: Unread) -> Entry<Self> {
-        Entry::Decoded(Arc::new(KeptShoot::unread(&shoot)))
+    fn from_undecodable(shoot: Undecodable) -> Entry<Self> {
+        Entry::Decoded(Arc::new(CachedShoot::from_undecodable(&shoot)))
     }
 
     fn metadata(&self) -> &ObjectMeta {

@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use allotment_api::catalog::{CloudProfile, CloudProfileStatus, KeptProfile};
+use allotment_api::catalog::{CachedProfile, CloudProfile, CloudProfileStatus};
 use allotment_api::reasons::EventReason;
 use allotment_core::catalog::{
-    Offer, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite, Told, UnreadProfile, decide_profile,
+    IndexedCloudProfile, PendingEvent, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite,
+    UndecodableProfile, decide_profile,
 };
 use async_trait::async_trait;
 use kube::Client;
@@ -29,7 +30,7 @@ pub(crate) struct ProfileController {
     cache: Arc<CatalogCache>,
     env: Env,
     /// Events for status changes that were written but not yet reported.
-    pending_events: Mutex<HashMap<ObjectKey, Vec<Told>>>,
+    pending_events: Mutex<HashMap<ObjectKey, Vec<PendingEvent>>>,
 }
 
 impl ProfileController {
@@ -59,24 +60,26 @@ impl ProfileController {
     }
 
     async fn emit(&self, profile: &ProfileKey, reason: EventReason, message: &str) -> Result<(), kube::Error> {
-        let undecodable = self.cache.with(|catalog| catalog.unread(profile).cloned());
+        let undecodable = self.cache.with(|catalog| catalog.undecodable(profile).cloned());
         match profile {
             ProfileKey::Cloud(name) => {
                 let offer = self.cache.with(|catalog| catalog.profile(name).cloned());
-                let object = offer.map(Entry::<Offer>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
+                let object =
+                    offer.map(Entry::<IndexedCloudProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
                 let Some(object) = object else { return Ok(()) };
                 with_timeout(emit_warning(&self.client, &self.env, &object, reason, message)).await
             }
             ProfileKey::Private(key) => {
                 let private = self.cache.with(|catalog| catalog.private(key).cloned());
-                let object = private.map(Entry::<KeptProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
+                let object =
+                    private.map(Entry::<CachedProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
                 let Some(object) = object else { return Ok(()) };
                 with_timeout(emit_warning(&self.client, &self.env, &object, reason, message)).await
             }
         }
     }
 
-    fn pending_events(&self) -> MutexGuard<'_, HashMap<ObjectKey, Vec<Told>>> {
+    fn pending_events(&self) -> MutexGuard<'_, HashMap<ObjectKey, Vec<PendingEvent>>> {
         self.pending_events.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -98,8 +101,10 @@ impl ProfileController {
     async fn patch(&self, write: &ProfileWrite) -> Result<(), kube::Error> {
         let (key, operation) = (key_of(&write.profile), Operation::Patch(write.patch.as_str().into()));
         match &write.profile {
-            ProfileKey::Cloud(_) => self.executor.write_with(&key, &operation, Entry::<Offer>::new).await?,
-            ProfileKey::Private(_) => self.executor.write_with(&key, &operation, Entry::<KeptProfile>::new).await?,
+            ProfileKey::Cloud(_) => {
+                self.executor.write_with(&key, &operation, Entry::<IndexedCloudProfile>::new).await?
+            }
+            ProfileKey::Private(_) => self.executor.write_with(&key, &operation, Entry::<CachedProfile>::new).await?,
         };
         Ok(())
     }
@@ -115,7 +120,7 @@ impl ProfileController {
                 let key = key_of(&write.profile);
                 let response = self.executor.write_returning_metadata::<CloudProfile>(&key, &operation).await?;
                 let Some(metadata) = response else { return Ok(()) };
-                self.cache_undecodable_status::<Offer>(write, &metadata);
+                self.cache_undecodable_status::<IndexedCloudProfile>(write, &metadata);
                 let Some(offer) = self.cache.with(|catalog| catalog.profile(name).cloned()) else { return Ok(()) };
                 if !same_generation(&offer.metadata, &metadata) {
                     return Ok(());
@@ -124,17 +129,17 @@ impl ProfileController {
                     observed_generation: write.kept.observed_generation,
                     conditions: write.kept.conditions.clone(),
                 };
-                let offer = Offer { metadata, parent: offer.parent.clone(), status };
+                let offer = IndexedCloudProfile { metadata, parent: offer.parent.clone(), status };
                 self.cache.apply_converged(Entry::Decoded(Arc::new(offer)));
             }
             ProfileKey::Private(key) => {
-                let response = self.executor.write_returning_metadata::<KeptProfile>(key, &operation).await?;
+                let response = self.executor.write_returning_metadata::<CachedProfile>(key, &operation).await?;
                 let Some(metadata) = response else { return Ok(()) };
-                self.cache_undecodable_status::<KeptProfile>(write, &metadata);
+                self.cache_undecodable_status::<CachedProfile>(write, &metadata);
                 let Some(private) = self.cache.with(|catalog| catalog.private(key).cloned()) else { return Ok(()) };
                 if same_generation(&private.metadata, &metadata) {
                     let (spec, status) = (private.spec.clone(), write.kept.clone());
-                    self.cache.apply_converged(Entry::Decoded(Arc::new(KeptProfile { metadata, spec, status })));
+                    self.cache.apply_converged(Entry::Decoded(Arc::new(CachedProfile { metadata, spec, status })));
                 }
             }
         }
@@ -146,11 +151,16 @@ impl ProfileController {
     where
         Entry<T>: Cached<State>,
     {
-        let undecodable = self.cache.with(|catalog| catalog.unread(&write.profile).cloned());
+        let undecodable = self.cache.with(|catalog| catalog.undecodable(&write.profile).cloned());
         let Some(cached) = undecodable.filter(|cached| same_generation(&cached.metadata, metadata)) else { return };
         let (metadata, status) = (metadata.clone(), write.kept.clone());
         let (parent, why) = (cached.parent.clone(), cached.why.clone());
-        self.cache.apply_converged(Entry::<T>::Undecodable(Arc::new(UnreadProfile { metadata, status, parent, why })));
+        self.cache.apply_converged(Entry::<T>::Undecodable(Arc::new(UndecodableProfile {
+            metadata,
+            status,
+            parent,
+            why,
+        })));
     }
 
     /// Applies a plan. Returns true if the profile has converged, and false if the caller should decide again.
@@ -272,7 +282,7 @@ mod tests {
     fn insert_profile(cache: &CatalogCache, profile: serde_json::Value) -> ObjectKey {
         let profile: CloudProfile = serde_json::from_value(profile).expect("a profile");
         let key = ObjectKey::of(&profile.metadata);
-        cache.apply_event(Event::Apply(Entry::<Offer>::new(Stored::Read(profile))));
+        cache.apply_event(Event::Apply(Entry::<IndexedCloudProfile>::new(Stored::Read(profile))));
         key
     }
 
@@ -307,7 +317,7 @@ mod tests {
             let child = json!({"metadata": {"name": "mine", "namespace": "team", "uid": "p", "resourceVersion": "20"},
                 "spec": {"parent": "central"}});
             let child = serde_json::from_value(child).expect("a profile");
-            cache.apply_event(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(child))));
+            cache.apply_event(Event::Apply(Entry::<CachedProfile>::new(Stored::Read(child))));
             let attempts = Arc::<AtomicUsize>::default();
             let (client, writes) = server(move |method| match *method {
                 Method::POST if attempts.fetch_add(1, Ordering::SeqCst) == 0 => code,

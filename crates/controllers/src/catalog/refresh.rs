@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Stored};
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Stored};
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
 use allotment_machinery::names::dns1123_subdomain;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
@@ -24,12 +24,12 @@ pub(super) async fn refresh_for_removal(
 ) -> Result<bool, kube::Error> {
     match profile {
         ProfileKey::Private(key) => {
-            let shoots = refresh_kind::<KeptShoot>(client, cache, Some(&key.namespace)).await?;
+            let shoots = refresh_kind::<CachedShoot>(client, cache, Some(&key.namespace)).await?;
             Ok(shoots && refresh_parent(client, cache, key).await?)
         }
         ProfileKey::Cloud(_) => {
-            let shoots = refresh_kind::<KeptShoot>(client, cache, None).await?;
-            Ok(shoots && refresh_kind::<KeptProfile>(client, cache, None).await?)
+            let shoots = refresh_kind::<CachedShoot>(client, cache, None).await?;
+            Ok(shoots && refresh_kind::<CachedProfile>(client, cache, None).await?)
         }
     }
 }
@@ -45,11 +45,11 @@ pub(crate) async fn refresh_for_admission(
     possibly_stale: &BTreeSet<ObjectKey>,
 ) -> Result<bool, kube::Error> {
     if let ProfileKey::Private(key) = profile {
-        return refresh_kind::<KeptShoot>(client, cache, Some(&key.namespace)).await;
+        return refresh_kind::<CachedShoot>(client, cache, Some(&key.namespace)).await;
     }
-    let refreshed = refresh_kind::<KeptShoot>(client, cache, None).await?;
+    let refreshed = refresh_kind::<CachedShoot>(client, cache, None).await?;
     // A Shoot can reach the cache before the profile that it uses.
-    let unknown = cache.with(Catalog::used_and_unknown);
+    let unknown = cache.with(Catalog::missing_private_profiles);
     for key in possibly_stale.union(&unknown) {
         refresh_private(client, cache, key).await?;
     }
@@ -60,11 +60,11 @@ async fn refresh_private(client: &Client, cache: &CatalogCache, key: &ObjectKey)
     if !dns1123_subdomain(&key.name).is_empty() {
         return Ok(());
     }
-    let before = cache.uid_of::<KeptProfile>(key);
-    let api = Api::<Stored<KeptProfile>>::namespaced(client.clone(), &key.namespace);
+    let before = cache.uid_of::<CachedProfile>(key);
+    let api = Api::<Stored<CachedProfile>>::namespaced(client.clone(), &key.namespace);
     match (api.get_opt(&key.name).await?, before) {
-        (Some(private), _) => cache.apply_response(Entry::<KeptProfile>::new(private)),
-        (None, Some(uid)) => cache.evict::<Entry<KeptProfile>>(key, &uid),
+        (Some(private), _) => cache.apply_response(Entry::<CachedProfile>::new(private)),
+        (None, Some(uid)) => cache.evict::<Entry<CachedProfile>>(key, &uid),
         (None, None) => {}
     }
     Ok(())
@@ -79,13 +79,13 @@ async fn refresh_parent(client: &Client, cache: &CatalogCache, key: &ObjectKey) 
     let Some(live) = api.get_metadata_opt(&name).await? else {
         return Ok(cache.with(|catalog| catalog.profile(&name).is_none()));
     };
-    if cache.is_current::<Offer>(&live.metadata) {
+    if cache.is_current::<IndexedCloudProfile>(&live.metadata) {
         return Ok(true);
     }
     let Some(profile) = api.get_opt(&name).await? else { return Ok(false) };
     let metadata = profile.meta().clone();
-    cache.apply_response(Entry::<Offer>::new(profile));
-    Ok(cache.is_current::<Offer>(&metadata))
+    cache.apply_response(Entry::<IndexedCloudProfile>::new(profile));
+    Ok(cache.is_current::<IndexedCloudProfile>(&metadata))
 }
 
 /// Fetches the stale objects of one kind and evicts the deleted ones. Returns false if too many are stale.
@@ -179,15 +179,15 @@ mod tests {
         ] {
             let cache = CatalogCache::default();
             let cached: CloudProfile = serde_json::from_value(profile("3", &["1.0.0"])).expect("a profile");
-            cache.apply_event(Event::Apply(Entry::<Offer>::new(Stored::Read(cached))));
+            cache.apply_event(Event::Apply(Entry::<IndexedCloudProfile>::new(Stored::Read(cached))));
             let private = json!({"metadata": {"name": "mine", "namespace": "team", "uid": "p", "resourceVersion": "4"},
                 "spec": {"parent": "central"}});
-            let private: KeptProfile = serde_json::from_value(private).expect("a profile");
+            let private: CachedProfile = serde_json::from_value(private).expect("a profile");
             let key = ObjectKey::of(&private.metadata);
-            cache.apply_event(Event::Apply(Entry::<KeptProfile>::new(Stored::Read(private))));
+            cache.apply_event(Event::Apply(Entry::<CachedProfile>::new(Stored::Read(private))));
             let caught_up = refresh_for_removal(&server(live.clone()), &cache, &ProfileKey::Private(key)).await;
             assert_eq!(caught_up.expect("a response"), is_up_to_date, "{live:?}");
-            let offer: Option<Arc<Offer>> = cache.with(|catalog| catalog.profile("central").cloned());
+            let offer: Option<Arc<IndexedCloudProfile>> = cache.with(|catalog| catalog.profile("central").cloned());
             let images = offer.expect("the parent is cached").parent.spec().machine_images.clone();
             assert_eq!(images[0].versions.len(), versions, "{live:?}");
         }
@@ -201,7 +201,7 @@ mod tests {
             let shoot = json!({"metadata": {"name": "s", "namespace": "team", "uid": "s", "resourceVersion": version},
                 "spec": {"cloudProfileName": "central"}});
             let shoot = serde_json::from_value(shoot).expect("a Shoot");
-            cache.apply_event(Event::Apply(Entry::<KeptShoot>::new(Stored::Read(shoot))));
+            cache.apply_event(Event::Apply(Entry::<CachedShoot>::new(Stored::Read(shoot))));
             let profile = ProfileKey::Cloud("central".to_owned());
             let refreshed = refresh_for_admission(&server(None), &cache, &profile, &BTreeSet::new()).await;
             assert!(refreshed.expect("a response"));

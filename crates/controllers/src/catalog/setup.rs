@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_api::catalog::KeptProfile;
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey};
+use allotment_api::catalog::CachedProfile;
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
 use kube::Client;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
@@ -26,9 +26,9 @@ const REFRESH_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) fn register(registry: &mut Registry) {
     let cache = registry.add_cache(State::default());
-    registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<Offer>::new);
-    registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), Entry::<KeptProfile>::new);
-    registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<KeptShoot>::new);
+    registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<IndexedCloudProfile>::new);
+    registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), Entry::<CachedProfile>::new);
+    registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<CachedShoot>::new);
 
     let Some(env) = registry.env.clone() else { return };
     registry.task(run_expiry_timer(cache.clone(), env.clone()));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::reasons::EventReason;
-use allotment_core::catalog::KeptShoot;
+use allotment_core::catalog::CachedShoot;
 use async_trait::async_trait;
 use kube::Client;
 
@@ -38,7 +38,7 @@ impl Reconcile for UndecodableShootController {
              which blocks the removal of profiles and versions",
             unclear.why
         );
-        let object = Entry::<KeptShoot>::Decoded(shoot.clone());
+        let object = Entry::<CachedShoot>::Decoded(shoot.clone());
         with_timeout(emit_warning(&self.client, &self.env, &object, EventReason::Unreadable, &message)).await?;
         Ok(Next::Change)
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
 use allotment_api::requests::{AccessRequest, Cluster};
-use allotment_core::access::{is_accessed_by_provider, labelled, living, removal_of_leftovers, strike_leftovers};
+use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -114,21 +114,21 @@ impl CleanupController {
     /// leftover belongs to one that still is.
     async fn sweep(&self, cluster: &Cluster, uid: &str, admin: &AdminAccess) -> Result<bool, ReconcileError> {
         let objects = rbac::read_all(&admin.client).await?;
-        let mut owners = labelled(&objects);
+        let mut owners = owner_uids(&objects);
         owners.extend(cluster.status.iter().flat_map(|status| &status.leftovers).map(|leftover| leftover.uid.clone()));
         let cached = {
             let state = self.cache.read();
-            living(&owners, uid, state.access.iter().map(|(_, access)| access.as_ref()))
+            active_uids(&owners, uid, state.access.iter().map(|(_, access)| access.as_ref()))
         };
         // Confirm with a live read before treating an owner as inactive.
         let active = if cached.len() < owners.len() {
             let requests = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;
-            living(&owners, uid, requests.items.iter())
+            active_uids(&owners, uid, requests.items.iter())
         } else {
             cached
         };
         rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await?;
-        if let Some(write) = strike_leftovers(cluster, &active) {
+        if let Some(write) = prune_leftovers(cluster, &active) {
             self.executor.apply(&write).await?;
         }
         self.history().swept.insert(uid.to_owned());

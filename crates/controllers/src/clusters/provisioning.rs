@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_core::providers::{Answer, PlaneObserved, PlanePlan, decide_plane};
+use allotment_core::providers::{ProviderResponse, ProvisioningObserved, ProvisioningPlan, decide_provisioning};
 use async_trait::async_trait;
 use kube::Client;
 
@@ -28,12 +28,16 @@ impl ProvisioningController {
     }
 
     /// Decides and applies once. `response` is the provider's latest result in this reconcile.
-    async fn step(&self, key: &ObjectKey, response: Answer) -> Result<Step<Answer>, ReconcileError> {
+    async fn step(
+        &self,
+        key: &ObjectKey,
+        response: ProviderResponse,
+    ) -> Result<Step<ProviderResponse>, ReconcileError> {
         let Some(cluster) = self.cache.read().clusters.get(key).cloned() else { return Ok(Step::AWAIT_CHANGE) };
         let Some(provider) = self.providers.of_cluster(&self.cache, &cluster) else { return Ok(Step::AWAIT_CHANGE) };
         let context = || self.providers.context(&self.cache, provider.as_ref(), &cluster);
         let published = self.cache.read().snapshot.publishes_profile_of(&cluster);
-        let observed = PlaneObserved {
+        let observed = ProvisioningObserved {
             cluster: &cluster,
             finalizer: provider.finalizer(),
             published,
@@ -41,15 +45,15 @@ impl ProvisioningController {
             answer: &response,
             now: self.env.now(),
         };
-        Ok(match decide_plane(&observed) {
-            PlanePlan::Done { again } => Step::Done(again.map_or(Next::Change, Next::After)),
-            PlanePlan::Serve => Step::Continue(Answer::Served(provider.ensure(&context()).await?)),
-            PlanePlan::Remove => Step::Continue(Answer::Removed(provider.remove(&context()).await?)),
-            PlanePlan::AddFinalizer(write) | PlanePlan::WriteStatus(write) => {
+        Ok(match decide_provisioning(&observed) {
+            ProvisioningPlan::Done { again } => Step::Done(again.map_or(Next::Change, Next::After)),
+            ProvisioningPlan::Serve => Step::Continue(ProviderResponse::Served(provider.ensure(&context()).await?)),
+            ProvisioningPlan::Remove => Step::Continue(ProviderResponse::Removed(provider.remove(&context()).await?)),
+            ProvisioningPlan::AddFinalizer(write) | ProvisioningPlan::WriteStatus(write) => {
                 self.executor.apply(&write).await?;
                 Step::Continue(response)
             }
-            PlanePlan::RemoveFinalizer(write) => {
+            ProvisioningPlan::RemoveFinalizer(write) => {
                 self.executor.apply(&write).await?;
                 Step::AWAIT_CHANGE
             }
@@ -68,6 +72,6 @@ impl Reconcile for ProvisioningController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        run_steps(MAX_STEPS, Answer::None, |response| self.step(key, response)).await
+        run_steps(MAX_STEPS, ProviderResponse::None, |response| self.step(key, response)).await
     }
 }

@@ -5,7 +5,7 @@ pub(crate) mod records;
 use std::fmt::Debug;
 
 use allotment_api::requests::Cluster;
-use allotment_core::requests::is_forced;
+use allotment_core::metadata::is_forced;
 use kube::{Resource, ResourceExt};
 
 use crate::cache::Config;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use jiff::Timestamp;
 
 /// Maximum sleep before the clock is read again, because the wall clock can be adjusted at any time.

@@ -121,7 +121,7 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use allotment_api::requests::Cluster;
-    use allotment_machinery::seams::{Clock, Entropy};
+    use allotment_machinery::env::{Clock, Entropy};
     use http::{Method, Request, Response};
     use jiff::Timestamp;
     use kube::client::Body;

@@ -28,7 +28,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use allotment_api::names::HOLDINGS;
+use allotment_api::names::DATA_DIR_ID;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, PostParams};
@@ -276,14 +276,14 @@ impl LeaderElector {
         if recorded_data_dir_id(lease).is_none()
             && let Some(own) = (self.data_dir_id)()
         {
-            lease.metadata.annotations.get_or_insert_default().insert(HOLDINGS.to_owned(), own);
+            lease.metadata.annotations.get_or_insert_default().insert(DATA_DIR_ID.to_owned(), own);
         }
     }
 }
 
 /// Returns the data directory ID recorded in the Lease.
 fn recorded_data_dir_id(lease: &Lease) -> Option<&String> {
-    lease.metadata.annotations.as_ref()?.get(HOLDINGS)
+    lease.metadata.annotations.as_ref()?.get(DATA_DIR_ID)
 }
 
 fn params() -> PostParams {

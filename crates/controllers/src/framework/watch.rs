@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use allotment_core::access::why::answer;
+use allotment_core::access::redact::status_summary;
 use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::runtime::watcher::{self, Event};
@@ -163,7 +163,7 @@ pub fn error_hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
 /// Describes `error` without any text from the server, for readers who may not see the request or its target.
 pub(crate) fn redacted_error(error: &kube::Error) -> String {
     match error {
-        kube::Error::Api(status) => format!("the API server returned {}", answer(status.code, &status.reason)),
+        kube::Error::Api(status) => format!("the API server returned {}", status_summary(status.code, &status.reason)),
         kube::Error::SerdeError(_) => "the API server returned an undecodable response".to_owned(),
         other => error_chain(other),
     }

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use allotment_core::access::why;
-use allotment_core::providers::{Seen, Sight, one_line, served_version};
+use allotment_core::access::redact;
+use allotment_core::providers::{ClusterInfo, ProbeResult, one_line, served_version};
 use http::Request;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
 use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
@@ -29,9 +29,9 @@ pub(crate) struct ClusterConnection {
 
 #[derive(Default)]
 struct State {
-    result: Sight,
+    result: ProbeResult,
     /// The probe result that was last reported.
-    reported: Sight,
+    reported: ProbeResult,
     remote: Option<ClusterClient>,
     /// Consecutive failed probes.
     failures: u32,
@@ -57,7 +57,7 @@ struct ClusterClient {
 
 impl ClusterConnection {
     /// Returns the last probe result.
-    pub(crate) fn last_probe(&self) -> Sight {
+    pub(crate) fn last_probe(&self) -> ProbeResult {
         self.lock().result.clone()
     }
 
@@ -72,7 +72,7 @@ impl ClusterConnection {
     /// Returns the last probe result, and a client and endpoint if there is a usable kubeconfig.
     ///
     /// All come from the same probe. Otherwise the client could point to a different cluster than the verified one.
-    pub(crate) fn view(&self) -> (Sight, Option<(Client, Endpoint)>) {
+    pub(crate) fn view(&self) -> (ProbeResult, Option<(Client, Endpoint)>) {
         let (result, remote) = {
             let state = self.lock();
             (state.result.clone(), state.remote.clone())
@@ -120,7 +120,7 @@ impl ClusterConnection {
             Ok(result) => result,
             Err(_) => {
                 let (server, limit) = (&remote.endpoint.server, REQUEST_TIMEOUT.as_secs());
-                Sight::Unreachable { message: format!("{server} did not respond within {limit} s") }
+                ProbeResult::Unreachable { message: format!("{server} did not respond within {limit} s") }
             }
         };
         Ok(self.record(result, Some(remote)))
@@ -128,21 +128,21 @@ impl ClusterConnection {
 
     /// Records that there is no usable kubeconfig.
     pub(crate) fn not_usable(&self, message: String) -> ProbeOutcome {
-        self.record(Sight::NotUsable { message }, None)
+        self.record(ProbeResult::NotUsable { message }, None)
     }
 
-    fn record(&self, result: Sight, remote: Option<ClusterClient>) -> ProbeOutcome {
+    fn record(&self, result: ProbeResult, remote: Option<ClusterClient>) -> ProbeOutcome {
         match &result {
-            Sight::Seen(_) => self.breaker.reset(),
-            other => self.breaker.trip(other.trouble().map(|(_, message)| message).unwrap_or_default()),
+            ProbeResult::Seen(_) => self.breaker.reset(),
+            other => self.breaker.trip(other.failure().map(|(_, message)| message).unwrap_or_default()),
         }
         let mut state = self.lock();
-        state.failures = if matches!(result, Sight::Seen(_)) { 0 } else { state.failures.saturating_add(1) };
-        let wait = result.look_again(state.failures);
+        state.failures = if matches!(result, ProbeResult::Seen(_)) { 0 } else { state.failures.saturating_add(1) };
+        let wait = result.next_probe_delay(state.failures);
         state.due = Some(Instant::now() + wait);
         let changed = state.result != result;
         // While the cluster is unhealthy, check the kubeconfig more often than the cluster.
-        let again = if matches!(result, Sight::Seen(_)) { wait } else { wait.min(KUBECONFIG_POLL_INTERVAL) };
+        let again = if matches!(result, ProbeResult::Seen(_)) { wait } else { wait.min(KUBECONFIG_POLL_INTERVAL) };
         state.result = result;
         state.remote = remote;
         ProbeOutcome { changed, again: Some(again) }
@@ -166,7 +166,7 @@ fn connect(text: &str, hash: [u8; 32]) -> Result<ClusterClient, String> {
 }
 
 /// Probes the cluster's health and the platform's permissions in it.
-async fn probe_cluster(remote: &ClusterClient) -> Sight {
+async fn probe_cluster(remote: &ClusterClient) -> ProbeResult {
     let server = remote.endpoint.server.as_str();
     match run_checks(&remote.client).await {
         Ok(result) => result,
@@ -174,12 +174,12 @@ async fn probe_cluster(remote: &ClusterClient) -> Sight {
     }
 }
 
-async fn run_checks(client: &Client) -> Result<Sight, kube::Error> {
+async fn run_checks(client: &Client) -> Result<ProbeResult, kube::Error> {
     let git_version = client.apiserver_version().await?.git_version;
     let Some(version) = served_version(&git_version) else {
         let reported = one_line(&git_version, MAX_QUOTED_BYTES);
         let message = format!("the cluster reports {reported:?}, which is not a Kubernetes version");
-        return Ok(Sight::NotUsable { message });
+        return Ok(ProbeResult::NotUsable { message });
     };
     let namespaces = Api::<Namespace>::all(client.clone());
     let nodes = Api::<Node>::all(client.clone());
@@ -192,17 +192,17 @@ async fn run_checks(client: &Client) -> Result<Sight, kube::Error> {
     );
     let (ready, system, nodes, is_admin) = checks.await?;
     if let Err(message) = ready {
-        return Ok(Sight::Unreachable { message });
+        return Ok(ProbeResult::Unreachable { message });
     }
     if !is_admin {
         let message =
             "the kubeconfig's identity lacks full permissions in the cluster (verb * on * in all groups); bind it to \
          ClusterRole cluster-admin"
                 .to_owned();
-        return Ok(Sight::Refused { message });
+        return Ok(ProbeResult::Refused { message });
     }
     let identity = system.uid().unwrap_or_default();
-    Ok(Sight::Seen(Seen { version, identity, has_nodes: !nodes.items.is_empty() }))
+    Ok(ProbeResult::Seen(ClusterInfo { version, identity, has_nodes: !nodes.items.is_empty() }))
 }
 
 /// Checks `/readyz`. A server without that endpoint counts as ready.
@@ -238,25 +238,25 @@ async fn is_cluster_admin(client: &Client) -> Result<bool, kube::Error> {
 const MAX_QUOTED_BYTES: usize = 200;
 
 /// Converts a failed request into a probe result. Many users can read it, so it omits the server's message.
-fn failed_probe(server: &str, error: &kube::Error) -> Sight {
+fn failed_probe(server: &str, error: &kube::Error) -> ProbeResult {
     match error {
-        kube::Error::Api(status) if status.code == 401 => Sight::Refused {
+        kube::Error::Api(status) if status.code == 401 => ProbeResult::Refused {
             message: format!("{server} rejected the kubeconfig's credential (401); replace it with a valid one"),
         },
-        kube::Error::Api(status) if status.code == 403 => Sight::Refused {
+        kube::Error::Api(status) if status.code == 403 => ProbeResult::Refused {
             message: format!(
                 "{server} denied access to the kubeconfig's identity (403); bind it to ClusterRole cluster-admin"
             ),
         },
-        kube::Error::Api(status) => {
-            Sight::Unreachable { message: format!("{server} returned {}", why::answer(status.code, &status.reason)) }
-        }
+        kube::Error::Api(status) => ProbeResult::Unreachable {
+            message: format!("{server} returned {}", redact::status_summary(status.code, &status.reason)),
+        },
         kube::Error::SerdeError(_) => {
-            Sight::Unreachable { message: format!("{server} did not return a Kubernetes API response") }
+            ProbeResult::Unreachable { message: format!("{server} did not return a Kubernetes API response") }
         }
         error => {
             let root_cause = one_line(&root_cause(error), MAX_QUOTED_BYTES);
-            Sight::Unreachable { message: format!("{server} is unreachable: {root_cause}") }
+            ProbeResult::Unreachable { message: format!("{server} is unreachable: {root_cause}") }
         }
     }
 }
@@ -291,7 +291,7 @@ mod tests {
             (kube::Error::SerdeError(decode_error), "s did not return a Kubernetes API response"),
         ] {
             let result = failed_probe("s", &error);
-            let (_, message) = result.trouble().expect("the probe failed");
+            let (_, message) = result.failure().expect("the probe failed");
             assert!(message.contains(expected) && !message.contains("abc"), "{message}");
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessType, ClusterProvider, NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_core::providers::{
-    Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, is_served,
-    outside_group,
+    Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, external_group,
+    is_served,
 };
 use async_trait::async_trait;
 use kube::{Client, ResourceExt};
@@ -58,8 +58,8 @@ impl ProviderController {
         }
         let built_in = self.providers.packages();
         let Some(external) = self.providers.external() else {
-            let refusal = outside_group(&name, PackageRef::parse(package), &built_in).err();
-            return Ok(Some(Package::Refused(refusal.unwrap_or_else(|| Refusal::no_folder(package)))));
+            let refusal = external_group(&name, PackageRef::parse(package), &built_in).err();
+            return Ok(Some(Package::Refused(refusal.unwrap_or_else(|| Refusal::no_provider_dir(package)))));
         };
         match external.admit(&name, package, &built_in) {
             Err(refusal) => Ok(Some(Package::Refused(refusal))),
@@ -105,7 +105,7 @@ impl ProviderController {
         };
         match external.admit(&key.name, package, &self.providers.packages()) {
             Ok(_) => Ok(true),
-            Err(refusal) if refusal.keeps() => Ok(external.halt(&key.name).await? == Removal::Gone),
+            Err(refusal) if refusal.retains_state() => Ok(external.halt(&key.name).await? == Removal::Gone),
             Err(_) => self.remove_external(&key.name, false).await,
         }
     }

@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_api::reasons::AccessReason;
-use allotment_core::access::guard::{GUARD, Neighbours, NoRoom, Policy, Table, in_force, probe, stamp_of, table};
+use allotment_core::access::prefix_policy::{
+    CapacityError, Isolation, POLICY_NAME, Policy, Table, enforced_stamp, probe, stamp_of, table,
+};
 use futures::StreamExt;
 use jiff::Timestamp;
 use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
@@ -56,13 +58,13 @@ pub(crate) enum PolicyError {
     NotServed,
     /// The policy is enforced, but its table has no capacity for this request.
     #[error(transparent)]
-    NoRoom(#[from] NoRoom),
+    NoRoom(#[from] CapacityError),
     /// The Cluster is not in the cache, so its tenants are unknown.
     #[error("the Cluster was deleted or recreated")]
     Unknown,
     /// The API server stores the policy but does not enforce it.
     #[error(
-        "the cluster did not enforce ValidatingAdmissionPolicy {GUARD} within {limit} s: {0}",
+        "the cluster did not enforce ValidatingAdmissionPolicy {POLICY_NAME} within {limit} s: {0}",
         limit = ENFORCEMENT_TIMEOUT.as_secs()
     )]
     NotEnforced(&'static str),
@@ -135,7 +137,8 @@ impl FencedWriter {
     /// Fails if leadership was lost. Call it after reading the object, so that the next leader's read comes later.
     async fn confirm_leadership(&self) -> Result<(), PolicyError> {
         // This POST needs no permissions and stores nothing.
-        let review = json!({"spec": {"resourceAttributes": {"verb": "get", "resource": "namespaces", "name": GUARD}}});
+        let review =
+            json!({"spec": {"resourceAttributes": {"verb": "get", "resource": "namespaces", "name": POLICY_NAME}}});
         let review: SelfSubjectAccessReview = serde_json::from_value(review).map_err(kube::Error::SerdeError)?;
         let reviews = Api::<SelfSubjectAccessReview>::all(self.platform.clone());
         reviews.create(&PostParams::default(), &review).await.map_err(PolicyError::NotLeader).map(drop)
@@ -173,7 +176,7 @@ impl PrefixPolicies {
         access_uid: &str,
     ) -> Result<(), PolicyError> {
         match self.ensure(key, uid, admin).await? {
-            Some(table) => Ok(table.room_for(access_uid)?),
+            Some(table) => Ok(table.check_capacity(access_uid)?),
             None => Ok(()),
         }
     }
@@ -193,12 +196,15 @@ impl PrefixPolicies {
         // Read the cache under the lock, so that the table is at least as new as the previous caller's.
         let neighbours = table(&self.cache.read().snapshot, key, uid);
         let desired = match neighbours {
-            Neighbours::By(desired) => desired,
-            Neighbours::None => return Ok(None),
-            Neighbours::Unknown => return Err(PolicyError::Unknown),
+            Isolation::By(desired) => desired,
+            Isolation::None => return Ok(None),
+            Isolation::Unknown => return Err(PolicyError::Unknown),
         };
         let now = self.env.now();
-        if enforced.as_ref().is_some_and(|before| before.table.judges_as(&desired) && !self.is_due(before.checked_at)) {
+        if enforced
+            .as_ref()
+            .is_some_and(|before| before.table.has_same_entries(&desired) && !self.is_due(before.checked_at))
+        {
             return Ok(Some(desired));
         }
         let last = enforced.take();
@@ -217,7 +223,9 @@ impl PrefixPolicies {
             (None, _) => Due::Never,
             // No tenant has access yet.
             (Some(desired), None) if desired.is_empty() => Due::Never,
-            (Some(desired), Some(before)) if before.table.judges_as(&desired) && !self.is_due(before.checked_at) => {
+            (Some(desired), Some(before))
+                if before.table.has_same_entries(&desired) && !self.is_due(before.checked_at) =>
+            {
                 Due::After(self.env.until(due(before.checked_at)))
             }
             (Some(_), _) => Due::Now,
@@ -269,7 +277,7 @@ impl PrefixPolicies {
             policy["spec"].clone()
         };
         let policies = dynamic_api::<ValidatingAdmissionPolicy>(admin);
-        let existing = policies.get_opt(GUARD).await?;
+        let existing = policies.get_opt(POLICY_NAME).await?;
         let before = serde_json::to_value(&existing).map_err(kube::Error::SerdeError)?;
         // Reuse the stamp of an unchanged policy, to avoid a write.
         let same = stamp_of(&before).filter(|stamp| before["spec"] == spec(table, stamp)).map(str::to_owned);
@@ -283,7 +291,7 @@ impl PrefixPolicies {
         let mut created = matches!(outcome, EnsureOutcome::Made(_));
         let policy = outcome.object().resource_version().unwrap_or_default();
         let bindings = dynamic_api::<ValidatingAdmissionPolicyBinding>(admin);
-        let existing = bindings.get_opt(GUARD).await?;
+        let existing = bindings.get_opt(POLICY_NAME).await?;
         let outcome = self.writer.ensure(&bindings, &binding, existing).await?;
         log_outcome(key, &binding, &outcome, last.is_some(), false);
         created |= matches!(outcome, EnsureOutcome::Made(_));
@@ -303,7 +311,7 @@ impl PrefixPolicies {
         let (admin, key, uid) = (admin.clone(), key.clone(), uid.to_owned());
         let (cache, watches, cancelled) = (self.cache.clone(), self.watches.clone(), cancel.clone());
         let watch = async move {
-            let changes = match policy_watch::changes(&admin, GUARD, &versions).await {
+            let changes = match policy_watch::changes(&admin, POLICY_NAME, &versions).await {
                 Ok(changes) => changes,
                 Err(error) => {
                     debug!(cluster = %key, error = %error_chain(&error), "failed to watch the name prefix policy");
@@ -367,12 +375,12 @@ fn log_outcome(key: &ObjectKey, object: &Value, outcome: &EnsureOutcome, was_ins
     let kind = object["kind"].as_str().unwrap_or_default();
     match outcome {
         EnsureOutcome::Made(_) if was_installed => {
-            warn!(cluster = %key, kind, name = GUARD, "recreated the deleted name prefix policy");
+            warn!(cluster = %key, kind, name = POLICY_NAME, "recreated the deleted name prefix policy");
         }
         EnsureOutcome::Mended(repair) if !unmodified && !repair.members.is_empty() => {
-            warn!(cluster = %key, kind, name = GUARD, "repaired the modified name prefix policy");
+            warn!(cluster = %key, kind, name = POLICY_NAME, "repaired the modified name prefix policy");
         }
-        EnsureOutcome::Made(_) => info!(cluster = %key, kind, name = GUARD, "installed the name prefix policy"),
+        EnsureOutcome::Made(_) => info!(cluster = %key, kind, name = POLICY_NAME, "installed the name prefix policy"),
         EnsureOutcome::Mended(..) | EnsureOutcome::Same(_) => {}
     }
 }
@@ -387,7 +395,7 @@ async fn wait_until_enforced(admin: &Client, stamp: &str, settle: Duration) -> R
     loop {
         let failure = match namespaces.create(&params, &probe).await {
             Ok(_) => Some("the probe request was admitted"),
-            Err(kube::Error::Api(status)) => match in_force(&status.message) {
+            Err(kube::Error::Api(status)) => match enforced_stamp(&status.message) {
                 Some(seen) if seen == stamp => None,
                 Some(_) => Some(STALE),
                 None => {
@@ -425,9 +433,11 @@ fn params() -> PostParams {
 pub async fn remove_prefix_policy(admin: &Client) -> Result<(), kube::Error> {
     // Delete the binding first, so that it never refers to a missing policy.
     ignore_not_found(
-        Api::<ValidatingAdmissionPolicyBinding>::all(admin.clone()).delete(GUARD, &DeleteParams::default()).await,
+        Api::<ValidatingAdmissionPolicyBinding>::all(admin.clone()).delete(POLICY_NAME, &DeleteParams::default()).await,
     )?;
-    ignore_not_found(Api::<ValidatingAdmissionPolicy>::all(admin.clone()).delete(GUARD, &DeleteParams::default()).await)
+    ignore_not_found(
+        Api::<ValidatingAdmissionPolicy>::all(admin.clone()).delete(POLICY_NAME, &DeleteParams::default()).await,
+    )
 }
 
 fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::names::ACCESS_REQUEST;
-use allotment_core::access::{Change, InsideState};
+use allotment_core::access::{Change, RemoteState};
 use allotment_core::write::ObjectKey;
 use futures::future::try_join_all;
 use jiff::Timestamp;
@@ -27,7 +27,7 @@ pub(crate) async fn read(
     request_uid: &str,
     namespaces: &BTreeSet<String>,
     endpoint: String,
-) -> Result<InsideState, kube::Error> {
+) -> Result<RemoteState, kube::Error> {
     let selector = format!("{ACCESS_REQUEST}={request_uid}");
     let lists = objects(cluster, &selector);
     let api = Api::<Namespace>::all(cluster.clone());
@@ -36,7 +36,7 @@ pub(crate) async fn read(
         async move { Ok::<_, kube::Error>(api.get_metadata_opt(name).await?.map(|_| name.clone())) }
     });
     let (objects, found) = futures::future::try_join(lists, try_join_all(lookups)).await?;
-    Ok(InsideState { objects, namespaces: found.into_iter().flatten().collect(), endpoint, ..InsideState::default() })
+    Ok(RemoteState { objects, namespaces: found.into_iter().flatten().collect(), endpoint, ..RemoteState::default() })
 }
 
 /// Reads the objects of all AccessRequests.

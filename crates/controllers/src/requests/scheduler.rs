@@ -53,7 +53,7 @@ impl Scheduler {
         let mut failed = BTreeSet::new();
         for _ in 0..MAX_STEPS {
             // An earlier batch may have changed the outcome or already scheduled this request.
-            if !self.decide(key).chooses() {
+            if !self.decide(key).is_scheduling() {
                 return Ok(());
             }
             let mut names = proposals(self.env.entropy.as_ref());
@@ -85,7 +85,7 @@ impl Scheduler {
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
         let plan = self.decide(key);
         Ok(match (&plan, plan.write()) {
-            (_, Some(_)) if plan.chooses() => {
+            (_, Some(_)) if plan.is_scheduling() => {
                 self.schedule(key).await?;
                 Step::Continue(())
             }

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use allotment_api::catalog::Date;
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::Value;
 
 use super::dates;
@@ -29,7 +29,7 @@ impl Correction {
 
     /// Returns the field error for callers that reject the input instead of correcting it.
     pub fn error(&self) -> FieldError {
-        FieldError::invalid(&self.path, ShownValue::raw(self.original.as_str()), &*self.detail)
+        FieldError::invalid(&self.path, BadValue::raw(self.original.as_str()), &*self.detail)
     }
 }
 

@@ -19,7 +19,7 @@ use super::reference::{ProfileKind, Reference, used_profile};
 use super::undecodable::{DecodeFailure, UndecodableProfile, display_name, profile_of};
 use super::usage::{used_images, used_kubernetes};
 use super::versions::VersionKey;
-use crate::requests::find_condition;
+use crate::conditions;
 use crate::write::ObjectKey;
 
 /// A CloudProfile, indexed for repeated lookups.
@@ -286,7 +286,7 @@ pub(super) struct DependentCounts {
 
 /// Returns whether the stored status reports the private profile as invalid or too large.
 fn is_invalid(status: &CachedStatus) -> bool {
-    let rendered = find_condition(&status.conditions, ConditionType::Rendered);
+    let rendered = conditions::find(&status.conditions, ConditionType::Rendered);
     let reasons = [CatalogReason::Invalid, CatalogReason::TooLarge].map(CatalogReason::as_str);
     rendered.is_some_and(|condition| reasons.contains(&condition.reason.as_str()))
 }

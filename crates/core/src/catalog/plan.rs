@@ -26,7 +26,7 @@ use super::status::{
 use super::undecodable::UndecodableProfile;
 use super::usage::last_matching_versions;
 use super::versions::{VersionKey, versions_with_dates};
-use crate::requests::find_condition;
+use crate::conditions;
 use crate::write::ObjectKey;
 
 /// A merge patch of a profile, with UID and resourceVersion preconditions.
@@ -372,8 +372,8 @@ fn transition_events(before: &[Condition], write: &StatusWrite) -> Vec<PendingEv
             format!("the profile is no longer valid for its parent CloudProfile: {}", condition.message)
         }),
         // Private profiles become invalid one at a time, so report each increase.
-        ProfileKey::Cloud(_) => find_condition(&write.kept.conditions, kind)
-            .filter(|condition| invalid_count(Some(condition)) > invalid_count(find_condition(before, kind)))
+        ProfileKey::Cloud(_) => conditions::find(&write.kept.conditions, kind)
+            .filter(|condition| invalid_count(Some(condition)) > invalid_count(conditions::find(before, kind)))
             .map(|condition| condition.message.clone()),
     };
     let invalid = invalid.map(|message| PendingEvent { reason: EventReason::Invalid, message });
@@ -394,7 +394,7 @@ fn transitioned<'a>(
     reason: CatalogReason,
 ) -> Option<&'a Condition> {
     fn find(all: &[Condition], kind: ConditionType, reason: CatalogReason) -> Option<&Condition> {
-        find_condition(all, kind).filter(|condition| condition.reason == reason.as_str())
+        conditions::find(all, kind).filter(|condition| condition.reason == reason.as_str())
     }
     let current = find(&write.kept.conditions, kind, reason)?;
     find(before, kind, reason).is_none().then_some(current)

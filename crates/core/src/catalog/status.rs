@@ -17,7 +17,7 @@ use super::parent::Parent;
 use super::render::render;
 use super::size_limit::{MAX_CONFLICTS, Size, fits_worst_case, json_size};
 use super::undecodable::UndecodableProfile;
-use crate::requests::Said;
+use crate::conditions::DesiredCondition;
 
 /// Maximum number of names or errors in a condition message. The rest are counted.
 const MAX_LISTED: usize = 20;
@@ -122,7 +122,7 @@ pub fn private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
             rendered(false, reason, "the parent CloudProfile is not available".to_owned())
         }
     };
-    let write = |condition: Said| condition.written(view.conditions, view.generation, view.now);
+    let write = |condition: DesiredCondition| condition.to_condition(view.conditions, view.generation, view.now);
     status.conditions = [rendered, found, used_by(view.metadata, view.shoots)].map(write).into();
     status
 }
@@ -135,7 +135,7 @@ pub(super) fn undecodable_private_status(
 ) -> PrivateCloudProfileStatus {
     let (metadata, error) = (&profile.metadata, undecodable_message(&profile.why));
     let generation = metadata.generation;
-    let unknown = Said {
+    let unknown = DesiredCondition {
         kind: ConditionType::ParentFound,
         status: None,
         reason: CatalogReason::Unreadable.as_str(),
@@ -145,7 +145,7 @@ pub(super) fn undecodable_private_status(
     PrivateCloudProfileStatus {
         observed_generation: generation,
         removed: recorded_removals(metadata),
-        conditions: desired.map(|condition| condition.written(&profile.status.conditions, generation, now)).into(),
+        conditions: desired.map(|condition| condition.to_condition(&profile.status.conditions, generation, now)).into(),
         ..PrivateCloudProfileStatus::default()
     }
 }
@@ -182,10 +182,10 @@ impl PrivateView<'_> {
         refers_to_cloud_profile(&self.spec.parent)
     }
 
-    fn parent_found(&self) -> Said {
+    fn parent_found(&self) -> DesiredCondition {
         let name = &self.spec.parent.name;
         let condition = |status, reason: CatalogReason, message| {
-            Said::new(ConditionType::ParentFound, status, reason.as_str(), message)
+            DesiredCondition::new(ConditionType::ParentFound, status, reason.as_str(), message)
         };
         if let Some(message) = unsupported_parent_message(&self.spec.parent) {
             return condition(false, CatalogReason::ParentNotSupported, message);
@@ -217,7 +217,7 @@ impl PrivateView<'_> {
     }
 }
 
-fn used_by(metadata: &ObjectMeta, shoots: &[&CachedShoot]) -> Said {
+fn used_by(metadata: &ObjectMeta, shoots: &[&CachedShoot]) -> DesiredCondition {
     let dependents = if shoots.is_empty() {
         "no Shoot uses this profile".to_owned()
     } else {
@@ -226,11 +226,11 @@ fn used_by(metadata: &ObjectMeta, shoots: &[&CachedShoot]) -> Said {
     in_use(!shoots.is_empty(), metadata.deletion_timestamp.is_some(), dependents)
 }
 
-fn rendered(status: bool, reason: CatalogReason, message: String) -> Said {
-    Said::new(ConditionType::Rendered, status, reason.as_str(), message)
+fn rendered(status: bool, reason: CatalogReason, message: String) -> DesiredCondition {
+    DesiredCondition::new(ConditionType::Rendered, status, reason.as_str(), message)
 }
 
-fn rendered_condition(conflicts: usize, errors: impl ExactSizeIterator<Item = String>) -> Said {
+fn rendered_condition(conflicts: usize, errors: impl ExactSizeIterator<Item = String>) -> DesiredCondition {
     if errors.len() > 0 {
         return rendered(
             false,
@@ -249,9 +249,10 @@ fn rendered_condition(conflicts: usize, errors: impl ExactSizeIterator<Item = St
     }
 }
 
-fn in_use(is_used: bool, is_terminating: bool, dependents: String) -> Said {
-    let condition =
-        |status, reason: CatalogReason, message| Said::new(ConditionType::InUse, status, reason.as_str(), message);
+fn in_use(is_used: bool, is_terminating: bool, dependents: String) -> DesiredCondition {
+    let condition = |status, reason: CatalogReason, message| {
+        DesiredCondition::new(ConditionType::InUse, status, reason.as_str(), message)
+    };
     match (is_used, is_terminating) {
         (false, _) => condition(false, CatalogReason::NotInUse, dependents),
         (true, false) => condition(true, CatalogReason::InUse, dependents),
@@ -283,12 +284,12 @@ pub(super) fn cloud_status(view: &CloudView<'_>) -> CloudProfileStatus {
             format!("{count} of {} invalid", pluralize(view.children, "private profile is", "private profiles are")),
         ),
     };
-    let mut valid = Said::new(ConditionType::ChildrenValid, valid.0, valid.1.as_str(), valid.2);
+    let mut valid = DesiredCondition::new(ConditionType::ChildrenValid, valid.0, valid.1.as_str(), valid.2);
     if let Some(error) = view.decode_error {
         (valid.status, valid.reason) = (None, CatalogReason::Unreadable.as_str());
         valid.message = undecodable_message(error);
     }
-    let write = |condition: Said| condition.written(view.conditions, view.generation, view.now);
+    let write = |condition: DesiredCondition| condition.to_condition(view.conditions, view.generation, view.now);
     CloudProfileStatus {
         observed_generation: view.generation,
         conditions: [in_use(view.children + view.shoots > 0, is_terminating, uses), valid].map(write).into(),

@@ -40,7 +40,7 @@ impl ExternalIdentity {
     /// created first and deleted last.
     pub fn objects(&self) -> Vec<Value> {
         let name = names::provider_object(&self.provider);
-        let secret_name = names::admin_desk(&self.provider);
+        let secret_name = names::admin_credentials_secret(&self.provider);
         let labelled = |mut object: Value, label: &str| {
             object["metadata"]["labels"] = json!({ (label): "" });
             object
@@ -48,7 +48,7 @@ impl ExternalIdentity {
         let lease = object("coordination.k8s.io/v1", "Lease", SYSTEM_NAMESPACE, &name);
         let mut secret = object("v1", "Secret", PLANES_NAMESPACE, &secret_name);
         secret["type"] = json!("Opaque");
-        let secret = labelled(secret, names::ADMIN_DESK);
+        let secret = labelled(secret, names::ADMIN_CREDENTIALS);
         let cluster_role = cluster_role_name(&self.provider);
         vec![
             labelled(lease, names::HEARTBEAT),

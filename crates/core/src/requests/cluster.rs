@@ -162,7 +162,7 @@ fn decide_deletion(
 fn unavailable_providers<'a>(snapshot: &Snapshot, cluster: &'a Cluster) -> Vec<(&'a str, &'a str, String)> {
     let finalizers = cluster.metadata.finalizers.iter().flatten();
     let external =
-        finalizers.filter_map(|name| Some((name.as_str(), name.strip_prefix(names::OUTSIDE_FINALIZER_PREFIX)?)));
+        finalizers.filter_map(|name| Some((name.as_str(), name.strip_prefix(names::EXTERNAL_FINALIZER_PREFIX)?)));
     external.filter_map(|(finalizer, name)| Some((finalizer, name, unavailability(snapshot, name)?))).collect()
 }
 

@@ -63,7 +63,7 @@ pub use crate::conditions::{DesiredCondition, find as find_condition};
 #[doc(hidden)]
 pub use crate::metadata::is_forced;
 
-use allotment_machinery::seams::Entropy;
+use allotment_machinery::env::Entropy;
 
 /// Returns an endless sequence of random strings for [`decide_request`].
 pub fn proposals(entropy: &dyn Entropy) -> impl Iterator<Item = String> {

@@ -16,11 +16,11 @@ use allotment_admission::Stage;
 use allotment_admission::catalog::{
     DependentShoots, Dependents, Found, Lookup, LookupResults, ParsedRequest, RequiredLocks, dependent_shoots,
 };
-use allotment_api::catalog::{CloudProfile, GROUP, KeptProfile, Shoot, Stored};
+use allotment_api::catalog::{CachedProfile, CloudProfile, GROUP, Shoot, Stored};
 use allotment_apiserver::auth::UserInfo;
-use allotment_apiserver::server::{AdmissionRequest, AdmissionTurn, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::catalog::{Catalog, KeptShoot, Offer, ProfileKey, UnreadProfile, Verb};
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
 use async_trait::async_trait;
@@ -59,7 +59,7 @@ impl InProcessAdmission for CatalogAdmission {
         group == GROUP
     }
 
-    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionTurn>, ApiError> {
+    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
         let caller = caller(request.user);
         let Some(write) = self.context.write(request, &caller) else { return Ok(None) };
         locks::with_timeout("profile", self.lock(RequiredLocks::of(&write))).await
@@ -114,7 +114,7 @@ impl CatalogAdmission {
     }
 
     /// Acquires a write's locks. A private profile is always locked before its parent, which prevents deadlocks.
-    async fn lock(&self, required: RequiredLocks) -> Result<Option<AdmissionTurn>, ApiError> {
+    async fn lock(&self, required: RequiredLocks) -> Result<Option<AdmissionGuard>, ApiError> {
         let share_cloud = |name: String| self.locks.shared(ProfileKey::Cloud(name));
         Ok(Some(match required {
             RequiredLocks::None => return Ok(None),
@@ -174,7 +174,11 @@ impl CatalogAdmission {
             ProfileKey::Cloud(_) => self.pending.stale_keys(catalog),
             ProfileKey::Private(_) => BTreeSet::new(),
         };
-        self.context.controllers.get()?.hear_of_users(self.context.client()?, profile, stale, REFRESH_TIMEOUT).await;
+        self.context
+            .controllers
+            .get()?
+            .refresh_dependents(self.context.client()?, profile, stale, REFRESH_TIMEOUT)
+            .await;
         self.read_cache(read)
     }
 
@@ -185,14 +189,14 @@ impl CatalogAdmission {
         Ok(match latest.map_err(failed(format!("CloudProfile {name:?}")))? {
             Latest::NotFound => Found::Profile(None),
             Latest::Cached => Found::Profile(cached),
-            Latest::Fetched(Stored::Read(profile)) => Found::Profile(Some(Arc::new(Offer::new(profile)))),
+            Latest::Fetched(Stored::Read(profile)) => Found::Profile(Some(Arc::new(IndexedCloudProfile::new(profile)))),
             Latest::Fetched(Stored::Unread(profile)) => Found::Unread(profile.why),
         })
     }
 
     async fn private_profile(&self, key: &ObjectKey) -> Result<Found, LookupError> {
         let cached = self.read_cache(|catalog| catalog.private(key).cloned()).flatten();
-        let api = Api::<Stored<KeptProfile>>::namespaced(self.client()?, &key.namespace);
+        let api = Api::<Stored<CachedProfile>>::namespaced(self.client()?, &key.namespace);
         let latest = get_latest(&api, &key.name, cached.as_ref().map(|profile| &profile.metadata)).await;
         Ok(match latest.map_err(failed(format!("PrivateCloudProfile {key}")))? {
             Latest::NotFound => Found::Private(None),
@@ -265,14 +269,21 @@ impl CatalogResolver<'_> {
 }
 
 /// Adds the children of `parent` to `catalog`, along with undecodable profiles, which could be children too.
-async fn list_children(api: &Api<Stored<KeptProfile>>, parent: &str, catalog: &mut Catalog) -> Result<(), LookupError> {
-    let insert = |profile: Stored<KeptProfile>| match profile {
+async fn list_children(
+    api: &Api<Stored<CachedProfile>>,
+    parent: &str,
+    catalog: &mut Catalog,
+) -> Result<(), LookupError> {
+    let insert = |profile: Stored<CachedProfile>| match profile {
         Stored::Read(profile) if profile.spec.parent.name == parent => {
             catalog.set_private(&ObjectKey::of(&profile.metadata), Some(Arc::new(profile)));
         }
         Stored::Read(_) => {}
         Stored::Unread(profile) => {
-            catalog.set_unread_private(&ObjectKey::of(&profile.metadata), Arc::new(UnreadProfile::read(*profile)));
+            catalog.set_undecodable_private(
+                &ObjectKey::of(&profile.metadata),
+                Arc::new(UndecodableProfile::read(*profile)),
+            );
         }
     };
     for_each_object(api, insert).await.map_err(failed("PrivateCloudProfiles"))
@@ -280,7 +291,7 @@ async fn list_children(api: &Api<Stored<KeptProfile>>, parent: &str, catalog: &m
 
 async fn list_shoots(api: &Api<Stored<Shoot>>, catalog: &mut Catalog) -> Result<(), LookupError> {
     let insert = |shoot: Stored<Shoot>| {
-        let shoot = KeptShoot::from(shoot);
+        let shoot = CachedShoot::from(shoot);
         catalog.set_shoot(&ObjectKey::of(&shoot.metadata), Some(Arc::new(shoot)));
     };
     for_each_object(api, insert).await.map_err(failed("Shoots"))

@@ -1,6 +1,6 @@
 //! The ordered chain of admission plugins for the platform API.
 
-use allotment_apiserver::server::{AdmissionRequest, AdmissionTurn, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use async_trait::async_trait;
 
@@ -34,7 +34,7 @@ impl InProcessAdmission for Chain {
         self.plugins.iter().any(|plugin| plugin.covers(group, resource, namespace))
     }
 
-    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionTurn>, ApiError> {
+    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
         if request.dry_run {
             return Ok(None);
         }
@@ -96,7 +96,7 @@ mod tests {
             resource == self.resource
         }
 
-        async fn turn(&self, _request: &AdmissionRequest<'_>) -> Result<Option<AdmissionTurn>, ApiError> {
+        async fn turn(&self, _request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
             Ok(Some(Box::new(self.lock.clone())))
         }
 

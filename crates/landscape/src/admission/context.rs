@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use allotment_admission::{Caller, Config, Denial, Operation, Write};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
-use allotment_apiserver::status::{About, ApiError};
+use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_machinery::env::Clock;
 use allotment_machinery::json;
-use allotment_machinery::seams::Clock;
 use kube::Client;
 use serde::Serialize;
 
@@ -79,7 +79,7 @@ pub(super) fn denial_error(denial: Denial, request: &AdmissionRequest<'_>) -> Ap
     match denial {
         Denial::Invalid(errors) => ApiError::invalid(request.group, request.kind, request.name, &errors),
         Denial::Forbidden(message) => {
-            let about = About { group: request.group, resource: request.resource, name: request.name };
+            let about = ErrorSubject { group: request.group, resource: request.resource, name: request.name };
             ApiError::forbidden(about, &message)
         }
     }

@@ -8,7 +8,7 @@ use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use allotment_apiserver::server::AdmissionTurn;
+use allotment_apiserver::server::AdmissionGuard;
 use allotment_apiserver::status::ApiError;
 use tokio::sync::RwLock;
 
@@ -24,11 +24,11 @@ impl<K: Eq + Hash> KeyedLocks<K> {
         KeyedLocks(Mutex::default())
     }
 
-    pub(super) async fn exclusive(&self, key: K) -> AdmissionTurn {
+    pub(super) async fn exclusive(&self, key: K) -> AdmissionGuard {
         Box::new(self.get(key).write_owned().await)
     }
 
-    pub(super) async fn shared(&self, key: K) -> AdmissionTurn {
+    pub(super) async fn shared(&self, key: K) -> AdmissionGuard {
         Box::new(self.get(key).read_owned().await)
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use allotment_admission::lookup::Results;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::frame::chain;
+use allotment_controllers::framework::error_chain;
 use allotment_machinery::names::dns1123_subdomain;
 use async_trait::async_trait;
 use futures::future::try_join_all;
@@ -53,7 +53,7 @@ pub(super) enum LookupError {
 
 impl From<LookupError> for ApiError {
     fn from(error: LookupError) -> Self {
-        let cause = chain(&error);
+        let cause = error_chain(&error);
         ApiError::unavailable(format!("cannot validate the object: {cause}; no changes were saved, retry the request"))
     }
 }

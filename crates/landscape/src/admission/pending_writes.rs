@@ -75,7 +75,7 @@ impl PendingWrite {
 
 fn metadata<'a>(catalog: &'a Catalog, key: &ObjectKey) -> Option<&'a ObjectMeta> {
     let decoded = catalog.private(key).map(|profile| &profile.metadata);
-    decoded.or_else(|| catalog.unread(&ProfileKey::Private(key.clone())).map(|profile| &profile.metadata))
+    decoded.or_else(|| catalog.undecodable(&ProfileKey::Private(key.clone())).map(|profile| &profile.metadata))
 }
 
 #[cfg(test)]

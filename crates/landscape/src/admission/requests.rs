@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use allotment_admission::{Denial, Request, RequiredStages, is_provider_restricted, mutate, required_stages, review};
-use allotment_api::names::{is_judged_group, provider_of_user};
+use allotment_api::names::{is_platform_group, provider_of_user};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_machinery::json;
@@ -46,7 +46,7 @@ impl RequestsAdmission {
         let Some(operation) = operation(request) else { return Ok(None) };
         let is_restricted =
             provider_of_user(&request.user.name).is_some() && is_provider_restricted(request.group, request.resource);
-        if !is_judged_group(request.group) && !is_restricted {
+        if !is_platform_group(request.group) && !is_restricted {
             return Ok(None);
         }
         let too_deep = || ApiError::bad_request(format!("the object is nested more than {MAX_DEPTH} deep"));
@@ -71,7 +71,7 @@ impl RequestsAdmission {
 #[async_trait]
 impl InProcessAdmission for RequestsAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        is_judged_group(group) || is_provider_restricted(group, resource)
+        is_platform_group(group) || is_provider_restricted(group, resource)
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {

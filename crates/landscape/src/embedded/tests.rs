@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_apiserver::ReadinessCheck as _;
 use allotment_controllers::providers::kind::NoPrograms;
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_pki::RandomKeys;
 use allotment_store::{HistoryLimits, Memory};
 use k8s_openapi::api::core::v1::Namespace;
@@ -39,7 +39,7 @@ async fn landscape() -> Landscape {
     let key = || RandomKeys.generate().expect("a key");
     let config = Config {
         store: Arc::new(Memory::new(0, HistoryLimits::default())),
-        seams: Seams { clock: env.clone(), entropy: env.clone() },
+        seams: Env { clock: env.clone(), entropy: env.clone() },
         keys: Arc::new(RandomKeys),
         authority: CertificateAuthority::new("test", key(), NOW, 10 * 365 * 24 * 3600).expect("an authority"),
         service_account_key: key(),
@@ -87,7 +87,7 @@ async fn panic_restarts_controllers_while_api_stays_available() {
         sleep(Duration::from_millis(10)).await;
     }
     assert!(failed_at.elapsed() >= Duration::from_secs(1), "{:?}", failed_at.elapsed());
-    assert_eq!((task_sets.lock().expect("not poisoned").len(), tasks.alarm().why()), (2, None));
+    assert_eq!((task_sets.lock().expect("not poisoned").len(), tasks.failure_signal().reason()), (2, None));
     tasks.stop().await;
     server.stop().await;
 }

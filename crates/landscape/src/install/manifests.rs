@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
-use allotment_controllers::frame::{Troubles, is_conflict, tell};
+use allotment_controllers::framework::{LogThrottle, is_conflict, log_failure};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -29,7 +29,7 @@ pub(crate) struct Installer<'a> {
     manager: &'static str,
     areas: &'a [Area],
     /// If set, foreign CRDs in shared groups are logged here instead of being overwritten.
-    foreign_log: Option<Troubles>,
+    foreign_log: Option<LogThrottle>,
 }
 
 impl<'a> Installer<'a> {
@@ -38,7 +38,7 @@ impl<'a> Installer<'a> {
     }
 
     /// Makes the installer preserve and log CRDs that another system installed in a shared group.
-    pub(crate) fn preserving_foreign(self, throttle: Troubles) -> Self {
+    pub(crate) fn preserving_foreign(self, throttle: LogThrottle) -> Self {
         Installer { foreign_log: Some(throttle), ..self }
     }
 
@@ -165,7 +165,7 @@ impl<'a> Installer<'a> {
             return Ok(false);
         }
         let error = (area.conflict_error)(format!("CustomResourceDefinition {}", existing.name_any()));
-        tell(throttle, "skipping a CRD that another system installed", &error);
+        log_failure(throttle, "skipping a CRD that another system installed", &error);
         Ok(true)
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_controllers::frame::{Troubles, tell};
+use allotment_controllers::framework::{LogThrottle, log_failure};
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
@@ -37,7 +37,7 @@ impl Changes {
 /// Starts watching the installed objects.
 pub(crate) fn changes(client: &Client, areas: &[Area]) -> Changes {
     let crd_names: Vec<String> = areas.iter().flat_map(|area| (area.crds)()).map(|crd| crd.name_any()).collect();
-    let throttle = Troubles::default();
+    let throttle = LogThrottle::default();
     let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
     let mutating = Api::<PartialObjectMeta<MutatingWebhookConfiguration>>::all(client.clone());
     let validating = Api::<PartialObjectMeta<ValidatingWebhookConfiguration>>::all(client.clone());
@@ -56,7 +56,7 @@ fn watch_kind<K>(
     api: Api<PartialObjectMeta<K>>,
     config: watcher::Config,
     is_relevant: impl Fn(String) -> bool + Send + 'static,
-    throttle: &Troubles,
+    throttle: &LogThrottle,
 ) -> BoxStream<'static, ()>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -78,7 +78,7 @@ where
                     Ok(_) => Some(()),
                     Err(error) => {
                         let message = format!("watch of {} failed, retrying", K::plural(&()));
-                        tell(&throttle, &message, &error);
+                        log_failure(&throttle, &message, &error);
                         tokio::time::sleep(RETRY_DELAY).await;
                         None
                     }

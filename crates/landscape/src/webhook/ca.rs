@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_controllers::frame::{Seams, is_conflict};
+use allotment_controllers::framework::{Env, is_conflict};
 use allotment_pki::{
     BACKDATE_SECS, Certificate, CertificateAuthority, CertificatePair, KeySource, Leaf, LeafUsage, PkiError,
     SubjectName,
@@ -79,7 +79,7 @@ pub fn needs_renewal(certificate: &Certificate, now: i64) -> bool {
 pub(crate) struct CaStore {
     secrets: Api<Secret>,
     keys: Arc<dyn KeySource>,
-    env: Seams,
+    env: Env,
     manager: &'static str,
 }
 
@@ -91,7 +91,7 @@ struct CaState {
 }
 
 impl CaStore {
-    pub(crate) fn new(client: Client, keys: Arc<dyn KeySource>, env: Seams, manager: &'static str) -> Self {
+    pub(crate) fn new(client: Client, keys: Arc<dyn KeySource>, env: Env, manager: &'static str) -> Self {
         CaStore { secrets: Api::namespaced(client, PLANES_NAMESPACE), keys, env, manager }
     }
 
@@ -207,7 +207,7 @@ fn read(secret: &Secret) -> Option<CaState> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use allotment_machinery::seams::{Clock, Entropy};
+    use allotment_machinery::env::{Clock, Entropy};
     use allotment_pki::RandomKeys;
     use jiff::Timestamp;
 
@@ -233,7 +233,7 @@ mod tests {
         let unused = tower::service_fn(|_: http::Request<kube::client::Body>| async {
             Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("unexpected request"))
         });
-        let env = Seams { clock: Arc::new(FixedClock(0)), entropy: Arc::new(Zeros) };
+        let env = Env { clock: Arc::new(FixedClock(0)), entropy: Arc::new(Zeros) };
         CaStore::new(Client::new(unused, "default"), Arc::new(RandomKeys), env, "test")
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::GROUP;
 use allotment_api::reasons::EventReason;
-use allotment_controllers::frame::{Kept, Seams, Whole, warn_of};
+use allotment_controllers::framework::{DesiredObject, EnsureOutcome, Env, emit_warning};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::{
     MatchCondition, MutatingWebhook, MutatingWebhookConfiguration, RuleWithOperations, ServiceReference,
@@ -95,7 +95,7 @@ impl WebhookAddress {
 #[derive(Clone)]
 pub(crate) struct Configurations<'a> {
     pub(crate) client: &'a Client,
-    pub(crate) env: &'a Seams,
+    pub(crate) env: &'a Env,
     pub(crate) manager: &'a str,
     /// The leader's identity. Each new leader writes it, so that a delayed write by an earlier leader conflicts.
     pub(crate) term: &'a str,
@@ -128,19 +128,19 @@ impl Configurations<'_> {
         };
         let object = serde_json::to_value(desired).map_err(invalid)?;
         let api = Api::all_with(self.client.clone(), &ApiResource::erase::<K>(&()));
-        let target = Whole { object: &object, members: &["webhooks"], manager: self.manager };
+        let target = DesiredObject { object: &object, members: &["webhooks"], manager: self.manager };
         let outcome =
-            target.keep(&api).await.map_err(|error| call_failed(format!("reconcile {plural} {NAME}"), error))?;
+            target.ensure(&api).await.map_err(|error| call_failed(format!("reconcile {plural} {NAME}"), error))?;
         let (subject, text) = match outcome {
-            Kept::Mended(repaired) if was_tampered(&repaired.before.data["webhooks"], &object["webhooks"]) => {
+            EnsureOutcome::Mended(repaired) if was_tampered(&repaired.before.data["webhooks"], &object["webhooks"]) => {
                 (repaired.after, TAMPERED_MESSAGE)
             }
-            Kept::Made(created) if self.is_initialized => (*created, DELETED_MESSAGE),
-            Kept::Same(_) | Kept::Made(_) | Kept::Mended(_) => return Ok(()),
+            EnsureOutcome::Made(created) if self.is_initialized => (*created, DELETED_MESSAGE),
+            EnsureOutcome::Same(_) | EnsureOutcome::Made(_) | EnsureOutcome::Mended(_) => return Ok(()),
         };
         warn!(%kind, name = NAME, "{text}");
         let subject: K = serde_json::to_value(&subject).and_then(serde_json::from_value).map_err(invalid)?;
-        let emitted = warn_of(self.client, self.env, &subject, EventReason::Repaired, text).await;
+        let emitted = emit_warning(self.client, self.env, &subject, EventReason::Repaired, text).await;
         emitted.map_err(|error| call_failed(format!("emit an event for {plural} {NAME}"), error))
     }
 

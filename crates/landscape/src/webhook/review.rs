@@ -184,8 +184,8 @@ mod tests {
     use super::*;
     use crate::admission::Context;
     use crate::areas;
+    use allotment_machinery::env::Clock;
     use allotment_machinery::json;
-    use allotment_machinery::seams::Clock;
     use jiff::Timestamp;
 
     const PLATFORM: &str = "system:serviceaccount:allot-system:allot-controllers";

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, GROUP_MASTERS, UserInfo};
-use allotment_controllers::frame::{Seams, Tasks};
+use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::kind::NoPrograms;
 use allotment_controllers::{Controllers, Settings};
 use allotment_landscape::{Config, Landscape, client_of};
+use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_machinery::seams::{Clock, Entropy};
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
 use allotment_store::{HistoryLimits, Memory, Tenant};
 use jiff::Timestamp;
@@ -92,7 +92,7 @@ impl Drop for Fixture {
 impl Fixture {
     pub(crate) async fn new() -> Self {
         let clock = Arc::new(ManualClock::default());
-        let env = Seams { clock: clock.clone(), entropy: Arc::<Counter>::default() };
+        let env = Env { clock: clock.clone(), entropy: Arc::<Counter>::default() };
         let key = || RandomKeys.generate().expect("a key");
         let authority = CertificateAuthority::new("test", key(), 1_767_225_600, 10 * 365 * 24 * 3600);
         let config = Config {

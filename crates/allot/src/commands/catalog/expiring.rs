@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use allotment_api::catalog::{CloudProfile, Date, KeptProfile};
-use allotment_core::catalog::{self, Expiring, KeptShoot, Offer};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Date};
+use allotment_core::catalog::{self, CachedShoot, Expiring, IndexedCloudProfile};
 use allotment_machinery::time;
 use anyhow::{anyhow, bail};
 use serde_json::json;
@@ -57,15 +57,15 @@ fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
         match document.kind {
             Kind::Public => {
                 let profile = CloudProfile { metadata: object, spec: document.spec().map_err(invalid)?, status: None };
-                view.add_profile(Offer::new(profile));
+                view.add_profile(IndexedCloudProfile::new(profile));
             }
             Kind::Private | Kind::Namespaced => {
                 let spec = document.spec().map_err(invalid)?;
-                view.add_private(KeptProfile { metadata: object, spec, ..KeptProfile::default() });
+                view.add_private(CachedProfile { metadata: object, spec, ..CachedProfile::default() });
             }
             Kind::Shoot => {
                 document.require_name().map_err(invalid)?;
-                view.add_shoot(KeptShoot::read(&document.shoot().map_err(invalid)?));
+                view.add_shoot(CachedShoot::read(&document.shoot().map_err(invalid)?));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Validates profiles against their CRD schemas, as an API server does before validating admission.
 
-use allotment_api::catalog_crds;
+use allotment_api::catalog::crds;
 use allotment_machinery::field::{FieldError, FieldErrorKind, Path};
 use allotment_machinery::json;
 use allotment_machinery::schema::{Schema, apply_defaults, normalise_numbers, parse_structural, prune, validate};
@@ -43,7 +43,7 @@ impl Schemas {
 }
 
 fn schema(kind: &str) -> anyhow::Result<Schema> {
-    let crds = catalog_crds();
+    let crds = crds();
     let crd = crds.iter().find(|crd| crd.spec.names.kind == kind);
     let version = crd.and_then(|crd| crd.spec.versions.first()).and_then(|version| version.schema.as_ref());
     let written = json::parse(&serde_json::to_vec(&version.and_then(|schema| schema.open_api_v3_schema.as_ref()))?)?;

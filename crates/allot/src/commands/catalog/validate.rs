@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec, RenderedProfile};
 use allotment_core::catalog::{
-    Found, NoParent, Parent, PrivateWrite, Rendered, render, settled, validate_cloud_profile, validate_private_profile,
-    why_no_parent,
+    NoParent, Parent, PrivateWrite, Rendered, ValidationResult, missing_parent_error, render, validate_cloud_profile,
+    validate_private_profile, without_expired,
 };
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::names::dns1123_subdomain;
@@ -211,7 +211,7 @@ impl Validation {
         }
     }
 
-    fn add_findings(&mut self, document: &Document, found: Found) -> bool {
+    fn add_findings(&mut self, document: &Document, found: ValidationResult) -> bool {
         let is_valid = found.errors.is_empty();
         found.warnings.into_iter().for_each(|text| self.add(document, Level::Warning, text));
         if found.unkept > 0 {
@@ -267,11 +267,11 @@ impl Validation {
                     true => NoParent::Private(&document.namespace),
                     false => NoParent::Missing(&missing),
                 };
-                return self.error(document, why_no_parent(&spec.parent, None, problem).to_string());
+                return self.error(document, missing_parent_error(&spec.parent, None, problem).to_string());
             }
         };
         let write = PrivateWrite { parent, old: None, removed: &[], in_use: &|_, _| false, now };
-        let spec = settled(&spec, &write).unwrap_or(spec);
+        let spec = without_expired(&spec, &write).unwrap_or(spec);
         if !self.add_findings(document, validate_private_profile(&spec, &write)) {
             return;
         }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Shoot};
-use allotment_core::catalog::Offer;
+use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot};
+use allotment_core::catalog::IndexedCloudProfile;
 use anyhow::{anyhow, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
@@ -15,17 +15,17 @@ use crate::commands::manifests::{self, Document, Kind};
 #[derive(Debug)]
 pub(super) struct Files {
     pub(super) shoot: Shoot,
-    cloud: Vec<Offer>,
-    private: Vec<KeptProfile>,
+    cloud: Vec<IndexedCloudProfile>,
+    private: Vec<CachedProfile>,
 }
 
 /// Profiles from files, which take precedence over server objects with the same name.
 #[derive(Default)]
 pub(super) struct Overrides {
     /// CloudProfiles by name.
-    pub(super) cloud: BTreeMap<String, Offer>,
+    pub(super) cloud: BTreeMap<String, IndexedCloudProfile>,
     /// The private profiles in the Shoot's namespace, by name.
-    pub(super) private: BTreeMap<String, KeptProfile>,
+    pub(super) private: BTreeMap<String, CachedProfile>,
 }
 
 impl Files {
@@ -43,11 +43,15 @@ impl Files {
             match document.kind {
                 Kind::Public => {
                     let spec = document.spec().map_err(invalid)?;
-                    cloud.push(Offer::new(CloudProfile { metadata: identity(document), spec, status: None }));
+                    cloud.push(IndexedCloudProfile::new(CloudProfile {
+                        metadata: identity(document),
+                        spec,
+                        status: None,
+                    }));
                 }
                 Kind::Private | Kind::Namespaced => {
                     let (metadata, spec) = (identity(document), document.spec().map_err(invalid)?);
-                    private.push(KeptProfile { metadata, spec, ..KeptProfile::default() });
+                    private.push(CachedProfile { metadata, spec, ..CachedProfile::default() });
                 }
                 Kind::Shoot => shoots.push(document.shoot().map_err(invalid)?),
             }

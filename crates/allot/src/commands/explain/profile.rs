@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Stored};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Stored};
 use allotment_core::catalog::{
-    Catalog, Expiring, KeptShoot, Offer, ProfileKey, Rendered, expire_private_profile, render, used_versions,
+    CachedShoot, Catalog, Expiring, IndexedCloudProfile, ProfileKey, Rendered, expire_private_profile, render,
+    used_versions,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::time;
@@ -39,13 +40,13 @@ pub(crate) async fn private_profile(target: &Target, arguments: ExplainProfile) 
     let platform = Platform::connect(target).await?;
     let ObjectArgs { name, namespace } = &arguments.object;
     let namespace = namespace.clone().unwrap_or_else(|| platform.namespace.clone());
-    let api = Api::<Stored<KeptProfile>>::namespaced(platform.client.clone(), &namespace);
+    let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), &namespace);
     let private = profiles::get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
     let mut view = CatalogView::shoots(&platform, Some(&namespace)).await?;
     let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
     let parent = private.spec.parent.name.clone();
     if let Some(indexed) = view.get_optional(&all, &parent, &format!("CloudProfile {parent}")).await? {
-        view.add_profile(Offer::new(indexed));
+        view.add_profile(IndexedCloudProfile::new(indexed));
     }
     view.add_private(private.clone());
     view.print_omissions(Some(&namespace));
@@ -112,8 +113,8 @@ fn key_strings<'a>(keys: impl Iterator<Item = &'a ObjectKey>) -> Vec<String> {
 }
 
 /// Formats a Shoot's namespace and name, marking undecodable Shoots.
-fn shoot_name(key: &ObjectKey, shoot: &KeptShoot) -> String {
-    format!("{}/{}", key.namespace, shoot.shown())
+fn shoot_name(key: &ObjectKey, shoot: &CachedShoot) -> String {
+    format!("{}/{}", key.namespace, shoot.display_name())
 }
 
 /// Returns the Shoots that use the profile or might use it.
@@ -123,7 +124,7 @@ fn shoots_on(catalog: &Catalog, profile: &ProfileKey) -> Vec<String> {
 
 /// The explanation of a CloudProfile.
 struct CloudProfileReport<'a> {
-    indexed: &'a Offer,
+    indexed: &'a IndexedCloudProfile,
     view: &'a CatalogView,
     /// The namespace that the report is limited to.
     namespace: Option<&'a str>,
@@ -137,11 +138,16 @@ struct CloudProfileReport<'a> {
 }
 
 impl<'a> CloudProfileReport<'a> {
-    fn new(indexed: &'a Offer, view: &'a CatalogView, namespace: Option<&'a str>, now: Timestamp) -> Self {
+    fn new(
+        indexed: &'a IndexedCloudProfile,
+        view: &'a CatalogView,
+        namespace: Option<&'a str>,
+        now: Timestamp,
+    ) -> Self {
         let name = indexed.parent.name();
         let catalog = &view.catalog;
         let profile_key = ProfileKey::Cloud(name.to_owned());
-        let unread = || catalog.unread_children(name).map(|(key, _)| key);
+        let unread = || catalog.undecodable_children(name).map(|(key, _)| key);
         CloudProfileReport {
             indexed,
             view,
@@ -153,7 +159,7 @@ impl<'a> CloudProfileReport<'a> {
                 .collect(),
             // Shoots with an unknown profile are listed once, under the CloudProfile itself.
             shoots_of_children: catalog
-                .shoots_of_family(name)
+                .dependent_shoots(name)
                 .filter(|(_, shoot)| !shoot.may_use(&profile_key))
                 .map(|(key, shoot)| shoot_name(key, shoot))
                 .collect(),
@@ -178,7 +184,7 @@ impl<'a> CloudProfileReport<'a> {
             "shoots": self.view.shoots_listed.then_some(&self.shoots),
             "shootsOfPrivateCloudProfiles": self.view.shoots_listed.then_some(&self.shoots_of_children),
             "versionsInUse": self.versions,
-            "deleting": self.indexed.is_going(),
+            "deleting": self.indexed.is_terminating(),
             "deletionWaitsFor": known_blockers(self.blockers(), self.is_complete()),
             "unseen": self.view.omissions,
             "unread": self.view.decode_errors,
@@ -211,7 +217,7 @@ impl<'a> CloudProfileReport<'a> {
 
 /// The explanation of a PrivateCloudProfile.
 struct PrivateProfileReport<'a> {
-    private: &'a KeptProfile,
+    private: &'a CachedProfile,
     view: &'a CatalogView,
     now: Timestamp,
     key: ObjectKey,
@@ -224,7 +230,7 @@ struct PrivateProfileReport<'a> {
 }
 
 impl<'a> PrivateProfileReport<'a> {
-    fn new(private: &'a KeptProfile, view: &'a CatalogView, now: Timestamp) -> Self {
+    fn new(private: &'a CachedProfile, view: &'a CatalogView, now: Timestamp) -> Self {
         let key = ObjectKey::of(&private.metadata);
         let profile = ProfileKey::Private(key.clone());
         let indexed = view.catalog.profile(&private.spec.parent.name);

@@ -1,9 +1,9 @@
 //! `allot explain shoot`: checks a Shoot against its rendered profile, and lists the profiles it can switch to.
 
-use allotment_api::catalog::{CloudProfile, KeptProfile, Shoot, Stored};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot, Stored};
 use allotment_core::catalog::{
-    Candidate, Dates, Going, Offer, Offered, ProfileKind, Reference, Used, Verdict, candidates, explain_usage,
-    reference, render,
+    Candidate, Dates, IndexedCloudProfile, ProfileKind, Reference, ResolvedProfile, TerminatingProfile, UsedEntry,
+    Verdict, candidates, explain_usage, reference, render,
 };
 use jiff::Timestamp;
 use kube::{Api, ResourceExt};
@@ -50,11 +50,11 @@ struct ShootReport {
     /// The Shoot's profile reference, or the reason that it is invalid.
     profile: Result<Reference, String>,
     /// The underlying CloudProfile. If it is unavailable, `omissions` has the reason.
-    root: Option<Offer>,
+    root: Option<IndexedCloudProfile>,
     /// Set if the profile or its parent is terminating.
-    terminating: Option<Going>,
+    terminating: Option<TerminatingProfile>,
     conflicts: usize,
-    used: Vec<Used>,
+    used: Vec<UsedEntry>,
     candidates: Vec<Candidate>,
     omissions: Vec<String>,
     /// The profile or parent that does not exist.
@@ -103,7 +103,7 @@ impl ShootReport {
             (ProfileKind::CloudProfile, _) => None,
             (ProfileKind::PrivateCloudProfile, Some(private)) => Some(private.clone()),
             (ProfileKind::PrivateCloudProfile, None) => {
-                let api = Api::<Stored<KeptProfile>>::namespaced(platform.client.clone(), &self.namespace);
+                let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), &self.namespace);
                 let label = format!("PrivateCloudProfile {}/{}", self.namespace, profile.name);
                 view.get_optional(&api, &profile.name, &label).await?
             }
@@ -118,11 +118,13 @@ impl ShootReport {
             let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
             let indexed = match overrides.cloud.remove(&root) {
                 Some(indexed) => Some(indexed),
-                None => view.get_optional(&all, &root, &format!("CloudProfile {root}")).await?.map(Offer::new),
+                None => {
+                    view.get_optional(&all, &root, &format!("CloudProfile {root}")).await?.map(IndexedCloudProfile::new)
+                }
             };
             if let Some(indexed) = indexed {
                 // Include the fetched profile even if the user cannot list private profiles.
-                let preloaded: Vec<KeptProfile> =
+                let preloaded: Vec<CachedProfile> =
                     private.iter().cloned().chain(overrides.private.into_values()).collect();
                 self.evaluate(platform, profile, private, indexed, preloaded, &mut view).await?;
             }
@@ -137,15 +139,15 @@ impl ShootReport {
         &mut self,
         platform: &Platform,
         profile: &Reference,
-        private: Option<KeptProfile>,
-        indexed: Offer,
-        preloaded: Vec<KeptProfile>,
+        private: Option<CachedProfile>,
+        indexed: IndexedCloudProfile,
+        preloaded: Vec<CachedProfile>,
         view: &mut CatalogView,
     ) -> anyhow::Result<()> {
         let rendered = private.as_ref().map(|private| render(&indexed.parent, &private.spec));
-        self.terminating = Going::of(profile, private.as_ref().map(|private| &private.metadata), &indexed);
+        self.terminating = TerminatingProfile::of(profile, private.as_ref().map(|private| &private.metadata), &indexed);
         self.conflicts = rendered.as_ref().map_or(0, |rendered| rendered.conflicts.len());
-        let offered = Offered {
+        let offered = ResolvedProfile {
             name: profile,
             parent: &indexed.parent,
             private: private.as_ref().map(|private| &private.spec),
@@ -235,8 +237,8 @@ impl ShootReport {
         }
         if let Some(terminating) = &self.terminating {
             let subject = match terminating {
-                Going::Itself(_) => "its profile",
-                Going::Parent { .. } => "its profile's parent",
+                TerminatingProfile::Itself(_) => "its profile",
+                TerminatingProfile::Parent { .. } => "its profile's parent",
             };
             let hint = if self.is_stored {
                 " and is waiting for this Shoot: switch profiles, or delete the Shoot"
@@ -264,7 +266,7 @@ impl ShootReport {
         text
     }
 
-    fn row(&self, used: &Used) -> Vec<String> {
+    fn row(&self, used: &UsedEntry) -> Vec<String> {
         let until = used.dates.as_ref().and_then(|dates| dates.holds.as_ref());
         let verdict = match (used.verdict, until) {
             (Verdict::Ok, Some(date)) => format!("ok until {date}"),

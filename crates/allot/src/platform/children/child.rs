@@ -10,11 +10,11 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use allotment_controllers::frame::chain;
-use allotment_controllers::providers::{RunOrder, Told};
+use allotment_controllers::framework::error_chain;
+use allotment_controllers::providers::{RunSpec, StateCallback};
 use allotment_core::providers::Run;
 use allotment_machinery::backoff;
-use allotment_machinery::seams::Clock as _;
+use allotment_machinery::env::Clock as _;
 use anyhow::Context as _;
 use futures::FutureExt as _;
 use tokio::process::Command;
@@ -43,10 +43,10 @@ const RENEW_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// The supervisor of one provider.
 pub(super) struct Supervisor {
     pub(super) config: Arc<ChildrenConfig>,
-    pub(super) order: RunOrder,
+    pub(super) order: RunSpec,
     pub(super) stop: CancellationToken,
     pub(super) run: Arc<Mutex<Run>>,
-    pub(super) on_change: Arc<Mutex<Option<Told>>>,
+    pub(super) on_change: Arc<Mutex<Option<StateCallback>>>,
 }
 
 /// The outcome of one attempt to run the provider.
@@ -106,7 +106,7 @@ impl Supervisor {
             () = self.stop.cancelled() => return Exit::Stopped,
             prepared = prepared => match prepared {
                 Ok(credentials) => credentials,
-                Err(error) => return Exit::Failed { in_init: true, cause: chain(error.as_ref()) },
+                Err(error) => return Exit::Failed { in_init: true, cause: error_chain(error.as_ref()) },
             },
         };
         match self.run_guarded("init", &credentials, Some(INIT_TIMEOUT)).await {
@@ -115,7 +115,7 @@ impl Supervisor {
                 return Exit::Failed { in_init: true, cause: format!("init exited with {}", describe_exit(status)) };
             }
             Ok(None) => return Exit::Stopped,
-            Err(error) => return Exit::Failed { in_init: true, cause: chain(error.as_ref()) },
+            Err(error) => return Exit::Failed { in_init: true, cause: error_chain(error.as_ref()) },
         }
         self.set_state(Run::Running);
         let renewals = async {
@@ -127,7 +127,7 @@ impl Supervisor {
                     continue;
                 }
                 if let Err(error) = credentials.renew().await {
-                    warn!(provider = %provider, error = %chain(error.as_ref()), "failed to renew the provider's token, retrying");
+                    warn!(provider = %provider, error = %error_chain(error.as_ref()), "failed to renew the provider's token, retrying");
                     wait = RENEW_RETRY_INTERVAL;
                 }
             }
@@ -142,7 +142,7 @@ impl Supervisor {
                 Exit::Failed { in_init: false, cause: format!("run exited with {}", describe_exit(status)) }
             }
             Ok(None) => Exit::Stopped,
-            Err(error) => Exit::Failed { in_init: false, cause: chain(error.as_ref()) },
+            Err(error) => Exit::Failed { in_init: false, cause: error_chain(error.as_ref()) },
         }
     }
 

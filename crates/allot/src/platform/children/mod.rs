@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use allotment_controllers::frame::Tasks;
-use allotment_controllers::providers::{Removal, RunOrder, Runner, RunnerError, Told};
+use allotment_controllers::framework::Tasks;
+use allotment_controllers::providers::{Removal, RunSpec, Runner, RunnerError, StateCallback};
 use allotment_core::providers::{PackageRef, Refusal, Run};
 use async_trait::async_trait;
 use kube::Client;
@@ -48,12 +48,12 @@ pub(crate) struct ChildrenConfig {
 pub(crate) struct Children {
     config: Arc<ChildrenConfig>,
     children: Mutex<BTreeMap<String, Child>>,
-    on_change: Arc<Mutex<Option<Told>>>,
+    on_change: Arc<Mutex<Option<StateCallback>>>,
 }
 
 /// A handle to a supervised provider. It stays valid across restarts.
 struct Child {
-    order: RunOrder,
+    order: RunSpec,
     stop: CancellationToken,
     /// The provider's current state.
     run: Arc<Mutex<Run>>,
@@ -83,7 +83,7 @@ impl Children {
         self.children.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn start(&self, order: &RunOrder) -> Child {
+    fn start(&self, order: &RunSpec) -> Child {
         let stop = self.config.tasks.stopping().child_token();
         let (run, ended) = (Arc::new(Mutex::new(Run::Running)), Arc::new(AtomicBool::new(false)));
         let supervisor = child::Supervisor {
@@ -103,7 +103,7 @@ impl Children {
     }
 }
 
-fn notify(on_change: &Mutex<Option<Told>>, provider: &str) {
+fn notify(on_change: &Mutex<Option<StateCallback>>, provider: &str) {
     let on_change = on_change.lock().unwrap_or_else(PoisonError::into_inner).clone();
     if let Some(on_change) = on_change {
         on_change(provider);
@@ -115,18 +115,18 @@ impl Runner for Children {
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal> {
         match (package, &self.config.provider_dir) {
             (PackageRef::Image(image), _) => Err(Refusal::needs_kubernetes(image)),
-            (PackageRef::Executable(path) | PackageRef::BuiltIn(path), None) => Err(Refusal::no_folder(path)),
+            (PackageRef::Executable(path) | PackageRef::BuiltIn(path), None) => Err(Refusal::no_provider_dir(path)),
             (PackageRef::Executable(path) | PackageRef::BuiltIn(path), Some(dir)) => {
-                admit::resolve(dir, path).map(drop).map_err(Refusal::not_as_it_lies)
+                admit::resolve(dir, path).map(drop).map_err(Refusal::unusable_file)
             }
         }
     }
 
-    fn tell(&self, on_change: Told) {
+    fn tell(&self, on_change: StateCallback) {
         *self.on_change.lock().unwrap_or_else(PoisonError::into_inner) = Some(on_change);
     }
 
-    async fn ensure(&self, order: &RunOrder) -> Result<Run, RunnerError> {
+    async fn ensure(&self, order: &RunSpec) -> Result<Run, RunnerError> {
         let mut children = self.children();
         match children.get(&order.provider) {
             Some(child) if child.ended.load(Ordering::Acquire) => {}

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
-use allotment_apiserver::listener::{Answer, Limits, Visit};
+use allotment_apiserver::listener::{ConnectionState, Limits, RequestHandler};
 use allotment_landscape::webhook::{MUTATE_PATH, Stage, VALIDATE_PATH, Webhook};
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
@@ -67,7 +67,7 @@ impl Reviews {
     }
 
     async fn review(&self, stage: Stage, request: Request<Incoming>) -> Response<ResponseBody> {
-        let connection = request.extensions().get::<Arc<Visit>>().cloned();
+        let connection = request.extensions().get::<Arc<ConnectionState>>().cloned();
         let read = tokio::time::timeout(REQUEST_TIMEOUT, read_body(request.into_body(), &self.budget)).await;
         let (body, _memory) = match read {
             Ok(Ok(read)) => read,
@@ -77,7 +77,7 @@ impl Reviews {
         let Ok(_slot) = self.concurrency.acquire().await else {
             return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
         };
-        let result = match catch_panic(&self.metrics, self.webhook.answer(stage, &body)).await {
+        let result = match catch_panic(&self.metrics, self.webhook.handle(stage, &body)).await {
             Ok(result) => result,
             Err(response) => return response,
         };
@@ -85,7 +85,7 @@ impl Reviews {
         match result {
             Ok(result) => {
                 if let Some(connection) = connection {
-                    connection.known();
+                    connection.mark_authenticated();
                 }
                 response(StatusCode::OK, "application/json", result)
             }
@@ -94,7 +94,7 @@ impl Reviews {
     }
 }
 
-impl Answer for Reviews {
+impl RequestHandler for Reviews {
     async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/readyz") if self.shutdown.is_cancelled() => {

@@ -1,10 +1,10 @@
 //! Public items of `allotment-controllers` 0.1.
 
 items! { allotment_controllers: Controllers Settings frame kubeconfig_fault observe providers runtimes start
-    take_prefixes_out }
+take_prefixes_out }
 items! { allotment_controllers::frame: Acquired Alarm Anew Candidate Change Holdings Kept Lane Mended Mirror Next
-    ObjectKey Pace Queue Reconcile ReconcileError Seams Synced Tasks Term TermEnded Troubles Whole Writer Written advice
-    chain execute follow follow_paged is_conflict is_gone keep tell warn_of work }
+ObjectKey Pace Queue Reconcile ReconcileError Seams Synced Tasks Term TermEnded Troubles Whole Writer Written advice
+chain execute follow follow_paged is_conflict is_gone keep tell warn_of work }
 methods! { allotment_controllers::frame::Alarm: rung why }
 methods! { allotment_controllers::frame::Anew: after }
 variants! { allotment_controllers::frame::Written: Access Cluster Grant Provider Purpose Request }
@@ -26,8 +26,8 @@ variants! { allotment_controllers::frame::Next: After Change }
 variants! { allotment_controllers::frame::ReconcileError: Api Behind NoToken Provider Restless Runner Slow Taken }
 methods! { allotment_controllers::frame::Writer: new }
 items! { allotment_controllers::providers: AdminAccess AsConfig Config ConfigSettings Deployments Directory EXISTING
-    Endpoint Health KIND KubeconfigFault LOCAL Looked Nowhere OfferedProfile OfferedVersion Offers Order Outside
-    Provider ProviderError Providers Readiness Removal RunOrder Runner RunnerError Told existing kind local }
+Endpoint Health KIND KubeconfigFault LOCAL Looked Nowhere OfferedProfile OfferedVersion Offers Order Outside
+Provider ProviderError Providers Readiness Removal RunOrder Runner RunnerError Told existing kind local }
 items! { allotment_controllers::providers::existing: Existing }
 methods! { allotment_controllers::providers::existing::Existing: new }
 items! { allotment_controllers::providers::kind: Kind MOST_OUTPUT NoPrograms ProgramError Programs Ran }
@@ -39,7 +39,7 @@ methods! { allotment_controllers::providers::local::Local: new }
 fields! { allotment_controllers::providers::Config: name provider settings }
 variants! { allotment_controllers::providers::ConfigSettings: Existing Kind Local }
 methods! { allotment_controllers::providers::Directory: admin_access by_package keeps_prefixes new of_cluster order
-    packages with_runner }
+packages with_runner }
 variants! { allotment_controllers::providers::KubeconfigFault: NoClient NotInline TooLong Unreadable Wrong }
 methods! { allotment_controllers::providers::Deployments: new }
 fields! { allotment_controllers::providers::RunOrder: package provider pull_secrets }
@@ -50,7 +50,7 @@ fields! { allotment_controllers::providers::Order: config forced going name name
 fields! { allotment_controllers::providers::Endpoint: certificate_authority server tls_server_name }
 fields! { allotment_controllers::providers::AdminAccess: client endpoint shortest_token_secs }
 variants! { allotment_controllers::providers::ProviderError: Absent Api Kubeconfig Pki Record Runtime Tool Unanswered
-    Unreachable }
+Unreachable }
 fields! { allotment_controllers::providers::OfferedVersion: deprecated version }
 fields! { allotment_controllers::providers::OfferedProfile: config max_clusters name oidc traits versions }
 fields! { allotment_controllers::providers::Offers: profiles settled unusable }
@@ -58,7 +58,7 @@ fields! { allotment_controllers::providers::Looked: again changed }
 items! { allotment_controllers::runtimes: logical }
 items! { allotment_controllers::runtimes::logical: LogicalRuntime PLANES_NAMESPACE Tenant TenantError Tenants }
 fields! { allotment_controllers::runtimes::logical::Tenant: authority cluster cluster_uid home id service_account_key
-    version }
+version }
 fields! { allotment_controllers::runtimes::logical::TenantError: message }
 methods! { allotment_controllers::runtimes::logical::LogicalRuntime: admin_access ensure new observe remove }
 methods! { allotment_controllers::Controllers: first_turns_are_done is_idle is_synced panics synced }

@@ -1,8 +1,8 @@
 //! Public items of `allotment-store` 0.1.
 
 items! { allotment_store: EVENT_COST Embedded Entry Event EventKind Expect Faults FileWriter Files HistoryLimits Key
-    ListQuery Losses Memory Observer OpenError Options Outcome Page Repair Report Resource Revision Scope Seen
-    SegmentReport Store StoreError Template TemplateEntry Tenant Watch WatchScope Write check plan_repair repair }
+ListQuery Losses Memory Observer OpenError Options Outcome Page Repair Report Resource Revision Scope Seen
+SegmentReport Store StoreError Template TemplateEntry Tenant Watch WatchScope Write check plan_repair repair }
 methods! { allotment_store::Embedded: close compact ended open open_on read_only report }
 fields! { allotment_store::Losses: bytes gaps objects }
 variants! { allotment_store::OpenError: Damaged Foreign Format Io Locked Newer TooWide }

@@ -1,7 +1,7 @@
 //! Public items of `allotment-testkit` 0.1.
 
 items! { allotment_testkit: campaign client compare generate issuer kubernetes ours ports run scenario sequence shrink
-    target }
+target }
 items! { allotment_testkit::campaign: Finding Plan Report run }
 fields! { allotment_testkit::campaign::Plan: areas count first jobs rules seed shrink }
 fields! { allotment_testkit::campaign::Finding: number parting sequence times }
@@ -23,7 +23,7 @@ methods! { allotment_testkit::issuer::Issuer: apiserver_flags forged start token
 fields! { allotment_testkit::issuer::Issuer: client_id }
 items! { allotment_testkit::kubernetes: Kubernetes Options }
 methods! { allotment_testkit::kubernetes::Kubernetes: api_server_id check dir kill_apiserver kubeconfig
-    restart_apiserver start target }
+restart_apiserver start target }
 fields! { allotment_testkit::kubernetes::Options: controllers dir durable flags programs quotas }
 items! { allotment_testkit::ours: Ours }
 methods! { allotment_testkit::ours::Ours: start stop target }

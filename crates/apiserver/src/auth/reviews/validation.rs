@@ -1,6 +1,6 @@
 //! Validates access reviews (`k8s.io/kubernetes/pkg/apis/authorization/validation`).
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
@@ -60,9 +60,9 @@ fn non_null<'a>(object: Option<&'a Value>, field: &str) -> Option<&'a Value> {
 }
 
 /// Formats non-resource attributes like the internal Go type.
-fn format_non_resource_attributes(attributes: &Value) -> ShownValue {
+fn format_non_resource_attributes(attributes: &Value) -> BadValue {
     let (path, verb) = (text(Some(attributes), "path"), text(Some(attributes), "verb"));
-    ShownValue::raw(format!("{{\"Path\":{},\"Verb\":{}}}", Value::from(path), Value::from(verb)))
+    BadValue::raw(format!("{{\"Path\":{},\"Verb\":{}}}", Value::from(path), Value::from(verb)))
 }
 
 fn check_spec(spec: Option<&Value>, requires_subject: bool) -> Vec<FieldError> {
@@ -78,7 +78,7 @@ fn check_spec(spec: Option<&Value>, requires_subject: bool) -> Vec<FieldError> {
             ));
         }
         (None, None) => {
-            let null = ShownValue::raw("null");
+            let null = BadValue::raw("null");
             errors.push(FieldError::invalid(&field_path.child("resourceAttributes"), null, EXACTLY_ONE));
         }
         _ => {}
@@ -163,7 +163,7 @@ fn check_metadata(object: &Value, allowed: &[&str], detail: &str, errors: &mut V
 }
 
 /// Formats metadata in the field order of the Go struct.
-fn format_metadata(metadata: &Map) -> ShownValue {
+fn format_metadata(metadata: &Map) -> BadValue {
     const FIELDS: [&str; 14] = [
         "name",
         "generateName",
@@ -191,5 +191,5 @@ fn format_metadata(metadata: &Map) -> ShownValue {
         let entries: Vec<String> = entries.map(|entry| format!("{{{}}}", ordered(&ENTRY, entry).join(","))).collect();
         fields.push(format!("\"managedFields\":[{}]", entries.join(",")));
     }
-    ShownValue::raw(format!("{{{}}}", fields.join(",")))
+    BadValue::raw(format!("{{{}}}", fields.join(",")))
 }

@@ -3,7 +3,7 @@
 
 mod stateful;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 use allotment_machinery::selector::LabelSelector;
@@ -161,8 +161,7 @@ fn with_spec(object: &Map, errors: &mut Errors, check: fn(&Map, &Path, &mut Erro
 fn validate_selector_unchanged(old: &Map, new: &Map, errors: &mut Errors) {
     let (old_selector, new_selector) = (spec(old).get("selector"), spec(new).get("selector"));
     if old_selector != new_selector {
-        let bad_value =
-            new_selector.and_then(Value::as_object).map_or_else(|| ShownValue::raw("null"), format_selector);
+        let bad_value = new_selector.and_then(Value::as_object).map_or_else(|| BadValue::raw("null"), format_selector);
         errors.push(FieldError::invalid(&Path::new("spec").child("selector"), bad_value, IMMUTABLE));
     }
 }
@@ -228,7 +227,7 @@ fn validate_rolling_update<'a>(strategy: &'a Map, path: &Path, errors: &mut Erro
 }
 
 /// Formats an update strategy as Kubernetes error messages do, with the field names of the internal Go type.
-fn format_strategy(strategy: &Map) -> ShownValue {
+fn format_strategy(strategy: &Map) -> BadValue {
     let kind = Value::from(string(strategy, "type"));
     let update = object(strategy, "rollingUpdate").map_or_else(
         || "null".to_owned(),
@@ -238,7 +237,7 @@ fn format_strategy(strategy: &Map) -> ShownValue {
             format!("{{\"MaxUnavailable\":{unavailable},\"MaxSurge\":{surge}}}")
         },
     );
-    ShownValue::raw(format!("{{\"Type\":{kind},\"RollingUpdate\":{update}}}"))
+    BadValue::raw(format!("{{\"Type\":{kind},\"RollingUpdate\":{update}}}"))
 }
 
 fn validate_replica_set(spec: &Map, path: &Path, errors: &mut Errors) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
@@ -151,7 +151,7 @@ fn validate_update_strategy(strategy: &Map, path: &Path, errors: &mut Errors) {
                 let detail = "only allowed for updateStrategy 'RollingUpdate'";
                 errors.push(FieldError::invalid(
                     &path.child("rollingUpdate"),
-                    ShownValue::raw(format_rolling_update(update)),
+                    BadValue::raw(format_rolling_update(update)),
                     detail,
                 ));
             }
@@ -167,7 +167,7 @@ fn validate_update_strategy(strategy: &Map, path: &Path, errors: &mut Errors) {
             let update = update.map_or_else(|| "null".to_owned(), format_rolling_update);
             let bad_value =
                 format!("{{\"Type\":{},\"RollingUpdate\":{update}}}", Value::from(string(strategy, "type")));
-            errors.push(FieldError::invalid(path, ShownValue::raw(bad_value), detail));
+            errors.push(FieldError::invalid(path, BadValue::raw(bad_value), detail));
         }
     }
 }

@@ -4,7 +4,7 @@ mod cron;
 mod policies;
 mod status;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use allotment_machinery::object::metadata_str;
@@ -244,7 +244,7 @@ fn validate_generated_selector(job: &Map, spec: &Map, path: &Path, errors: &mut 
             .map(|(label, value)| (label.to_owned(), Value::from(value))),
     );
     if LabelSelector::from_object(spec.get("selector")).is_ok_and(|selector| !selector.matches(Some(&expected))) {
-        let bad_value = object(spec, "selector").map_or_else(|| ShownValue::raw("null"), format_selector);
+        let bad_value = object(spec, "selector").map_or_else(|| BadValue::raw("null"), format_selector);
         errors.push(FieldError::invalid(&path.child("selector"), bad_value, "`selector` not auto-generated"));
     }
 }
@@ -437,7 +437,7 @@ fn validate_cron_job(job: &Map, errors: &mut Errors) {
         errors.push(FieldError::invalid(&path.child("selector"), selector, "`selector` will be auto-generated"));
     }
     if flag(template, "manualSelector") {
-        let bad_value = allotment_machinery::field::ShownValue::raw("true");
+        let bad_value = allotment_machinery::field::BadValue::raw("true");
         errors.push(FieldError::not_supported(&path.child("manualSelector"), bad_value, &["nil", "false"]));
     }
 }

@@ -119,7 +119,7 @@ pub(super) fn validate_success(spec: &Map, path: &Path, errors: &mut Errors) {
     let path = path.child("successPolicy");
     if string(spec, "completionMode") != "Indexed" {
         let rules = policy.get("rules").map_or_else(|| "null".to_owned(), format_rules);
-        let bad_value = allotment_machinery::field::ShownValue::raw(format!("{{\"Rules\":{rules}}}"));
+        let bad_value = allotment_machinery::field::BadValue::raw(format!("{{\"Rules\":{rules}}}"));
         return errors.push(FieldError::invalid(&path, bad_value, "requires indexed completion mode"));
     }
     let path = path.child("rules");

@@ -160,7 +160,7 @@ fn validate_finished(old: &JobView<'_>, new: &JobView<'_>, path: &Path, errors: 
     {
         let field = |name: &str| uncounted.get(name).unwrap_or(&Value::Null).to_string();
         let bad_value = format!("{{\"Succeeded\":{},\"Failed\":{}}}", field("succeeded"), field("failed"));
-        let bad_value = allotment_machinery::field::ShownValue::raw(bad_value);
+        let bad_value = allotment_machinery::field::BadValue::raw(bad_value);
         let field_path = path.child("uncountedTerminatedPods");
         errors.push(FieldError::invalid(&field_path, bad_value, "must be empty for finished job"));
     }

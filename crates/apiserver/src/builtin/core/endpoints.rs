@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
-use allotment_machinery::names::{self, Faults};
+use allotment_machinery::names::{self, ErrorMessages};
 use jiff::Timestamp;
 
 use crate::builtin::print::cells;
@@ -140,7 +140,8 @@ fn validate_slice(slice: &Map, errors: &mut Errors) {
 
 /// Validates topology hints.
 fn validate_hints(hints: &Map, path: &Path, errors: &mut Errors) {
-    for (kind, rule) in [("forZones", names::label_value as fn(&str) -> Faults), ("forNodes", names::dns1123_subdomain)]
+    for (kind, rule) in
+        [("forZones", names::label_value as fn(&str) -> ErrorMessages), ("forNodes", names::dns1123_subdomain)]
     {
         let path = path.child(kind);
         let count = list(hints, kind).len();

@@ -2,7 +2,7 @@
 //!
 //! Events are stored in the core representation. Each strategy's hooks receive the representation of its own group.
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use allotment_machinery::object::metadata_str;
@@ -260,15 +260,15 @@ fn validate_update(old: &Map, new: &Map, errors: &mut Errors) {
 }
 
 /// Formats a field's value as Kubernetes error messages do, with the field names of the internal Go type.
-fn format_field(field: &str, event: &Map) -> ShownValue {
+fn format_field(field: &str, event: &Map) -> BadValue {
     let string = |key: &str| cells::string_at(event, &[field, key]).to_owned();
     // Go prints fields in declaration order, not alphabetically.
     let object = |fields: &[(&str, &str)]| {
         let entries = fields.iter().map(|(label, key)| format!("{}:{}", Value::from(*label), Value::from(string(key))));
-        ShownValue::raw(format!("{{{}}}", entries.collect::<Vec<_>>().join(",")))
+        BadValue::raw(format!("{{{}}}", entries.collect::<Vec<_>>().join(",")))
     };
     match (field, event.get(field)) {
-        ("related", None) => ShownValue::raw("null"),
+        ("related", None) => BadValue::raw("null"),
         ("involvedObject" | "related", _) => object(&[
             ("Kind", "kind"),
             ("Namespace", "namespace"),
@@ -279,9 +279,9 @@ fn format_field(field: &str, event: &Map) -> ShownValue {
             ("FieldPath", "fieldPath"),
         ]),
         ("source", _) => object(&[("Component", "component"), ("Host", "host")]),
-        ("count", None) => ShownValue::from(0),
-        (_, Some(value)) => ShownValue::from(value),
-        (_, None) => ShownValue::from(""),
+        ("count", None) => BadValue::from(0),
+        (_, Some(value)) => BadValue::from(value),
+        (_, None) => BadValue::from(""),
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
@@ -123,7 +123,7 @@ fn validate(node: &Map, errors: &mut Errors) {
     if is_ipv6.len() > families.len() {
         let bad_value: Vec<String> = strings(spec, "podCIDRs").map(go_quote).collect();
         let detail = "may specify no more than one CIDR for each IP family";
-        errors.push(FieldError::invalid(&path, ShownValue::raw(format!("[{}]", bad_value.join(","))), detail));
+        errors.push(FieldError::invalid(&path, BadValue::raw(format!("[{}]", bad_value.join(","))), detail));
     }
 }
 
@@ -141,7 +141,7 @@ fn validate_taints(spec: &Map, errors: &mut Errors) {
             let added = taint.get("timeAdded").map_or_else(|| "null".to_owned(), ToString::to_string);
             let [key, value, effect] = [key, value, effect].map(go_quote);
             let bad_value = format!("{{\"Key\":{key},\"Value\":{value},\"Effect\":{effect},\"TimeAdded\":{added}}}");
-            let mut error = FieldError::duplicate(&path, ShownValue::raw(bad_value));
+            let mut error = FieldError::duplicate(&path, BadValue::raw(bad_value));
             error.detail = "taints must be unique by key and effect pair".to_owned();
             errors.push(error);
         }
@@ -166,7 +166,7 @@ fn validate_addresses(node: &Map, errors: &mut Errors) {
         let (kind, value) = (string(address, "type"), string(address, "address"));
         if !seen.insert((kind, value)) {
             let bad_value = format!("{{\"Type\":{},\"Address\":{}}}", go_quote(kind), go_quote(value));
-            errors.push(FieldError::duplicate(&path.child("addresses").index(index), ShownValue::raw(bad_value)));
+            errors.push(FieldError::duplicate(&path.child("addresses").index(index), BadValue::raw(bad_value)));
         }
     }
 }

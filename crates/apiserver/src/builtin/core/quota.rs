@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use allotment_machinery::quantity::Quantity;
@@ -153,7 +153,7 @@ fn validate_quota(quota: &Map, errors: &mut Errors) {
     let path = Path::new("spec");
     validate_quota_list(spec, "hard", &path, errors);
     let scopes: Vec<&str> = strings(spec, "scopes").collect();
-    let bad_value = ShownValue::raw(Value::Array(list(spec, "scopes").to_vec()).to_string());
+    let bad_value = BadValue::raw(Value::Array(list(spec, "scopes").to_vec()).to_string());
     if !scopes.is_empty() {
         let path = path.child("scopes");
         let mut valid_scopes = BTreeSet::new();
@@ -182,7 +182,7 @@ fn validate_scope_resources<'a>(
     scope: &'a str,
     valid_scopes: &mut BTreeSet<&'a str>,
     path: &Path,
-    bad_value: &ShownValue,
+    bad_value: &BadValue,
     errors: &mut Errors,
 ) {
     if !SCOPES.contains(&scope) || valid_scopes.contains(scope) || errors.is_full() {
@@ -208,7 +208,7 @@ fn validate_scope_resources<'a>(
     }
 }
 
-fn validate_no_scope_conflicts(scopes: &[&str], path: &Path, bad_value: &ShownValue, errors: &mut Errors) {
+fn validate_no_scope_conflicts(scopes: &[&str], path: &Path, bad_value: &BadValue, errors: &mut Errors) {
     for pair in [["BestEffort", "NotBestEffort"], ["Terminating", "NotTerminating"]] {
         if pair.iter().all(|scope| scopes.contains(scope)) {
             errors.push(FieldError::invalid(path, bad_value.clone(), "conflicting scopes"));
@@ -216,7 +216,7 @@ fn validate_no_scope_conflicts(scopes: &[&str], path: &Path, bad_value: &ShownVa
     }
 }
 
-fn validate_scope_selector(spec: &Map, selector: &Map, scopes: &ShownValue, path: &Path, errors: &mut Errors) {
+fn validate_scope_selector(spec: &Map, selector: &Map, scopes: &BadValue, path: &Path, errors: &mut Errors) {
     const EXISTS: [&str; 5] =
         ["BestEffort", "NotBestEffort", "Terminating", "NotTerminating", "CrossNamespacePodAffinity"];
     let selector_value = format_scope_selector(selector);
@@ -253,14 +253,14 @@ fn validate_scope_selector(spec: &Map, selector: &Map, scopes: &ShownValue, path
 }
 
 /// Formats a scope selector as Kubernetes error messages do, with the field names of the internal Go type.
-fn format_scope_selector(selector: &Map) -> ShownValue {
+fn format_scope_selector(selector: &Map) -> BadValue {
     let requirement = |(_, requirement): (usize, &Map)| {
         let field = |name: &str| Value::from(string(requirement, name)).to_string();
         let values = requirement.get("values").unwrap_or(&Value::Null);
         format!("{{\"ScopeName\":{},\"Operator\":{},\"Values\":{values}}}", field("scopeName"), field("operator"))
     };
     let requirements: Vec<String> = items(selector, "matchExpressions").map(requirement).collect();
-    ShownValue::raw(format!("{{\"MatchExpressions\":[{}]}}", requirements.join(",")))
+    BadValue::raw(format!("{{\"MatchExpressions\":[{}]}}", requirements.join(",")))
 }
 
 fn quota_cells(quota: &Map, now: Timestamp) -> Vec<Value> {

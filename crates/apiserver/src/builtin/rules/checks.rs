@@ -1,9 +1,9 @@
 //! Field validators shared by many kinds, with the messages of `k8s.io/kubernetes/pkg/apis/core/validation` and
 //! `k8s.io/apimachinery/pkg/util/validation`.
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
-use allotment_machinery::names::{self, Faults};
+use allotment_machinery::names::{self, ErrorMessages};
 use allotment_machinery::selector;
 
 use crate::builtin::rules::Errors;
@@ -13,7 +13,7 @@ use crate::builtin::rules::accessors::{int, is_set, object, string};
 pub(crate) const IMMUTABLE: &str = "field is immutable";
 
 /// Adds an `Invalid` error for each message.
-pub(crate) fn report_invalid(path: &Path, value: &str, messages: Faults, errors: &mut Errors) {
+pub(crate) fn report_invalid(path: &Path, value: &str, messages: ErrorMessages, errors: &mut Errors) {
     errors.extend(messages.into_iter().map(|message| FieldError::invalid(path, value, message)));
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn validate_required(map: &Map, name: &str, path: &Path, errors: &mut
 pub(crate) fn validate_required_name(
     map: &Map,
     name: &str,
-    rule: fn(&str) -> Faults,
+    rule: fn(&str) -> ErrorMessages,
     path: &Path,
     errors: &mut Errors,
 ) {
@@ -68,7 +68,7 @@ pub(crate) fn validate_required_name(
 pub(crate) fn validate_optional_name(
     map: &Map,
     name: &str,
-    rule: fn(&str) -> Faults,
+    rule: fn(&str) -> ErrorMessages,
     path: &Path,
     errors: &mut Errors,
 ) {
@@ -79,7 +79,13 @@ pub(crate) fn validate_optional_name(
 }
 
 /// Checks that the field, if set, satisfies `rule`. An empty string counts as set.
-pub(crate) fn validate_name_if_set(map: &Map, name: &str, rule: fn(&str) -> Faults, path: &Path, errors: &mut Errors) {
+pub(crate) fn validate_name_if_set(
+    map: &Map,
+    name: &str,
+    rule: fn(&str) -> ErrorMessages,
+    path: &Path,
+    errors: &mut Errors,
+) {
     if let Some(value) = map.get(name).and_then(Value::as_str) {
         report_invalid(&path.child(name), value, rule(value), errors);
     }
@@ -104,8 +110,8 @@ pub(crate) fn validate_port_num_or_name(value: &Value, path: &Path, errors: &mut
 }
 
 /// Returns the reasons why `name` is not an IANA service name (RFC 6335).
-pub(crate) fn port_name_errors(name: &str) -> Faults {
-    let mut messages = Faults::new();
+pub(crate) fn port_name_errors(name: &str) -> ErrorMessages {
+    let mut messages = ErrorMessages::new();
     if name.len() > 15 {
         messages.push("must be no more than 15 characters");
     }
@@ -183,8 +189,8 @@ pub(crate) fn validate_label_selector(map: &Map, name: &str, path: &Path, errors
 }
 
 /// Formats a label selector for an error message.
-pub(crate) fn format_selector(selector: &Map) -> ShownValue {
-    ShownValue::raw(selector_json(selector))
+pub(crate) fn format_selector(selector: &Map) -> BadValue {
+    BadValue::raw(selector_json(selector))
 }
 
 /// Encodes a label selector as JSON, in the field order of the Go type.

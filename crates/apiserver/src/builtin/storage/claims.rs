@@ -1,6 +1,6 @@
 //! Validation of PersistentVolumeClaims and claim templates (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 use allotment_machinery::quantity::Quantity;
@@ -94,7 +94,7 @@ fn validate_data_sources(spec: &Map, path: &Path, errors: &mut Errors) {
         (false, true) => return,
     };
     // Kubernetes passes a field path as the invalid value, which prints as `{}`.
-    errors.push(FieldError::invalid(path, ShownValue::raw("{}"), detail));
+    errors.push(FieldError::invalid(path, BadValue::raw("{}"), detail));
 }
 
 /// Validates a claim update. The spec is mostly immutable, but a bound claim can be expanded.

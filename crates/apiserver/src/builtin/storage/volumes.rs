@@ -1,6 +1,6 @@
 //! Validation of PersistentVolume sources and node affinity (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
@@ -184,7 +184,7 @@ fn validate_affinity_update(old_spec: &Map, new_spec: &Map, errors: &mut Errors)
     if new_affinity.is_some_and(|new_affinity| with_ga_labels(old_affinity, new_affinity) == *new_affinity) {
         return;
     }
-    let bad_value = new_affinity.map_or_else(|| ShownValue::raw("null"), format_affinity);
+    let bad_value = new_affinity.map_or_else(|| BadValue::raw("null"), format_affinity);
     let detail = format!("{IMMUTABLE}, except for updating from beta label to GA");
     errors.push(FieldError::invalid(&Path::new("nodeAffinity"), bad_value, detail));
 }
@@ -212,7 +212,7 @@ fn expressions(affinity: &Map) -> impl Iterator<Item = &Map> {
 }
 
 /// Formats a node affinity as Kubernetes error messages do, with the field names of the internal Go type.
-fn format_affinity(affinity: &Map) -> ShownValue {
+fn format_affinity(affinity: &Map) -> BadValue {
     let format_list = |map: &Map, name: &str, format_item: &dyn Fn(&Map) -> String| {
         if !is_set(map, name) {
             return "null".to_owned();
@@ -234,7 +234,7 @@ fn format_affinity(affinity: &Map) -> ShownValue {
         || "null".to_owned(),
         |required| format!("{{\"NodeSelectorTerms\":{}}}", format_list(required, "nodeSelectorTerms", &term)),
     );
-    ShownValue::raw(format!("{{\"Required\":{required}}}"))
+    BadValue::raw(format!("{{\"Required\":{required}}}"))
 }
 
 /// Returns the source that the update must match. This is the old source, unless the update only adds a CSI

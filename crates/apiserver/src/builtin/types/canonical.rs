@@ -3,7 +3,7 @@
 //! Unknown fields are dropped, empty values follow the JSON tags, and times and bytes are normalized. Every response
 //! uses this form, so the conversion runs once, when a request body is decoded. Strategies validate the values.
 
-use allotment_machinery::field::note;
+use allotment_machinery::field::record_path;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::quantity::Quantity;
 use allotment_machinery::time::{self, TimeError};
@@ -140,7 +140,7 @@ impl Decoder {
             }
             self.path.push(name);
             match find_field(message, self.path.last().map_or("", String::as_str)) {
-                None => note(&mut self.unknown, || format_path(&self.path)),
+                None => record_path(&mut self.unknown, || format_path(&self.path)),
                 Some(field) => {
                     if let Some(value) = self.field(field, value)? {
                         out.push((self.path.last().cloned().unwrap_or_default(), value));

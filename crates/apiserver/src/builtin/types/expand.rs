@@ -163,7 +163,7 @@ mod tests {
         let root = schema(root);
         path.iter().fold(root.get().clone(), |node, step| match *step {
             "[]" => node.items.as_ref().expect("a list").get().clone(),
-            name => node.member(name).unwrap_or_else(|| panic!("no {name}")).clone(),
+            name => node.field(name).unwrap_or_else(|| panic!("no {name}")).clone(),
         })
     }
 

@@ -3,7 +3,7 @@
 //! Those errors serialize the internal Go types: fields have their Go names, zero values are included, and fields that
 //! all versions share are moved out of the versions.
 
-use allotment_machinery::field::ShownValue;
+use allotment_machinery::field::BadValue;
 use allotment_machinery::json::Value;
 use allotment_machinery::schema::canonical_number;
 
@@ -142,7 +142,7 @@ const SHAREABLE_FIELDS: &[Field] = &[
 ];
 
 /// Formats a list of versions. `shared` reports whether a field is identical in all of them.
-pub(super) fn versions(versions: &[VersionSpec<'_>], shared: impl Fn(&str) -> bool) -> ShownValue {
+pub(super) fn versions(versions: &[VersionSpec<'_>], shared: impl Fn(&str) -> bool) -> BadValue {
     let mut out = String::from("[");
     for (index, version) in versions.iter().enumerate() {
         out.push_str(if index == 0 { "{" } else { ",{" });
@@ -153,14 +153,14 @@ pub(super) fn versions(versions: &[VersionSpec<'_>], shared: impl Fn(&str) -> bo
         out.push('}');
     }
     out.push(']');
-    ShownValue::raw(out)
+    BadValue::raw(out)
 }
 
 /// Formats a schema.
-pub(super) fn schema(schema: &Value) -> ShownValue {
+pub(super) fn schema(schema: &Value) -> BadValue {
     let mut out = String::new();
     write(FieldType::Schema, Some(schema), &mut out);
-    ShownValue::raw(out)
+    BadValue::raw(out)
 }
 
 fn write_fields<'a>(list: impl Iterator<Item = (&'a Field, Option<&'a Value>)>, out: &mut String) {
@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(value: ShownValue, prefix: &str, fragments: &[&str]) {
+    fn check(value: BadValue, prefix: &str, fragments: &[&str]) {
         let text = FieldError::invalid(&Path::new("x"), value, "").to_string();
         assert!(text.starts_with(&format!("x: Invalid value: {prefix}")), "{text}");
         fragments.iter().for_each(|part| assert!(text.contains(part), "{part} is not in {text}"));

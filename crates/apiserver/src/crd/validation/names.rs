@@ -2,7 +2,7 @@
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Map;
-use allotment_machinery::names::{Faults, dns1035_label, dns1123_subdomain};
+use allotment_machinery::names::{ErrorMessages, dns1035_label, dns1123_subdomain};
 
 use crate::crd::spec;
 
@@ -61,7 +61,7 @@ fn label(value: &str, path: &Path, errors: &mut Vec<FieldError>) {
     }
 }
 
-fn push(messages: Faults, value: &str, path: &Path, errors: &mut Vec<FieldError>) {
+fn push(messages: ErrorMessages, value: &str, path: &Path, errors: &mut Vec<FieldError>) {
     if !messages.is_empty() {
         errors.push(FieldError::invalid(path, value, messages.join(",")));
     }

@@ -1,6 +1,6 @@
 //! Validates a CRD's versions and the fields that they share.
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names::dns1035_label;
 use allotment_machinery::schema::{Schema, read_structural};
@@ -33,7 +33,7 @@ pub(super) fn check(crd: &Map, path: &Path, errors: &mut Vec<FieldError>) {
     let is_set = crd.get("spec").and_then(|spec| spec.get("versions")).is_some_and(|is_set| !is_set.is_null());
     if versions.iter().filter(|version| version.is_storage()).count() != 1 {
         let detail = "must have exactly one version marked as storage version";
-        let formatted = if is_set { formatted() } else { ShownValue::raw("null".to_owned()) };
+        let formatted = if is_set { formatted() } else { BadValue::raw("null".to_owned()) };
         errors.push(FieldError::invalid(&versions_path, formatted, detail));
     }
     let schemas = check_schemas(&versions, path, errors);

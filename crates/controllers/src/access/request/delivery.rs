@@ -2,7 +2,7 @@
 
 use allotment_api::names::ACCESS_BY;
 use allotment_api::requests::{AccessRequest, OidcIssuer};
-use allotment_core::access::{TargetCluster, other_secret_name, secret_rights};
+use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, ResourceExt};
@@ -63,7 +63,7 @@ impl AccessController {
         let written = match self.upsert_secret(request, &desired).await? {
             Some(written) => written,
             None => {
-                desired.metadata.name = Some(other_secret_name(&request.uid().unwrap_or_default()));
+                desired.metadata.name = Some(fallback_secret_name(&request.uid().unwrap_or_default()));
                 let secret = ObjectKey::of(&desired.metadata);
                 self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
             }
@@ -106,7 +106,7 @@ impl AccessController {
     pub(super) async fn revoke_provider_access(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
         let Some(provider) = request.labels().get(ACCESS_BY) else { return Ok(()) };
         // Delete the binding first, which disables the role. Their names do not depend on the Secret's name.
-        for object in secret_rights(request, provider, "").iter().rev() {
+        for object in secret_rbac(request, provider, "").iter().rev() {
             objects::delete(&self.client, object).await?;
         }
         Ok(())

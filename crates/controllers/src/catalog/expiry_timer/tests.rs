@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use allotment_api::catalog::{CloudProfile, FINALIZER, KeptProfile, Shoot, Stored};
-use allotment_core::catalog::{KeptShoot, Offer};
-use allotment_machinery::seams::Clock;
+use allotment_api::catalog::{CachedProfile, CloudProfile, FINALIZER, Shoot, Stored};
+use allotment_core::catalog::{CachedShoot, IndexedCloudProfile};
+use allotment_machinery::env::Clock;
 use async_trait::async_trait;
 use http::{Request, Response};
 use jiff::SignedDuration;
@@ -78,14 +78,14 @@ impl Fixture {
     async fn start(tasks: &Tasks) -> Fixture {
         let clock = Arc::new(WallClock { start: Instant::now(), set_ahead_secs: AtomicI64::new(0) });
         let (cache, env) = (Arc::new(CatalogCache::default()), Env { clock: clock.clone(), ..fixed_env() });
-        cache.apply_response(Entry::<Offer>::new(Stored::<CloudProfile>::Read(
+        cache.apply_response(Entry::<IndexedCloudProfile>::new(Stored::<CloudProfile>::Read(
             serde_json::from_value(parent()).expect("valid CloudProfile"),
         )));
         for number in 0..PROFILES {
             let private = serde_json::from_value(private(number, date(number))).expect("a profile");
-            cache.apply_response(Entry::<KeptProfile>::new(Stored::Read(private)));
+            cache.apply_response(Entry::<CachedProfile>::new(Stored::Read(private)));
             let shoot = serde_json::from_value(shoot(number)).expect("a Shoot");
-            cache.apply_response(Entry::<KeptShoot>::new(Stored::<Shoot>::Read(shoot)));
+            cache.apply_response(Entry::<CachedShoot>::new(Stored::<Shoot>::Read(shoot)));
         }
         let reconciles = Arc::<Mutex<_>>::default();
         let profiles =
@@ -194,11 +194,11 @@ async fn tracks_changed_and_removed_dates() {
     (changed["metadata"]["resourceVersion"], changed["metadata"]["generation"]) = (json!("9"), json!(2));
     fixture
         .cache
-        .apply_response(Entry::<KeptProfile>::new(Stored::Read(serde_json::from_value(changed).expect("a profile"))));
+        .apply_response(Entry::<CachedProfile>::new(Stored::Read(serde_json::from_value(changed).expect("a profile"))));
     let mut deleted = private(0, date(0));
     deleted["metadata"]["resourceVersion"] = json!("9");
     let deleted = Stored::Read(serde_json::from_value(deleted).expect("a profile"));
-    fixture.cache.apply_event(kube::runtime::watcher::Event::Delete(Entry::<KeptProfile>::new(deleted)));
+    fixture.cache.apply_event(kube::runtime::watcher::Event::Delete(Entry::<CachedProfile>::new(deleted)));
     tokio::time::sleep(MINUTE).await;
     let initial = fixture.reconciles();
     assert!(initial.contains_key(&key(7)) && initial.contains_key(&key(0)), "{initial:?}");

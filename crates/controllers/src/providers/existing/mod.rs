@@ -24,9 +24,9 @@ use std::time::Duration;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::{ClusterConditionReason, EventReason};
 use allotment_api::requests::Cluster;
-use allotment_core::access::kept_prefixes;
+use allotment_core::access::enforced_prefixes;
 use allotment_core::providers::{
-    Claim, ExistingLeaving, ExistingObserved, ExistingPlan, ExistingRemoval, Sight, decide_existing,
+    Claim, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult, decide_existing,
     decide_existing_removal,
 };
 use async_trait::async_trait;
@@ -95,7 +95,9 @@ impl Existing {
             Some(ConfigSettings::Existing(spec)) => {
                 let secret_ref = SecretKeyRef::of(&spec.kubeconfig_ref).ok();
                 // Probe first after a restart, so that a healthy Cluster is not briefly reported as unhealthy.
-                if let Some(secret_ref) = secret_ref.as_ref().filter(|_| connection.last_probe() == Sight::NotLooked) {
+                if let Some(secret_ref) =
+                    secret_ref.as_ref().filter(|_| connection.last_probe() == ProbeResult::NotLooked)
+                {
                     connection.probe(&self.secrets, secret_ref).await?;
                 }
                 Ok((connection, secret_ref))
@@ -197,15 +199,17 @@ impl Provider for Existing {
             let ConfigSettings::Existing(spec) = &config.settings else { continue };
             let probe = self.connection(&config.name).last_probe();
             let versions = match &probe {
-                Sight::NotLooked => {
+                ProbeResult::NotLooked => {
                     offers.settled = false;
                     Vec::new()
                 }
-                Sight::Seen(seen) => vec![OfferedVersion { version: seen.version.clone(), deprecated: false }],
+                ProbeResult::Seen(seen) => vec![OfferedVersion { version: seen.version.clone(), deprecated: false }],
                 // Publish the profile for any existing Cluster, but without versions so that no new one uses it.
-                Sight::NotUsable { .. } | Sight::Unreachable { .. } | Sight::Refused { .. } => Vec::new(),
+                ProbeResult::NotUsable { .. } | ProbeResult::Unreachable { .. } | ProbeResult::Refused { .. } => {
+                    Vec::new()
+                }
             };
-            if let Some((_, message)) = probe.trouble() {
+            if let Some((_, message)) = probe.failure() {
                 offers.unusable.push(format!("ProviderConfig {}: {message}", config.name));
             }
             offers.profiles.push(OfferedProfile {
@@ -298,7 +302,7 @@ impl Provider for Existing {
         let (probe, client) = connection.view();
         let taken = record.as_ref().map(|record| record.identity.as_str());
         let claim = match (&probe, client) {
-            (Sight::Seen(_), Some((client, _))) => match claim::read_claim(&client, context).await {
+            (ProbeResult::Seen(_), Some((client, _))) => match claim::read_claim(&client, context).await {
                 Ok(claim) => claim,
                 Err(error) => return Ok(unreachable(&error)),
             },
@@ -320,7 +324,7 @@ impl Provider for Existing {
         let (probe, client) = connection.view();
         let mut failed = None;
         loop {
-            let leaving = ExistingLeaving {
+            let leaving = ExistingRemovalObserved {
                 sight: &probe,
                 taken: &record.identity,
                 failed: failed.as_deref(),
@@ -330,7 +334,7 @@ impl Provider for Existing {
                 ExistingRemoval::Wait => return Ok(Removal::Going),
                 ExistingRemoval::TakeOut => {
                     let Some((client, _)) = &client else { return Ok(Removal::Going) };
-                    let prefixes = self.cluster(context).await?.as_ref().map(kept_prefixes).unwrap_or_default();
+                    let prefixes = self.cluster(context).await?.as_ref().map(enforced_prefixes).unwrap_or_default();
                     match timeout(REMOVAL_TIMEOUT, claim::release(client, context, &prefixes)).await {
                         Ok(Ok(tenant_objects)) => {
                             self.report_tenant_objects(context, &tenant_objects).await?;
@@ -358,8 +362,8 @@ impl Provider for Existing {
         let record = self.records.read(context).await?.ok_or_else(absent)?;
         let (connection, _) = self.connect(context, Some(&record)).await?;
         let (probe, client) = connection.view();
-        let Sight::Seen(seen) = &probe else {
-            let (_, message) = probe.trouble().unwrap_or((ClusterConditionReason::NotHealthy, ""));
+        let ProbeResult::Seen(seen) = &probe else {
+            let (_, message) = probe.failure().unwrap_or((ClusterConditionReason::NotHealthy, ""));
             return Err(ProviderError::Unreachable(message.to_owned()));
         };
         if seen.identity != record.identity {

@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use allotment_api::names::{ADMIN_DESK, ADMIN_PREFIX, PLANES_NAMESPACE, admin_desk};
-use allotment_core::providers::{ANSWER_LIMIT, DeskStep, Sitting, decide_desk};
+use allotment_api::names::{ADMIN_CREDENTIALS, ADMIN_PREFIX, PLANES_NAMESPACE, admin_credentials_secret};
+use allotment_core::providers::{CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, decide_credentials};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
@@ -53,7 +53,7 @@ pub(super) struct CredentialExchange {
 /// The credential state of one Cluster.
 #[derive(Default)]
 struct Entry {
-    state: Sitting,
+    state: CredentialState,
     /// The expiration time that the open request asks for.
     until: Option<Timestamp>,
     credential: Option<Credential>,
@@ -73,19 +73,19 @@ impl Entry {
     /// Returns whether the entry is still worth keeping.
     fn is_live(&self, now: Timestamp) -> bool {
         match self.state {
-            Sitting::Nothing => false,
-            Sitting::Asked { at, .. } => now < at.saturating_add(ANSWER_LIMIT).unwrap_or(Timestamp::MAX),
-            Sitting::Answered { until } => now < until,
-            Sitting::Silent { since, .. } => now < since.saturating_add(FAILURE_TTL).unwrap_or(Timestamp::MAX),
+            CredentialState::Nothing => false,
+            CredentialState::Asked { at, .. } => now < at.saturating_add(CREDENTIAL_TIMEOUT).unwrap_or(Timestamp::MAX),
+            CredentialState::Answered { until } => now < until,
+            CredentialState::Silent { since, .. } => now < since.saturating_add(FAILURE_TTL).unwrap_or(Timestamp::MAX),
         }
     }
 
-    fn state(&self) -> Sitting {
+    fn state(&self) -> CredentialState {
         match (&self.credential, self.state) {
-            (Some(credential), Sitting::Answered { .. }) if credential.rejected.load(Ordering::Relaxed) => {
-                Sitting::Nothing
+            (Some(credential), CredentialState::Answered { .. }) if credential.rejected.load(Ordering::Relaxed) => {
+                CredentialState::Nothing
             }
-            (None, Sitting::Answered { .. }) => Sitting::Nothing,
+            (None, CredentialState::Answered { .. }) => CredentialState::Nothing,
             (_, state) => state,
         }
     }
@@ -141,29 +141,33 @@ impl CredentialExchange {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             match self.step(provider, uid, alive) {
-                (DeskStep::Use, Some(access)) => return Ok(access),
-                (DeskStep::Use, None) => return Err(unanswered("returned a credential that is no longer available")),
-                (DeskStep::Ask { until, .. }, _) => {
+                (CredentialStep::Use, Some(access)) => return Ok(access),
+                (CredentialStep::Use, None) => {
+                    return Err(unanswered("returned a credential that is no longer available"));
+                }
+                (CredentialStep::Ask { until, .. }, _) => {
                     let request = json!({ (format!("{ADMIN_PREFIX}{uid}")): until.to_string() });
                     if let Err(error) = self.patch(provider, &json!({ "metadata": { "annotations": request } })).await {
                         self.entries().entry(provider.to_owned()).or_default().remove(uid);
                         return Err(error.into());
                     }
                 }
-                (DeskStep::Wait(wait), _) => {
+                (CredentialStep::Wait(wait), _) => {
                     tokio::select! {
                         biased;
                         () = changed => {}
                         () = tokio::time::sleep(wait) => {}
                     }
                 }
-                (DeskStep::GiveUp { .. }, _) => {
+                (CredentialStep::GiveUp { .. }, _) => {
                     self.schedule_clear(provider, uid);
                     return Err(unanswered(NO_RESPONSE));
                 }
-                (DeskStep::Later(_), _) => return Err(unanswered(&self.failure_message(provider, uid))),
-                (DeskStep::Full, _) => return Err(unanswered("has too many open credential requests")),
-                (DeskStep::Dead, _) => return Err(unanswered("has no heartbeat, so no credential was requested")),
+                (CredentialStep::Later(_), _) => return Err(unanswered(&self.failure_message(provider, uid))),
+                (CredentialStep::Full, _) => return Err(unanswered("has too many open credential requests")),
+                (CredentialStep::Dead, _) => {
+                    return Err(unanswered("has no heartbeat, so no credential was requested"));
+                }
             }
         }
     }
@@ -178,42 +182,42 @@ impl CredentialExchange {
     }
 
     /// Decides and records the next step. Also returns the credential if the step is to use it.
-    fn step(&self, provider: &str, uid: &str, alive: bool) -> (DeskStep, Option<AdminAccess>) {
+    fn step(&self, provider: &str, uid: &str, alive: bool) -> (CredentialStep, Option<AdminAccess>) {
         let now = self.env.now();
         let mut entries = self.entries();
         let clusters = entries.entry(provider.to_owned()).or_default();
         clusters.retain(|other, entry| {
             let keep = other == uid || entry.is_live(now);
-            if !keep && matches!(entry.state, Sitting::Asked { .. }) {
+            if !keep && matches!(entry.state, CredentialState::Asked { .. }) {
                 // The request was abandoned. Remove it to free its slot.
                 self.schedule_clear(provider, other);
             }
             keep
         });
-        let open = clusters.values().filter(|entry| matches!(entry.state, Sitting::Asked { .. })).count();
+        let open = clusters.values().filter(|entry| matches!(entry.state, CredentialState::Asked { .. })).count();
         let entry = clusters.entry(uid.to_owned()).or_default();
-        let step = decide_desk(entry.state(), open, alive, now);
+        let step = decide_credentials(entry.state(), open, alive, now);
         match step {
-            DeskStep::Use => {
+            CredentialStep::Use => {
                 let access = entry
                     .credential
                     .as_ref()
                     .map(|credential| AdminAccess::foreign(credential.client.clone(), credential.endpoint.clone()));
                 return (step, access);
             }
-            DeskStep::Ask { until, failures } => {
+            CredentialStep::Ask { until, failures } => {
                 *entry = Entry {
-                    state: Sitting::Asked { at: now, failures },
+                    state: CredentialState::Asked { at: now, failures },
                     until: Some(until),
                     credential: None,
                     fault: None,
                 };
             }
-            DeskStep::GiveUp { failures } => {
-                entry.state = Sitting::Silent { since: now, failures };
+            CredentialStep::GiveUp { failures } => {
+                entry.state = CredentialState::Silent { since: now, failures };
                 entry.until = None;
             }
-            DeskStep::Wait(_) | DeskStep::Later(_) | DeskStep::Full | DeskStep::Dead => {}
+            CredentialStep::Wait(_) | CredentialStep::Later(_) | CredentialStep::Full | CredentialStep::Dead => {}
         }
         (step, None)
     }
@@ -222,7 +226,7 @@ impl CredentialExchange {
     pub(super) async fn run(self: Arc<Self>) {
         let exchange = self.clone();
         let api = self.secrets();
-        let watch = run_watch(api, ADMIN_DESK, Synced::default(), move |event| match event {
+        let watch = run_watch(api, ADMIN_CREDENTIALS, Synced::default(), move |event| match event {
             Event::Apply(secret) | Event::InitApply(secret) => exchange.process(&secret),
             Event::Delete(_) | Event::Init | Event::InitDone => {}
         });
@@ -248,7 +252,8 @@ impl CredentialExchange {
     /// Caches the responses in `secret` and schedules their removal.
     fn process(&self, secret: &Secret) {
         let name = secret.name_any();
-        let Some(provider) = name.strip_prefix("access-").filter(|provider| admin_desk(provider) == name) else {
+        let Some(provider) = name.strip_prefix("access-").filter(|provider| admin_credentials_secret(provider) == name)
+        else {
             return;
         };
         let now = self.env.now();
@@ -257,12 +262,12 @@ impl CredentialExchange {
         for (uid, response) in secret.data.iter().flatten() {
             self.schedule_clear(provider, uid);
             let Some(entry) = clusters.get_mut(uid) else { continue };
-            let (Sitting::Asked { failures, .. }, Some(until)) = (entry.state, entry.until) else { continue };
+            let (CredentialState::Asked { failures, .. }, Some(until)) = (entry.state, entry.until) else { continue };
             let read = catch_panic_sync("a provider's credential", || parse_credential(&response.0));
             match read.unwrap_or(Err(KubeconfigFault::Unreadable)) {
                 Ok(credential) => {
                     *entry = Entry {
-                        state: Sitting::Answered { until },
+                        state: CredentialState::Answered { until },
                         until: None,
                         credential: Some(credential),
                         fault: None,
@@ -273,8 +278,12 @@ impl CredentialExchange {
                     warn!(provider, cluster = %uid, error = %error_chain(&fault), "the provider returned a credential that cannot be used");
                     let failures = failures.saturating_add(1);
                     let fault = Some(error_chain(&fault));
-                    *entry =
-                        Entry { state: Sitting::Silent { since: now, failures }, until: None, credential: None, fault };
+                    *entry = Entry {
+                        state: CredentialState::Silent { since: now, failures },
+                        until: None,
+                        credential: None,
+                        fault,
+                    };
                 }
             }
         }
@@ -283,7 +292,8 @@ impl CredentialExchange {
             let (key, until) = annotation;
             let uid = key.strip_prefix(ADMIN_PREFIX).unwrap_or_default();
             let expired = until.parse::<Timestamp>().map_or(true, |until| until <= now);
-            let waited_for = clusters.get(uid).is_some_and(|entry| matches!(entry.state, Sitting::Asked { .. }));
+            let waited_for =
+                clusters.get(uid).is_some_and(|entry| matches!(entry.state, CredentialState::Asked { .. }));
             if expired && !waited_for {
                 self.schedule_clear(provider, uid);
             }
@@ -311,7 +321,9 @@ impl CredentialExchange {
         if uids.is_empty() {
             return Ok(());
         }
-        let Some(read) = self.secrets().get_metadata_opt(&admin_desk(provider)).await? else { return Ok(()) };
+        let Some(read) = self.secrets().get_metadata_opt(&admin_credentials_secret(provider)).await? else {
+            return Ok(());
+        };
         let (mut responses, mut requests) = (Map::new(), Map::new());
         {
             // Check after the read: a requester updates its entry before it writes the Secret.
@@ -320,7 +332,7 @@ impl CredentialExchange {
             for uid in uids {
                 let entry = clusters.and_then(|clusters| clusters.get(uid));
                 responses.insert(uid.clone(), Value::Null);
-                if !entry.is_some_and(|entry| matches!(entry.state, Sitting::Asked { .. })) {
+                if !entry.is_some_and(|entry| matches!(entry.state, CredentialState::Asked { .. })) {
                     requests.insert(format!("{ADMIN_PREFIX}{uid}"), Value::Null);
                 }
             }
@@ -334,7 +346,10 @@ impl CredentialExchange {
 
     async fn patch(&self, provider: &str, patch: &Value) -> Result<(), kube::Error> {
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-        self.secrets().patch_metadata(&admin_desk(provider), &params, &Patch::Merge(patch)).await.map(drop)
+        self.secrets()
+            .patch_metadata(&admin_credentials_secret(provider), &params, &Patch::Merge(patch))
+            .await
+            .map(drop)
     }
 }
 

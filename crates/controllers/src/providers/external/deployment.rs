@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
-use allotment_core::providers::{Deployed, PackageRef, Refusal, Removal, Run, deployment_objects};
+use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
 use async_trait::async_trait;
 use kube::Client;
 use serde_json::Value;
@@ -55,7 +55,7 @@ impl Runner for Deployments {
     fn tell(&self, _callback: StateCallback) {}
 
     async fn ensure(&self, spec: &RunSpec) -> Result<Run, RunnerError> {
-        let deployed = Deployed {
+        let deployed = ProviderDeployment {
             provider: &spec.provider,
             image: &spec.package,
             pull_secrets: &spec.pull_secrets,
@@ -73,7 +73,7 @@ impl Runner for Deployments {
     }
 
     async fn end(&self, provider: &str) -> Result<Removal, RunnerError> {
-        let deployed = Deployed { provider, image: "", pull_secrets: &[], environment: &self.environment };
+        let deployed = ProviderDeployment { provider, image: "", pull_secrets: &[], environment: &self.environment };
         // Removal completes only after the Pods have terminated, so two instances never share an identity.
         self.applied().remove(provider);
         let mut remaining = false;

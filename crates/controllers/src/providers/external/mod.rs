@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessBy, Cluster, ClusterProvider};
-use allotment_core::providers::{Heartbeat, OutsideIdentity, PackageRef, Refusal, Removal, Run, outside_group};
+use allotment_core::providers::{ExternalIdentity, Heartbeat, PackageRef, Refusal, Removal, Run, external_group};
 use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
@@ -82,7 +82,7 @@ impl Runner for NoopRunner {
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal> {
         Err(match package {
             PackageRef::Image(image) => Refusal::needs_kubernetes(image),
-            PackageRef::Executable(path) | PackageRef::BuiltIn(path) => Refusal::no_folder(path),
+            PackageRef::Executable(path) | PackageRef::BuiltIn(path) => Refusal::no_provider_dir(path),
         })
     }
 
@@ -148,7 +148,7 @@ impl ExternalProviders {
     /// Checks that a package can run as an external provider, and returns its API group.
     pub(crate) fn admit(&self, provider: &str, package: &str, built_in: &[&str]) -> Result<String, Refusal> {
         let read = PackageRef::parse(package);
-        let group = outside_group(provider, read, built_in)?;
+        let group = external_group(provider, read, built_in)?;
         self.runner.admit(read)?;
         Ok(group)
     }
@@ -176,7 +176,7 @@ impl ExternalProviders {
         self.report_denied_secrets(provider, denied).await;
         let profiles = provider.status.iter().flat_map(|status| &status.profiles);
         let fulfils_access = profiles.into_iter().any(|profile| profile.access_by == Some(AccessBy::Provider));
-        let mut desired = OutsideIdentity { provider: name.clone(), group, secrets, fulfils_access }.objects();
+        let mut desired = ExternalIdentity { provider: name.clone(), group, secrets, fulfils_access }.objects();
         if has_lease && !all_synced {
             // The provider may predate this process. Keep its access to Secrets until the watches have synced.
             desired.retain(|object| !(object["kind"] == "Role" && object["metadata"]["namespace"] == SYSTEM_NAMESPACE));
@@ -235,7 +235,7 @@ impl ExternalProviders {
         }
         self.configs.forget(provider);
         self.exchange.forget(provider);
-        let identity = OutsideIdentity {
+        let identity = ExternalIdentity {
             provider: provider.to_owned(),
             group: String::new(),
             secrets: Default::default(),

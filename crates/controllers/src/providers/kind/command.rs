@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_core::providers::{
-    complaint, create_arguments, delete_arguments, kind_definition, kubeconfig_arguments, list_arguments, listed,
+    create_arguments, delete_arguments, error_summary, kind_cluster_config, kubeconfig_arguments, list_arguments,
+    parse_cluster_names,
 };
 
 use super::programs::{ProgramError, ProgramOutput, Programs};
@@ -51,7 +52,7 @@ impl Command {
     /// Lists the existing clusters.
     pub(super) async fn list(&self) -> Result<BTreeSet<String>, CommandError> {
         let output = self.run(&list_arguments(), "", QUERY_TIMEOUT).await?;
-        Ok(listed(&output.stdout))
+        Ok(parse_cluster_names(&output.stdout))
     }
 
     /// Creates a cluster and returns its kubeconfig. Deletes the remains of an earlier attempt first.
@@ -60,7 +61,7 @@ impl Command {
         if self.list().await?.contains(name) {
             self.run(&delete_arguments(name), "", DELETE_TIMEOUT).await?;
         }
-        let config = kind_definition(record.workers);
+        let config = kind_cluster_config(record.workers);
         self.run(&create_arguments(name, &record.image), &config, CREATE_TIMEOUT).await?;
         Ok(self.run(&kubeconfig_arguments(name), "", QUERY_TIMEOUT).await?.stdout)
     }
@@ -77,6 +78,6 @@ impl Command {
             return Ok(output);
         }
         let subcommand = arguments.iter().take(2).map(String::as_str).collect::<Vec<_>>().join(" ");
-        Err(CommandError::Failed { subcommand, message: complaint(&output.stderr) })
+        Err(CommandError::Failed { subcommand, message: error_summary(&output.stderr) })
     }
 }

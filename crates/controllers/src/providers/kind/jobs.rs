@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 
-use allotment_core::providers::{FORCED_WAIT, Job, make_again};
+use allotment_core::providers::{FORCE_DELETE_TIMEOUT, Job, kind_retry_delay};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::Instant;
 
@@ -35,7 +35,7 @@ enum Phase {
 impl State {
     fn failed(&mut self, message: String) {
         self.failures = self.failures.saturating_add(1);
-        self.phase = Phase::Failed { message, due: Instant::now() + make_again(self.failures) };
+        self.phase = Phase::Failed { message, due: Instant::now() + kind_retry_delay(self.failures) };
     }
 }
 
@@ -46,7 +46,9 @@ impl Jobs {
         let Some(State { creates, phase, .. }) = self.states.get(uid) else { return Job::None };
         match phase {
             Phase::Succeeded => Job::None,
-            Phase::Running { since, .. } => Job::Running { makes: *creates, long: since.elapsed() >= FORCED_WAIT },
+            Phase::Running { since, .. } => {
+                Job::Running { makes: *creates, long: since.elapsed() >= FORCE_DELETE_TIMEOUT }
+            }
             Phase::Failed { message, due } => {
                 Job::Failed { made: *creates, message: message.clone(), due: Instant::now() >= *due }
             }
@@ -129,7 +131,7 @@ mod tests {
         assert_eq!(jobs.status("a"), Job::Running { makes: true, long: false });
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         assert_eq!(jobs.status("a"), Job::Failed { made: true, message: "no disk".to_owned(), due: false });
-        tokio::time::sleep(make_again(1)).await;
+        tokio::time::sleep(kind_retry_delay(1)).await;
         assert_eq!(jobs.status("a"), Job::Failed { made: true, message: "no disk".to_owned(), due: true });
         jobs.start("a", true, async { Ok(()) });
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
@@ -144,7 +146,7 @@ mod tests {
         jobs.start("b", false, std::future::pending());
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         assert_eq!(jobs.status("a"), Job::Failed { made: true, message: PANICKED.to_owned(), due: false });
-        tokio::time::sleep(FORCED_WAIT).await;
+        tokio::time::sleep(FORCE_DELETE_TIMEOUT).await;
         assert_eq!(jobs.status("b"), Job::Running { makes: false, long: true });
         jobs.abort("b");
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;

@@ -24,10 +24,10 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::{ClusterConditionReason, EventReason, ProviderReason};
 use allotment_api::requests::{Cluster, KindConfigSpec, KindVersion, SupportedVersion};
 use allotment_core::providers::{
-    Job, KindObserved, KindPlan, KindRemoval, Sight, decide_kind, decide_kind_removal, kind_image, kind_traits,
-    kind_versions, most_kind_clusters,
+    Job, KindObserved, KindPlan, KindRemoval, ProbeResult, decide_kind, decide_kind_removal, kind_image, kind_traits,
+    kind_versions, max_kind_clusters,
 };
-use allotment_core::requests::{Offer, Version};
+use allotment_core::requests::{SupportedVersions, Version};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
@@ -81,7 +81,7 @@ struct TrackedCluster {
     config: String,
     connection: Arc<ClusterConnection>,
     /// The state at the last probe of its ProviderConfig.
-    reported: Option<(Sight, Job)>,
+    reported: Option<(ProbeResult, Job)>,
 }
 
 /// The cached readiness of the `kind` command.
@@ -179,7 +179,7 @@ impl Kind {
         let desired = desired(context);
         for _ in 0..MAX_STEPS {
             // Without a ProviderConfig, there are no periodic probes.
-            let needs_probe = context.config.is_none() || connection.last_probe() == Sight::NotLooked;
+            let needs_probe = context.config.is_none() || connection.last_probe() == ProbeResult::NotLooked;
             if record.as_ref().is_some_and(|record| record.is_created) && needs_probe {
                 connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
             }
@@ -250,7 +250,7 @@ fn desired(context: &ClusterContext) -> Result<(KindVersion, i32), String> {
         Some(version) => version,
         None => None,
     };
-    let chosen = Offer::of(&supported).choose(requested.as_ref()).map_err(|_| not_offered())?;
+    let chosen = SupportedVersions::of(&supported).choose(requested.as_ref()).map_err(|_| not_offered())?;
     let offer = versions.into_iter().find(|offer| offer.version == chosen.text).ok_or_else(not_offered)?;
     Ok((offer, workers(spec)))
 }
@@ -302,7 +302,7 @@ impl Provider for Kind {
                 config: config.name.clone(),
                 versions: versions.collect(),
                 traits: kind_traits(spec),
-                max_clusters: Some(most_kind_clusters(spec)),
+                max_clusters: Some(max_kind_clusters(spec)),
                 oidc: None,
             });
         }
@@ -318,7 +318,7 @@ impl Provider for Kind {
         let probes = matching.iter().map(|(uid, connection)| async move {
             // A cluster that is still being created has no kubeconfig to probe with.
             match connection.last_probe() {
-                Sight::NotLooked => Ok(()),
+                ProbeResult::NotLooked => Ok(()),
                 _ => connection.probe(&self.secrets, &kubeconfig_ref(uid)).await.map(drop),
             }
         });
@@ -375,11 +375,11 @@ impl Provider for Kind {
         let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
         self.records.read(context).await?.filter(|record| record.is_created).ok_or_else(absent)?;
         let connection = self.connection(context);
-        if connection.last_probe() == Sight::NotLooked {
+        if connection.last_probe() == ProbeResult::NotLooked {
             connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
         }
         let (probe, client) = connection.view();
-        if let Some((_, message)) = probe.trouble() {
+        if let Some((_, message)) = probe.failure() {
             return Err(ProviderError::Unreachable(message.to_owned()));
         }
         let (client, endpoint) = client.ok_or_else(absent)?;

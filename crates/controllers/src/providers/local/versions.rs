@@ -1,7 +1,7 @@
 //! The Kubernetes versions that the `local` provider offers, read from `versions.txt`.
 
 use allotment_api::requests::SupportedVersion;
-use allotment_core::requests::{Offer, Version};
+use allotment_core::requests::{SupportedVersions, Version};
 
 use crate::providers::OfferedVersion;
 
@@ -20,7 +20,7 @@ pub(super) fn resolve(text: &str) -> Result<String, String> {
         .collect();
     let requested =
         (!text.is_empty()).then(|| Version::parse(text).ok_or_else(|| format!("{text:?} is not a valid version")));
-    let chosen = Offer::of(&supported).choose(requested.transpose()?.as_ref());
+    let chosen = SupportedVersions::of(&supported).choose(requested.transpose()?.as_ref());
     chosen.map(|chosen| chosen.text).map_err(|_| {
         format!(
             "spec.kubernetes.version: {text:?} is not offered, or is deprecated and must be given in full; see \

@@ -1,7 +1,7 @@
 //! Tests of the name prefix policy against mock API servers.
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
-use allotment_core::access::guard::MOST_OF_TENANT;
+use allotment_core::access::prefix_policy::MAX_IDENTITIES_PER_TENANT;
 use http::{Method, Request, Response};
 use kube::client::Body;
 use tower::service_fn;
@@ -137,7 +137,7 @@ fn fixture(access: usize) -> PrefixPolicies {
 
 #[tokio::test(start_paused = true)]
 async fn recreates_deleted_policy_when_the_table_is_full() {
-    let prefix_policies = fixture(MOST_OF_TENANT + 40);
+    let prefix_policies = fixture(MAX_IDENTITIES_PER_TENANT + 40);
     let (admin, stored) = enforcing_server();
     let key = ObjectKey::new("n", "c");
     let policy = |stored: &BTreeMap<String, Value>| {
@@ -145,13 +145,14 @@ async fn recreates_deleted_policy_when_the_table_is_full() {
     };
     for time in ["first", "after deletion"] {
         prefix_policies.admit(&key, "here", &admin, "u-00000").await.expect("the request fits in the table");
-        let late = prefix_policies.admit(&key, "here", &admin, &format!("u-{:05}", MOST_OF_TENANT + 20)).await;
-        assert!(matches!(late, Err(PolicyError::NoRoom(NoRoom::OfTenant))), "{time}: {late:?}");
+        let late =
+            prefix_policies.admit(&key, "here", &admin, &format!("u-{:05}", MAX_IDENTITIES_PER_TENANT + 20)).await;
+        assert!(matches!(late, Err(PolicyError::NoRoom(CapacityError::OfTenant))), "{time}: {late:?}");
         assert_eq!(late.expect_err("the table is full").reason(), AccessReason::PrefixTableFull);
         let text = policy(&locked(&stored)).expect("the policy exists");
         assert!(text.contains("'foo-':'team/r'") && text.contains("access-u-00000"), "{time}");
-        assert!(!text.contains(&format!("access-u-{:05}", MOST_OF_TENANT + 20)), "{time}");
-        locked(&stored).retain(|path, _| !path.contains(GUARD));
+        assert!(!text.contains(&format!("access-u-{:05}", MAX_IDENTITIES_PER_TENANT + 20)), "{time}");
+        locked(&stored).retain(|path, _| !path.contains(POLICY_NAME));
         // Simulate the watch noticing the deletion.
         let state = prefix_policies.state_of("here");
         state.lock().await.as_mut().expect("the policy was enforced").checked_at = Timestamp::MIN;
@@ -180,7 +181,7 @@ fn flaky_server(flaky_requests: usize, otherwise: u16) -> Client {
             *requests
         };
         let status = |code: u16, message: &str| json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "message": message});
-        let namespace = json!({"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": GUARD}});
+        let namespace = json!({"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": POLICY_NAME}});
         let (code, body) = match (index < flaky_requests && index % 3 == 0, otherwise) {
             (true, 201) => (201, namespace),
             (true, code) => (code, status(code, "their/name is no name")),

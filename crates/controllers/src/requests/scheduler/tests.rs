@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::write::merge_apply;
-use allotment_machinery::seams::{Clock, Entropy};
+use allotment_machinery::env::{Clock, Entropy};
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use jiff::Timestamp;

@@ -391,7 +391,7 @@ proptest! {
         prop_assert_eq!(model.keys(CLOUD), vec![parent_key()]);
         let new: PrivateCloudProfile = model.read(PRIVATE, &one).expect("the object exists");
         let conditions = new.status.unwrap_or_default().conditions;
-        let in_use = find_condition(&conditions, ConditionType::InUse).expect("an InUse condition");
+        let in_use = conditions::find(&conditions, ConditionType::InUse).expect("an InUse condition");
         prop_assert_eq!(&in_use.reason, "DeletionBlocked");
         prop_assert!(model.events.iter().any(|event| event.contains("Shoots s;")), "{:?}", model.events);
         prop_assert!(model.events.iter().any(|event| event.contains("1 private profiles, 1 Shoots")), "{:?}", model.events);
@@ -432,7 +432,7 @@ fn records_removal_atomically_and_expires_children_first() {
     assert!(message.contains("spec.providerConfig was not changed"), "{message}");
     let private: PrivateCloudProfile = model.read(PRIVATE, &ObjectKey::new("one", "own")).expect("the object exists");
     let rendered =
-        find_condition(&private.status.as_ref().expect("a status").conditions, ConditionType::Rendered).cloned();
+        conditions::find(&private.status.as_ref().expect("a status").conditions, ConditionType::Rendered).cloned();
     assert_eq!(rendered.map(|condition| condition.reason).as_deref(), Some("AllGood"));
 }
 

@@ -93,7 +93,7 @@ pub(crate) fn validate(container: &Map, path: &Path, errors: &mut Errors) {
 }
 
 /// Checks that `name` is printable ASCII without `=` (`IsRelaxedEnvVarName`).
-fn env_name_errors(name: &str) -> names::Faults {
+fn env_name_errors(name: &str) -> names::ErrorMessages {
     if name.is_empty() {
         return vec!["environment variable name must be non-empty"];
     }

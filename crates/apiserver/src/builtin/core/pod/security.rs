@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
@@ -18,7 +18,7 @@ pub(crate) fn validate_pod_context(spec: &Map, path: &Path, errors: &mut Errors)
     let shares_processes = spec.get("shareProcessNamespace").and_then(Value::as_bool) == Some(true);
     if shares_processes && flag(spec, "hostPID") {
         let detail = "ShareProcessNamespace and HostPID cannot both be enabled";
-        errors.push(FieldError::invalid(&path.child("shareProcessNamespace"), ShownValue::raw("true"), detail));
+        errors.push(FieldError::invalid(&path.child("shareProcessNamespace"), BadValue::raw("true"), detail));
     }
     let Some(context) = object(spec, "securityContext") else { return };
     validate_ids(context, &["fsGroup", "runAsUser", "runAsGroup"], path, errors);
@@ -97,7 +97,7 @@ fn validate_seccomp(profile: &Map, path: &Path, errors: &mut Errors) {
                 profile.get("localhostProfile").unwrap_or(&Value::Null)
             );
             let detail = "can only be set when seccomp type is Localhost";
-            errors.push(FieldError::invalid(&file, ShownValue::raw(bad_value), detail));
+            errors.push(FieldError::invalid(&file, BadValue::raw(bad_value), detail));
         }
         (_, false) => {}
     }
@@ -216,7 +216,7 @@ impl KernelNamespace {
 
 /// Formats a security context as Kubernetes error messages do, with the field names of the internal Go type. Nested
 /// values other than capabilities keep their JSON form.
-fn format_context(context: &Map) -> ShownValue {
+fn format_context(context: &Map) -> BadValue {
     const FIELDS: [&str; 12] = [
         "capabilities",
         "privileged",
@@ -249,5 +249,5 @@ fn format_context(context: &Map) -> ShownValue {
         };
         format!("{}:{value}", Value::from(go_name))
     };
-    ShownValue::raw(format!("{{{}}}", FIELDS.map(field).join(",")))
+    BadValue::raw(format!("{{{}}}", FIELDS.map(field).join(",")))
 }

@@ -18,7 +18,7 @@ use crate::builtin::rules::checks::{
 use super::containers::{self, PodContext, all_containers};
 use super::{SpecOwner, mounts, scheduling, security, volumes, windows};
 
-type NameCheck = fn(&str) -> names::Faults;
+type NameCheck = fn(&str) -> names::ErrorMessages;
 
 /// Optional name fields and their validators.
 const NAME_FIELDS: &[(&str, NameCheck)] = &[
@@ -117,7 +117,7 @@ fn validate_resource_claims(spec: &Map, path: &Path, errors: &mut Errors) {
                 field("resourceClaimName"),
                 field("resourceClaimTemplateName")
             );
-            errors.push(FieldError::invalid(&path, allotment_machinery::field::ShownValue::raw(bad_value), detail));
+            errors.push(FieldError::invalid(&path, allotment_machinery::field::BadValue::raw(bad_value), detail));
         }
         for source in sources.into_iter().filter(|name| is_set(claim, name)) {
             let name = string(claim, source);
@@ -214,7 +214,7 @@ fn validate_dns_config(spec: &Map, path: &Path, errors: &mut Errors) {
 }
 
 /// Checks a DNS search domain. Unlike in other subdomains, underscores are allowed.
-fn search_path_errors(name: &str) -> names::Faults {
+fn search_path_errors(name: &str) -> names::ErrorMessages {
     const MAX_LENGTH: usize = 253;
     let mut messages = Vec::new();
     if name.len() > MAX_LENGTH {

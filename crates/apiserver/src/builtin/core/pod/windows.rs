@@ -1,6 +1,6 @@
 //! Validation of Windows options and of `spec.os` (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
@@ -104,7 +104,7 @@ pub(crate) fn validate_host_processes(spec: &Map, path: &Path, errors: &mut Erro
         {
             let field_path = field_path.child("securityContext").child("windowsOptions").child("hostProcess");
             let detail = format!("pod hostProcess value must be identical if both are specified, was {pod}");
-            errors.push(FieldError::invalid(&field_path, ShownValue::raw(container_value.to_string()), detail));
+            errors.push(FieldError::invalid(&field_path, BadValue::raw(container_value.to_string()), detail));
         }
         host_process_count += usize::from(container_value.or(pod_value) == Some(true));
     }
@@ -117,7 +117,7 @@ pub(crate) fn validate_host_processes(spec: &Map, path: &Path, errors: &mut Erro
     }
     if !flag(spec, "hostNetwork") {
         let detail = "hostNetwork must be true if pod contains any hostProcess containers";
-        errors.push(FieldError::invalid(&path.child("hostNetwork"), ShownValue::raw("false"), detail));
+        errors.push(FieldError::invalid(&path.child("hostNetwork"), BadValue::raw("false"), detail));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use allotment_machinery::field::{FieldError, Path, ShownValue};
+use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
 
@@ -132,7 +132,7 @@ fn validate_port_conflicts(spec: &Map, path: &Path, errors: &mut Errors) {
                 "{{\"Name\":\"\",\"Protocol\":\"{protocol}\",\"AppProtocol\":null,\"Port\":{number},\"TargetPort\":0,\
                  \"NodePort\":0}}"
             );
-            errors.push(FieldError::duplicate(&path.index(index), ShownValue::raw(bad_value)));
+            errors.push(FieldError::duplicate(&path.index(index), BadValue::raw(bad_value)));
         }
     }
 }
