@@ -195,8 +195,23 @@ pub(crate) fn is_installed_by_us(
     existing: &CustomResourceDefinition,
     desired: &CustomResourceDefinition,
 ) -> Result<bool, LandscapeError> {
-    Ok(existing.annotations().contains_key(INSTALLED_BY)
-        || covers(&to_value(&existing.spec)?, &to_value(&desired.spec)?))
+    if existing.annotations().contains_key(INSTALLED_BY) {
+        return Ok(true);
+    }
+    // A CRD that was applied from an earlier release's manifests has other descriptions.
+    let mut desired = to_value(&desired.spec)?;
+    remove_descriptions(&mut desired);
+    Ok(covers(&to_value(&existing.spec)?, &desired))
+}
+
+fn remove_descriptions(value: &mut serde_json::Value) {
+    if let Some(fields) = value.as_object_mut() {
+        // A property named `description` is an object, and stays.
+        fields.retain(|name, value| name != "description" || !value.is_string());
+        fields.values_mut().for_each(remove_descriptions);
+    } else if let Some(items) = value.as_array_mut() {
+        items.iter_mut().for_each(remove_descriptions);
+    }
 }
 
 fn is_established(crd: Option<&CustomResourceDefinition>) -> bool {
@@ -256,5 +271,16 @@ mod tests {
         assert!(covers(&json!({"a": [{"b": 1, "default": true}], "c": "x", "d": {}}), &desired));
         assert!(!covers(&json!({"a": [{"b": 2}], "c": "x"}), &desired));
         assert!(!covers(&json!({"a": [{"b": 1}, {}], "c": "x"}), &desired));
+    }
+
+    #[test]
+    fn adopts_crds_that_differ_only_in_descriptions() {
+        let desired = allotment_api::catalog::crds().remove(0);
+        let adopts = |from: &str, to: &str| {
+            let existing = serde_json::to_string(&desired).expect("JSON").replace(from, to);
+            is_installed_by_us(&serde_json::from_str(&existing).expect("a CRD"), &desired).expect("comparable CRDs")
+        };
+        assert!(adopts(r#""description":""#, r#""description":"Older wording. "#));
+        assert!(!adopts(r#""type":"string""#, r#""type":"integer""#));
     }
 }
