@@ -22,13 +22,13 @@ for folder in ("examples", "deploy"):
 (here / "platform.kubeconfig").symlink_to(os.environ["KUBECONFIG"])
 env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(here / "platform.kubeconfig")}
 
-DOCUMENTS = {"README.md": 12, "docs/requests.md": 20, "docs/catalog.md": 25}
+DOCUMENTS = {"README.md": 12, "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25}
 # What has to run already where a document begins.
 BEFORE = {}
 if sys.argv[2:] == ["beside"]:
-    DOCUMENTS = {"docs/controllers.md": 15, "docs/catalog.md": 25}
+    DOCUMENTS = {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25}
     # By an identity of its own: what its own identity writes is held to no rules, and the document shows rules.
-    BEFORE["docs/catalog.md"] = """
+    BEFORE["docs/tasks/use-private-profiles.md"] = """
         set -e
         kubectl config view --raw --flatten > own.kubeconfig
         token=$(kubectl create token allot-controllers -n allot-system)

@@ -30,8 +30,8 @@ use crate::harness::{
 use crate::requests::is_ready;
 
 /// The documented example provider.
-const EXAMPLE: &str = include_str!("../../../../docs/providers/planes.py");
-const MANIFESTS: &str = include_str!("../../../../docs/providers/planes.yaml");
+const EXAMPLE: &str = include_str!("../../../../examples/providers/planes.py");
+const MANIFESTS: &str = include_str!("../../../../examples/providers/planes.yaml");
 /// The example's package in external mode.
 const IMAGE: &str = "registry.example.com/planes-cluster-provider:v1";
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A provider of clusters in one file, standard library only: each Cluster is an `allot up` of its own. Run the platform with
-`ALLOT=/path/of/allot allot up --provider-dir docs/providers`; what a provider has to do is told in docs/providers.md."""
+`ALLOT=/path/of/allot allot up --provider-dir examples/providers`; what a provider has to do is told in docs/tasks/write-a-provider.md."""
 import base64, json, os, pathlib, re, shutil, signal, ssl, subprocess, sys, time, urllib.request
 from datetime import datetime, timezone
 

@@ -1,4 +1,4 @@
-# The provider in planes.py, for `ALLOT=$(command -v allot) allot up --provider-dir docs/providers`.
+# The provider in planes.py, for `ALLOT=$(command -v allot) allot up --provider-dir examples/providers`.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: ClusterProvider
 metadata:
