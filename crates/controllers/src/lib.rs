@@ -8,6 +8,7 @@ mod cache;
 mod catalog;
 mod clusters;
 mod contract;
+pub mod controlplanes;
 mod deprecated;
 mod error;
 pub mod framework;
