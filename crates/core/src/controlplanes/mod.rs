@@ -1,10 +1,15 @@
 //! Decisions about nested control planes, and the data that their controller and runtimes exchange.
 
 mod identity;
+mod templates;
 mod workload;
 
 pub use identity::{
     ControlPlane, MAX_CLUSTER_NAME_LENGTH, SecretKind, Secrets, cluster_name, is_valid_cluster_name, owning_cluster,
+};
+pub use templates::{
+    Channels, ChannelsError, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version, render,
+    validate_patch_targets, validate_patches,
 };
 pub use workload::{
     APISERVER_PORT, CONTROLLER_MANAGER_PORT, ETCD_CLIENT_PORT, ETCD_METRICS_PORT, ETCD_PEER_PORT, FIRST_SERVICE_IP,

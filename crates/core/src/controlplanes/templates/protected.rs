@@ -1,0 +1,149 @@
+//! The rendered values that patches cannot change: identity, selectors, the data directory, certificates and ports.
+//!
+//! The check protects administrators from mistakes. It is not a security boundary, since a patch can replace the image.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::flags::flag_name;
+use crate::controlplanes::Workload;
+
+/// Flags that are protected even if the template does not set them.
+const FLAGS: &[(&str, &[&str])] = &[
+    (IDENTITY, &["name", "initial-cluster", "initial-cluster-state", "initial-cluster-token", "force-new-cluster"]),
+    (DATA, &["data-dir", "wal-dir", "config-file", "etcd-servers", "etcd-prefix"]),
+    (CERTIFICATES, &["cert-dir"]),
+    (PORTS, &["secure-port", "listen-client-urls", "listen-peer-urls", "listen-metrics-urls"]),
+    (PORTS, &["advertise-client-urls", "initial-advertise-peer-urls"]),
+];
+
+const IDENTITY: &str = "the component's identity";
+const SELECTORS: &str = "selectors";
+const DATA: &str = "the data directory or storage location";
+const CERTIFICATES: &str = "certificate paths";
+const MOUNTS: &str = "the data directory or certificate paths";
+const PORTS: &str = "ports";
+
+/// A workload before patching.
+pub(super) struct Protected(Objects);
+
+/// A workload as JSON, where a missing field reads as null.
+struct Objects {
+    set: Value,
+    service: Value,
+}
+
+impl Protected {
+    pub(super) fn of(workload: &Workload) -> Self {
+        Protected(Objects::of(workload))
+    }
+
+    /// Describes the first protected value that differs in `patched`.
+    pub(super) fn check(&self, patched: &Workload) -> Result<(), String> {
+        let (before, after) = (&self.0, &Objects::of(patched));
+        let keep = |category: &str, field: &str, read: &dyn Fn(&Objects) -> Value| {
+            if read(before) == read(after) {
+                return Ok(());
+            }
+            Err(format!("a patch cannot change {category}; remove the change to {field}"))
+        };
+
+        if before.set["spec"]["replicas"] != after.set["spec"]["replicas"] {
+            return Err("a patch cannot change the replicas; set the component's spec.replicas instead".to_owned());
+        }
+        for field in ["name", "namespace", "uid", "ownerReferences"] {
+            keep(IDENTITY, &format!("metadata.{field}"), &|it| it.both("metadata", field))?;
+        }
+        for (category, field) in [(IDENTITY, "serviceName"), (IDENTITY, "ordinals"), (SELECTORS, "selector")] {
+            keep(category, &format!("spec.{field}"), &|it| it.both("spec", field))?;
+        }
+        for (label, _) in before.set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten() {
+            keep(SELECTORS, &format!("label {label}"), &|it| {
+                json!([&it.set, &it.set["spec"]["template"], &it.service].map(|of| &of["metadata"]["labels"][label]))
+            })?;
+        }
+        if before.service["spec"]["clusterIP"] == "None" {
+            // Members get their DNS names from the headless Service.
+            for field in ["clusterIP", "publishNotReadyAddresses"] {
+                keep(IDENTITY, &format!("spec.{field}"), &|it| it.both("spec", field))?;
+            }
+        }
+
+        keep(PORTS, "spec.ports", &|it| project(&it.service["spec"]["ports"], &["/port", "/targetPort"]))?;
+        keep(PORTS, "the container's ports", &|it| project(&it.container()["ports"], &["/containerPort"]))?;
+        for (category, flag) in
+            FLAGS.iter().flat_map(|(category, flags)| flags.iter().map(move |flag| (category, flag)))
+        {
+            keep(category, &format!("--{flag}"), &|it| it.flag(flag))?;
+        }
+        keep(IDENTITY, "env POD_NAME", &|it| named(&it.container()["env"], "POD_NAME"))?;
+
+        keep(DATA, "the names in spec.volumeClaimTemplates", &|it| {
+            project(&it.set["spec"]["volumeClaimTemplates"], &["/metadata/name"])
+        })?;
+        keep(DATA, "spec.persistentVolumeClaimRetentionPolicy", &|it| {
+            it.both("spec", "persistentVolumeClaimRetentionPolicy")
+        })?;
+        for mount in items(&before.container()["volumeMounts"]) {
+            let (name, path) = (text(&mount["name"]), text(&mount["mountPath"]));
+            let is_inside = |other: &str| Path::new(other).starts_with(path);
+            keep(MOUNTS, &format!("volume {name}"), &|it| named(&it.pod()["volumes"], name))?;
+            keep(MOUNTS, &format!("the volume mount at {path}"), &|it| {
+                let overlaps = |other: &&Value| other["name"] == name || is_inside(text(&other["mountPath"]));
+                items(&it.container()["volumeMounts"]).filter(overlaps).cloned().collect()
+            })?;
+            for (flag, _) in before.flags().filter(|(_, value)| is_inside(value)) {
+                keep(CERTIFICATES, &format!("--{flag}"), &|it| it.flag(&flag))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Objects {
+    fn of(workload: &Workload) -> Self {
+        Objects { set: json!(workload.stateful_set), service: json!(workload.service) }
+    }
+
+    fn both(&self, section: &str, field: &str) -> Value {
+        json!([self.set[section][field], self.service[section][field]])
+    }
+
+    fn pod(&self) -> &Value {
+        &self.set["spec"]["template"]["spec"]
+    }
+
+    fn container(&self) -> &Value {
+        &self.pod()["containers"][0]
+    }
+
+    fn flags(&self) -> impl Iterator<Item = (String, &str)> {
+        let words = items(&self.container()["command"]).chain(items(&self.container()["args"])).map(text);
+        words.filter_map(|word| Some((flag_name(word)?, word.split_once('=').map_or("", |(_, value)| value))))
+    }
+
+    /// Returns all values of a flag.
+    fn flag(&self, name: &str) -> Value {
+        self.flags().filter(|(flag, _)| flag == name).map(|(_, value)| value).collect()
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn named(list: &Value, name: &str) -> Value {
+    items(list).filter(|item| item["name"] == name).cloned().collect()
+}
+
+/// Returns some fields of each item, ignoring the order of the list.
+fn project(list: &Value, pointers: &[&str]) -> Value {
+    let fields = |item: &Value| pointers.iter().map(|pointer| item.pointer(pointer).cloned()).collect::<Value>();
+    json!(items(list).map(|item| fields(item).to_string()).collect::<BTreeSet<_>>())
+}
