@@ -1,5 +1,5 @@
-//! Builds kube-apiserver, kube-controller-manager, etcd and etcdctl from the Go modules pinned in `tests/kube`. The
-//! binaries are rebuilt only when the module files change.
+//! Builds kube-apiserver, kube-controller-manager, etcd and its tools from the Go modules pinned in `tests/kube`.
+//! The binaries are rebuilt only when the module files change.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,7 +13,7 @@ struct Module {
     dir: &'static str,
     /// The dependency whose version the binaries report.
     versioned: &'static str,
-    /// Programs and their packages.
+    /// Programs, as paths in the output directory, and their packages.
     programs: &'static [(&'static str, &'static str)],
 }
 
@@ -21,7 +21,11 @@ const MODULES: &[Module] = &[
     Module {
         dir: "etcd",
         versioned: "go.etcd.io/etcd/server/v3",
-        programs: &[("etcd", "go.etcd.io/etcd/server/v3"), ("etcdctl", "go.etcd.io/etcd/etcdctl/v3")],
+        programs: &[
+            ("etcd", "go.etcd.io/etcd/server/v3"),
+            ("etcdctl", "go.etcd.io/etcd/etcdctl/v3"),
+            ("etcdutl", "go.etcd.io/etcd/etcdutl/v3"),
+        ],
     },
     Module {
         dir: "kube",
@@ -29,6 +33,14 @@ const MODULES: &[Module] = &[
         programs: &[
             ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
             ("kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
+        ],
+    },
+    Module {
+        dir: "kube-1.35",
+        versioned: "k8s.io/kubernetes",
+        programs: &[
+            ("1.35.4/kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
+            ("1.35.4/kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
         ],
     },
 ];
