@@ -1,3 +1,4 @@
 //! Runtimes that host control planes.
 
+pub mod etcd;
 pub mod logical;

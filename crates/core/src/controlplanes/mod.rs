@@ -1,6 +1,7 @@
 //! Decisions about nested control planes, and the data that their controller and runtimes exchange.
 
 mod identity;
+pub mod membership;
 mod templates;
 mod workload;
 
