@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::framework::chain;
+use crate::framework::error_chain;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Defragmentation rewrites the whole database.
@@ -248,7 +248,7 @@ impl EtcdClient {
 }
 
 fn unreachable(error: impl std::error::Error + 'static) -> EtcdError {
-    EtcdError::Unreachable(chain(&error))
+    EtcdError::Unreachable(error_chain(&error))
 }
 
 fn refused(status: &Value) -> EtcdError {
