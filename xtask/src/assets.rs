@@ -2,6 +2,7 @@
 //! The [`go`] module builds the Kubernetes binaries.
 
 mod go;
+pub(crate) mod node;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -7,6 +7,7 @@ mod edges;
 mod generate;
 mod golden;
 mod live;
+mod node;
 mod openapi;
 mod run;
 mod server;
@@ -66,6 +67,15 @@ enum Task {
     /// Run the end-to-end tests and guides in external mode, with `allot controllers` and kube-apiserver
     #[command(alias = "beside")]
     External,
+    /// Start a Kubernetes cluster with a real kubelet, and run a command in it or keep it up
+    Node {
+        /// Run the tests that need a kubelet
+        #[arg(long, conflicts_with = "command")]
+        test: bool,
+        /// The command to run with KUBECONFIG set; the cluster is removed when it exits
+        #[arg(trailing_var_arg = true)]
+        command: Vec<std::ffi::OsString>,
+    },
     /// Regenerate committed files from the Kubernetes sources
     #[command(subcommand)]
     Generate(Generate),
@@ -99,6 +109,8 @@ fn main() -> Result<()> {
         Task::Clients { only } => clients::check(&only),
         Task::Live { arguments } => live::run_live(arguments),
         Task::External => e2e::run_suite(e2e::Mode::External).and_then(|()| live::check_guides()),
+        Task::Node { test: true, .. } => node::lint_scripts().and_then(|()| node::test(false)),
+        Task::Node { command, .. } => node::exec(&command),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::run::{cargo, run, step};
-use crate::{assets, clients, e2e, edges, generate, golden, live, openapi, tidy};
+use crate::{assets, clients, e2e, edges, generate, golden, live, node, openapi, tidy};
 
 /// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
@@ -24,6 +24,7 @@ pub(crate) fn full(soak: bool) -> Result<()> {
             .args(["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"])
             .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
     })?;
+    step("shell scripts", node::lint_scripts)?;
     step("generated files", || generate::types(true))?;
     step("golden scenarios", || golden::check(false))?;
     step("OpenAPI", openapi::check)?;
@@ -31,6 +32,7 @@ pub(crate) fn full(soak: bool) -> Result<()> {
     step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded))?;
     step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External))?;
     step("guides, external", live::check_guides)?;
+    step("end-to-end tests, real kubelet", || node::test(soak))?;
     if soak {
         step("small stacks", || {
             // Only optimized builds fit the stack sizes that these tests set.

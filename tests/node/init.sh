@@ -1,0 +1,136 @@
+#!/usr/bin/env bash
+# Usage: init.sh [COMMAND...]
+# The first process in the namespaces that run.sh creates. It starts the cluster, then runs the command or stays up.
+set -euo pipefail
+if [[ $$ != 1 || -z ${ALLOTMENT_NODE:-} ]]; then
+    echo "init.sh mounts over system directories; start it with cargo xtask node" >&2
+    exit 2
+fi
+
+HERE=$(dirname "$(realpath "$0")")
+readonly HERE ADDRESS=10.244.0.1 SERVICES=10.96.0.0/16 CONFIG=/etc/kubernetes PKI=/etc/kubernetes/pki
+readonly VOLUMES=40 STARTUP_TIMEOUT=300
+export KUBECONFIG=$CONFIG/super-admin.conf KUBECACHEDIR=/run/kubectl
+export PATH=$NODE_ASSETS/conda/bin:$NODE_ASSETS/debian/usr/bin:$NODE_ASSETS/debian/usr/sbin:$PATH
+unset CONTAINERD_ADDRESS {http,https}_proxy {HTTP,HTTPS}_PROXY
+
+isolate_files() {
+    mkdir "$ALLOTMENT_NODE"/{lib,etc,overlay}
+    mount --no-mtab --types tmpfs run /run
+    mount --bind "$ALLOTMENT_NODE/lib" /var/lib
+    mount --bind "$NODE_LOGS" /var/log
+    mount --types overlay --options "lowerdir=/etc,upperdir=$ALLOTMENT_NODE/etc,workdir=$ALLOTMENT_NODE/overlay" etc /etc
+    rm -rf /etc/{cni,containerd,kubernetes,resolv.conf}
+    cp -r "$HERE"/etc/* /etc
+    ln -s "$NODE_ASSETS/debian/usr/lib/cni" /run/cni-plugins
+}
+
+isolate_kernel() {
+    local hierarchies type target options
+    # Mounted again, each hierarchy has the cluster's cgroup as its root.
+    hierarchies=$(findmnt --raw --noheadings --types cgroup,cgroup2 --output FSTYPE,TARGET,FS-OPTIONS)
+    mount --read-only --types sysfs sys /sys
+    mount --types tmpfs cgroups /sys/fs/cgroup
+    while read -r type target options; do
+        mount --mkdir --types "$type" --options "$options" cgroup "$target"
+    done <<< "$hierarchies"
+
+    # The kubelet writes sysctls that affect the whole machine. Give it copies, and keep only net.* writable.
+    mount --bind /proc/sys /proc/sys
+    mount --bind /proc/sys/net /proc/sys/net
+    mount --options remount,bind,ro /proc/sys
+    for sysctl in /proc/sys/{vm/overcommit_memory,vm/panic_on_oom,kernel/panic,kernel/panic_on_oops,kernel/keys/root_max*}; do
+        install -D --mode 644 "$sysctl" "/run$sysctl"
+        mount --bind "/run$sysctl" "$sysctl"
+    done
+    mount --bind /dev/null /dev/kmsg
+}
+
+create_network() {
+    hostname node
+    # Without a fixed MAC address, the bridge would change its address as Pods come and go.
+    ip -batch - << END
+link set lo up
+link add pods address 02:a1:10:70:00:01 up type bridge
+address add $ADDRESS/24 dev pods
+route add $SERVICES dev pods
+END
+    echo 1 | tee /proc/sys/net/{ipv4/ip_forward,bridge/bridge-nf-call-iptables} > /dev/null
+}
+
+daemon() {
+    "$@" &> "/var/log/${1##*/}.log" &
+}
+
+wait_until() {
+    until "$@" &> /var/log/wait.log; do
+        if ((SECONDS > STARTUP_TIMEOUT)); then
+            echo "timed out waiting for '$*' to succeed; see the logs in $NODE_LOGS" >&2
+            exit 1
+        fi
+        sleep 1
+    done
+}
+
+start_api_server() {
+    kubeadm init phase certs all --config $CONFIG/kubeadm.yaml
+    kubeadm init phase kubeconfig all --config $CONFIG/kubeadm.yaml
+    daemon "$ALLOTMENT_KUBERNETES/etcd" --data-dir=/var/lib/etcd --unsafe-no-fsync
+    daemon kube-apiserver --advertise-address=$ADDRESS --etcd-servers=http://127.0.0.1:2379 \
+        --service-cluster-ip-range=$SERVICES --authorization-mode=Node,RBAC --client-ca-file=$PKI/ca.crt \
+        --enable-admission-plugins=OwnerReferencesPermissionEnforcement \
+        --tls-cert-file=$PKI/apiserver.crt --tls-private-key-file=$PKI/apiserver.key \
+        --service-account-issuer=https://kubernetes.default.svc \
+        --service-account-key-file=$PKI/sa.pub --service-account-signing-key-file=$PKI/sa.key \
+        --kubelet-preferred-address-types=InternalIP \
+        --kubelet-client-certificate=$PKI/apiserver-kubelet-client.crt --kubelet-client-key=$PKI/apiserver-kubelet-client.key
+}
+
+start_containerd() {
+    daemon containerd
+    wait_until ctr version
+    "$HERE/image.sh" sandbox:test "$NODE_ASSETS/debian/bin/busybox" sleep 365d
+}
+
+start_node() {
+    wait_until kubectl get --raw /readyz
+    daemon kubelet --kubeconfig=$CONFIG/kubelet.conf --config=$CONFIG/kubelet.yaml --node-ip=$ADDRESS
+    daemon kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0
+    daemon kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 \
+        --root-ca-file=$PKI/ca.crt --flex-volume-plugin-dir=/var/lib/flex --kube-api-qps=200 --kube-api-burst=200
+    daemon coredns -conf $CONFIG/Corefile
+    wait_until kubectl wait --for=condition=Ready node/node
+    # kube-proxy runs nft, which needs the unpacked libraries.
+    LD_LIBRARY_PATH=$NODE_ASSETS/debian/usr/lib/x86_64-linux-gnu daemon kube-proxy --kubeconfig="$KUBECONFIG" \
+        --proxy-mode=nftables --conntrack-max-per-core=0 --oom-score-adj=0
+}
+
+create_volumes() {
+    for number in $(seq $VOLUMES); do
+        mkdir -p "/var/lib/volumes/$number"
+        sed "s/NUMBER/$number/" "$HERE/volume.yaml"
+    done | kubectl create --validate=false --filename -
+}
+
+isolate_files
+isolate_kernel
+create_network
+{
+    start_api_server
+    start_containerd
+    start_node
+    create_volumes
+    # This request needs both DNS and kube-proxy.
+    wait_until kubectl --server=https://kubernetes.default.svc --request-timeout=3s get serviceaccount default
+} > /var/log/init.log
+echo "    the node is ready after $SECONDS s; logs are in $NODE_LOGS" >&2
+
+if (($# == 0)); then
+    export -p | grep -E '^declare -x (PATH|KUBECONFIG|KUBECACHEDIR|ALLOTMENT_NODE|ALLOTMENT_KUBERNETES)=' > /run/node.env
+    echo "    press Ctrl-C to remove it. To open a shell in it, run:" >&2
+    pid=$(< "$ALLOTMENT_NODE/pid")
+    echo "    nsenter --target $pid --mount --net --pid=/proc/$pid/ns/pid_for_children --wdns=\"\$PWD\" bash --rcfile /run/node.env" >&2
+    set -- sleep infinity
+fi
+# Without exec, this shell stays the first process and reaps orphans.
+"$@"

@@ -1,0 +1,66 @@
+//! Unpacks the test node's programs from conda-forge and Debian packages, without installing system packages.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use super::assets_dir;
+use crate::run::{info, output};
+
+const CONDA_PACKAGES: &[&str] = &["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "coredns=1.8.4"];
+/// The Debian release determines the versions.
+const DEBIAN_PACKAGES: &[&str] =
+    &["busybox-static", "containerd", "containernetworking-plugins", "libnftables1", "libnftnl11", "nftables", "runc"];
+
+/// Installs any missing programs, and returns the parent of the `conda` and `debian` directories.
+pub(crate) fn install() -> Result<PathBuf> {
+    let dir = assets_dir()?.join("node");
+    ensure_installed(&dir.join("conda"), CONDA_PACKAGES, unpack_conda)?;
+    ensure_installed(&dir.join("debian"), DEBIAN_PACKAGES, unpack_debian)?;
+    Ok(dir)
+}
+
+/// Installs ShellCheck if it is missing, and returns its path.
+pub(crate) fn shellcheck() -> Result<PathBuf> {
+    let dir = assets_dir()?.join("shellcheck");
+    ensure_installed(&dir, &["shellcheck=0.11.0"], unpack_conda)?;
+    Ok(dir.join("bin/shellcheck"))
+}
+
+fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, &[&str]) -> Result<()>) -> Result<()> {
+    let (stamp, expected) = (dir.join("packages"), packages.join(", "));
+    if fs::read_to_string(&stamp).is_ok_and(|installed| installed == expected) {
+        return Ok(());
+    }
+    info(&format!("installing {expected}"));
+    if dir.exists() {
+        fs::remove_dir_all(dir).with_context(|| format!("cannot remove {}", dir.display()))?;
+    }
+    unpack(dir, packages)?;
+    fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
+}
+
+fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
+    let create = ["create", "--yes", "--channel", "conda-forge", "--prefix"];
+    output(Command::new("micromamba").args(create).arg(dir).args(packages)).map(drop)
+}
+
+fn unpack_debian(dir: &Path, packages: &[&str]) -> Result<()> {
+    // The machine's own package lists may be missing or outdated.
+    let (lists, downloads) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let apt = || {
+        let mut command = Command::new("apt-get");
+        for option in ["Dir::State::Lists", "Dir::Cache"] {
+            command.arg("--option").arg(format!("{option}={}", lists.path().display()));
+        }
+        command
+    };
+    output(apt().arg("update"))?;
+    output(apt().current_dir(&downloads).arg("download").args(packages))?;
+    for package in fs::read_dir(&downloads)? {
+        output(Command::new("dpkg-deb").arg("--extract").arg(package?.path()).arg(dir))?;
+    }
+    Ok(())
+}
