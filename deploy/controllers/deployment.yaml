@@ -6,6 +6,8 @@ metadata:
   name: allot-webhooks
   namespace: allot-system
 spec:
+  # The Pod becomes ready only after the API server has reached its webhooks.
+  publishNotReadyAddresses: true
   selector: {app: allot-controllers}
   ports:
   - {name: https, port: 443, targetPort: webhooks}
@@ -48,7 +50,10 @@ spec:
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
+        runAsGroup: 65532
         fsGroup: 65532
+        # By default, the kubelet makes the private keys group-accessible on every mount.
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: allot
@@ -64,11 +69,15 @@ spec:
         - {name: clusters, containerPort: 7443}
         - {name: webhooks, containerPort: 9443}
         readinessProbe:
-          httpGet: {path: /readyz, port: webhooks, scheme: HTTPS}
+          # This path succeeds once the CRDs, admission and logical clusters are all served.
+          httpGet: {path: /readyz/clusters, port: webhooks, scheme: HTTPS}
+          periodSeconds: 2
+          timeoutSeconds: 5
         livenessProbe:
           httpGet: {path: /livez, port: webhooks, scheme: HTTPS}
           # The webhook server starts only after its CA is available.
           initialDelaySeconds: 30
+          timeoutSeconds: 5
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

@@ -10,7 +10,7 @@
 use std::fs;
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use allotment_pki::{BACKDATE_SECS, CertificateAuthority, KeySource, PkiError, PrivateKey};
@@ -24,6 +24,8 @@ const PKI: &str = "pki";
 const ADDRESS: &str = "address";
 const PLATFORM: &str = "platform";
 const PROVIDERS: &str = "providers";
+/// A directory at the root of every new ext4 volume.
+const LOST_AND_FOUND: &str = "lost+found";
 /// The CA's lifetime: ten years, as in kubeadm.
 const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 
@@ -62,7 +64,9 @@ impl DataDir {
             if name == STORE && dir.has_store()? {
                 return Ok(dir);
             }
-            first.get_or_insert(name);
+            if name != LOST_AND_FOUND {
+                first.get_or_insert(name);
+            }
         }
         match first {
             None => Ok(dir),
@@ -96,6 +100,23 @@ impl DataDir {
     pub(crate) fn create(&self) -> Result<(), Failure> {
         create_private_dir(&self.root).map_err(|error| unusable("create", &self.root, &error))?;
         create_private_dir(&self.store()).map_err(|error| unusable("create", &self.store(), &error))
+    }
+
+    /// Removes the group access that Kubernetes adds to the store and the keys when it mounts a volume with `fsGroup`.
+    ///
+    /// Errors are ignored: opening the store and loading the keys check the modes, and name the fix.
+    pub(crate) fn undo_fs_group(&self) {
+        let mut groups = rustix::process::getgroups().unwrap_or_default();
+        groups.push(rustix::process::getegid());
+        let dirs = [self.store(), self.root.join(PKI)];
+        let files = dirs.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
+        for path in files.chain(dirs.clone()) {
+            let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
+            // The kubelet grants read and write access to one of the Pod's groups, and nothing to other users.
+            if metadata.mode() & 0o067 == 0o060 && groups.iter().any(|group| group.as_raw() == metadata.gid()) {
+                let _ = fs::set_permissions(&path, fs::Permissions::from_mode(metadata.mode() & 0o700));
+            }
+        }
     }
 
     /// Returns the parent of the providers' working directories. The path is absolute, because providers run elsewhere.
@@ -196,15 +217,16 @@ impl DataDir {
                 Failure::new(Code::DataDirUnusable, format!("{path}: {error}; restore it from a backup"))
             }
         };
+        let has_ca = ca_crt.try_exists().map_err(|error| unusable("read", &ca_crt, &error))?;
         // The kubeconfig is written last, so its presence means that the missing CA has signed certificates.
-        if !ca_crt.exists() && self.kubeconfig().exists() {
+        if !has_ca && self.kubeconfig().exists() {
             let message = format!(
                 "{} is missing, and all issued kubeconfigs and tokens depend on it; restore it from a backup",
                 ca_crt.display()
             );
             return Err(Failure::new(Code::DataDirUnusable, message));
         }
-        if !ca_crt.exists() {
+        if !has_ca {
             return Ok(None);
         }
         for path in [&dir, &ca_key, &sa_key] {

@@ -86,6 +86,7 @@ impl Platform {
         let provider_dir = options.provider_dir.as_deref().map(children::provider_dir).transpose()?;
         let dir = DataDir::inspect(&options.data_dir)?;
         dir.check_embedded()?;
+        dir.undo_fs_group();
         let env = system_env();
         // Validate the keys first. Opening the store can write, and an unusable directory must stay unchanged.
         let existing = dir.identity()?;

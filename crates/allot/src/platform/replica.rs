@@ -114,6 +114,8 @@ impl Replica {
         // Validate local options before changing anything on the API server.
         let dir = DataDir::inspect(&options.data_dir)?;
         dir.check_platform(None)?;
+        dir.undo_fs_group();
+        dir.identity()?;
         if options.webhook_address.is_none() {
             check_reachable("--webhook-listen", options.webhook_listen, "--webhook-url or --webhook-service")?;
         }
@@ -318,6 +320,8 @@ impl Replica {
             Acquired::Term(term) => Ok(Some(*term)),
             Acquired::Stopped => Ok(None),
             Acquired::Elsewhere { theirs, own } => {
+                // An unreadable directory has no ID either, and must not be reported as empty.
+                DataDir::inspect(&self.dir)?.identity()?;
                 Err(Failure::new(Code::DataDirForeign, wrong_data_dir_message(&self.dir, &theirs, own.as_deref())))
             }
         }

@@ -34,3 +34,4 @@ mod replicas;
 mod requests;
 mod steady_state;
 mod undecodable;
+mod volumes;

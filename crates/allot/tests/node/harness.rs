@@ -1,0 +1,101 @@
+//! Runs kubectl against the test node, and deploys the controllers there.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Once;
+use std::time::{Duration, Instant};
+
+use tempfile::NamedTempFile;
+
+const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
+
+/// A namespace of the test node, or a cluster that it hosts.
+pub(crate) struct Kubectl {
+    namespace: &'static str,
+    kubeconfig: Option<NamedTempFile>,
+}
+
+impl Kubectl {
+    /// Deploys the controllers on first use. Returns `None` outside the test node, so no other cluster is touched.
+    pub(crate) fn node(namespace: &'static str) -> Option<Self> {
+        static DEPLOYED: Once = Once::new();
+        if std::env::var_os("ALLOTMENT_NODE").is_none() {
+            report_skip("it runs only under `cargo xtask node --test`");
+            return None;
+        }
+        DEPLOYED.call_once(deploy_controllers);
+        Some(Kubectl { namespace, kubeconfig: None })
+    }
+
+    /// Connects with the kubeconfig that an `allot` command prints.
+    pub(crate) fn connect(&self, arguments: &str) -> Self {
+        let text = output(Command::new(ALLOT).args(arguments.split(' ')).args(["-n", self.namespace]), "");
+        let mut file = NamedTempFile::new().expect("a temporary file");
+        file.write_all(text.expect("allot prints a kubeconfig").as_bytes()).expect("the write succeeds");
+        Kubectl { namespace: "default", kubeconfig: Some(file) }
+    }
+
+    /// Runs kubectl with space-separated arguments and this standard input.
+    pub(crate) fn try_run(&self, arguments: &str, input: &str) -> Result<String, String> {
+        let mut command = Command::new("kubectl");
+        command.envs(self.kubeconfig.as_ref().map(|file| ("KUBECONFIG", file.path())));
+        output(command.args(["--request-timeout=30s", "-n", self.namespace]).args(arguments.split(' ')), input)
+    }
+
+    /// Runs kubectl, which must succeed at the first attempt.
+    #[track_caller]
+    pub(crate) fn run(&self, arguments: &str) -> String {
+        self.try_run(arguments, "").expect(arguments)
+    }
+
+    /// Repeats a command until it succeeds and prints `expected`.
+    #[track_caller]
+    pub(crate) fn wait_for(&self, arguments: &str, expected: &str) {
+        let started = Instant::now();
+        loop {
+            let result = self.try_run(arguments, "");
+            if result.as_deref() == Ok(expected) {
+                return;
+            }
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "kubectl {arguments}: expected {expected:?}, got {result:?}\n{}",
+                self.try_run("get pods,pvc,events", "").unwrap_or_default()
+            );
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+/// Imports an image that contains one program.
+pub(crate) fn import_image(name: &str, program: &Path) {
+    output(Command::new(format!("{ROOT}/tests/node/image.sh")).arg(name).arg(program), "")
+        .expect("the import succeeds");
+}
+
+/// Reports a skipped test. Writes to stderr directly, because the test runner hides `eprintln!` for passing tests.
+pub(crate) fn report_skip(reason: &str) {
+    let _ = writeln!(std::io::stderr(), "skipping {}: {reason}", std::thread::current().name().unwrap_or("test"));
+}
+
+/// Follows the documented installation without retries: one apply must suffice, and Ready must mean usable.
+fn deploy_controllers() {
+    import_image("allot:0.1.0", Path::new(ALLOT));
+    let system = Kubectl { namespace: "allot-system", kubeconfig: None };
+    system.run("apply -f deploy/controllers");
+    system.run("rollout status deployment/allot-controllers --timeout=5m --request-timeout=0");
+    system.run("apply -f examples/request.yaml -n team-a");
+}
+
+fn output(command: &mut Command, input: &str) -> Result<String, String> {
+    command.current_dir(ROOT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("the command starts");
+    child.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("the command reads its input");
+    let output = child.wait_with_output().expect("the command exits");
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}

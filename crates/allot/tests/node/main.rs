@@ -1,0 +1,6 @@
+//! End-to-end tests on a real kubelet. Run them with `cargo xtask node --test`.
+//!
+//! The tests run one at a time and share the Deployment from `deploy/controllers`.
+
+mod deployment;
+mod harness;
