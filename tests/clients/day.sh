@@ -22,16 +22,16 @@ says 'Cluster is ready' allot explain request shop -n team-a
 
 # Looking around.
 says '1/20' allot top clusters
-says '1 request granted, 0 not' allot top requests
+says 'ClusterRequests: 1 granted, 0 pending, 0 denied' allot top requests
 says 'local' allot top providers -o wide
 says '"total": 1' allot top clusters -o json
 says 'shop-' allot tree -n team-a
 
 # What if.
-says 'granted   50: 19 on Clusters that are there, 31 on new ones' allot simulate -n team-a --purpose workload --count 50
+says 'granted   50: 19 on existing Clusters, 31 on new ones' allot simulate -n team-a --purpose workload --count 50
 says '2 new Clusters' allot simulate -n team-a --purpose workload --count 50
 k get purpose workload -o yaml | sed 's/maxTenants: 20/maxTenants: 50/' >bigger.yaml
-says 'granted   50: 49 on Clusters that are there, 1 on new ones' allot simulate -n team-a --purpose workload --count 50 --purpose-file bigger.yaml
+says 'granted   50: 49 on existing Clusters, 1 on new ones' allot simulate -n team-a --purpose workload --count 50 --purpose-file bigger.yaml
 says 'NoReadyProvider' allot simulate -n team-a --purpose mcp --without-provider local
 is '1' bash -c "'$KUBECTL' get clusterrequests -A -o name | wc -l | tr -d ' '"
 echo "day: all checks passed"
