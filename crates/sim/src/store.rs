@@ -6,7 +6,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use allotment_store::{
-    Entry, Event, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Watch,
+    Entry, Event, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
     WatchScope, Write,
 };
 use async_trait::async_trait;
@@ -130,6 +130,14 @@ impl Store for ProcessStore {
 
     async fn writable(&self) -> Result<(), StoreError> {
         self.step(self.memory.writable()).await
+    }
+
+    fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
+        self.memory.usage(tenant, except)
+    }
+
+    fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
+        self.memory.prefix_usage(tenant, prefix)
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {

@@ -47,6 +47,10 @@ fn revision_field(revision: Revision) -> String {
     format!("\"resourceVersion\":\"{revision}\",")
 }
 
+fn revision_field_len(revision: Revision) -> usize {
+    REVISION_FIELD_LEN + revision.0.checked_ilog10().unwrap_or_default() as usize + 1
+}
+
 impl Content {
     /// Compresses `encoded` if it is large and compressible.
     pub(crate) fn new(encoded: Encoded) -> Self {
@@ -153,8 +157,12 @@ impl Body {
         if self.uncompressed_len == 0 {
             return self.raw.len();
         }
-        let digits = revision.0.checked_ilog10().unwrap_or_default() as usize + 1;
-        self.uncompressed_len as usize + REVISION_FIELD_LEN + digits
+        self.uncompressed_len as usize + revision_field_len(revision)
+    }
+
+    /// Returns the length of the JSON without its `resourceVersion`.
+    pub(crate) fn content_len(&self, revision: Revision) -> usize {
+        self.len(revision).saturating_sub(revision_field_len(revision))
     }
 
     /// Returns the stored bytes without decompressing them.

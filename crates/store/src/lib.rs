@@ -22,12 +22,14 @@ mod state;
 mod store;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub use deprecated::*;
 #[cfg(any(test, feature = "conformance"))]
 pub use embedded::simulated::{Disk, DiskFaults};
 pub use embedded::{
-    Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport, check, plan_repair, repair,
+    Capacity, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport, check,
+    plan_repair, repair,
 };
 pub use history::{EVENT_COST, HistoryLimits};
 
@@ -37,3 +39,4 @@ pub use model::{
     Entry, Event, EventKind, Expect, ListQuery, Outcome, Page, Template, TemplateEntry, WatchScope, Write,
 };
 pub use store::{Store, StoreError, Watch};
+pub use usage::{DiskSpace, Usage};

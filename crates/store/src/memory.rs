@@ -12,8 +12,8 @@ use crate::history::{Change, HistoryLimits};
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{
-    Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Watch, WatchScope,
-    Write,
+    Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
+    WatchScope, Write,
 };
 
 /// The faults that [`Memory`] injects. The default is none.
@@ -215,6 +215,14 @@ impl Store for Memory {
 
     async fn revision(&self) -> Result<Revision, StoreError> {
         self.read_with_faults(|shared| Ok(shared.revision())).await
+    }
+
+    fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
+        self.shared.usage(tenant, except)
+    }
+
+    fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
+        self.shared.prefix_usage(tenant, prefix)
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {

@@ -9,7 +9,8 @@ use crate::body::Content;
 use crate::history::{Change, SharedTemplate};
 use crate::state::State;
 use crate::{
-    Entry, Event, EventKind, Expect, Key, ListQuery, Outcome, Page, Revision, StoreError, Template, Tenant, Write,
+    Entry, Event, EventKind, Expect, Key, ListQuery, Outcome, Page, Revision, StoreError, Template, Tenant, Usage,
+    Write,
 };
 
 /// The state shared by a backend's clones, writer and watches.
@@ -82,6 +83,14 @@ impl Shared {
     pub(crate) fn list(&self, query: &ListQuery) -> Result<Page, StoreError> {
         let view = self.read().view(query)?;
         Ok(view.page(query))
+    }
+
+    pub(crate) fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
+        self.read().spaces.get(tenant).map(|space| space.usage.except(except)).unwrap_or_default()
+    }
+
+    pub(crate) fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
+        self.read().spaces.get(tenant).map(|space| space.usage.of_prefix(prefix)).unwrap_or_default()
     }
 
     /// Applies `changes` as the next revisions and notifies watchers.

@@ -10,6 +10,7 @@ use crate::historical_list::View;
 use crate::history::{Change, History, HistoryLimits, ScopeHistory, SharedTemplate, cost};
 use crate::notifier::{Notifier, Notifiers};
 use crate::objects::{Objects, name_of};
+use crate::usage::UsageIndex;
 use crate::{Entry, Event, EventKind, Key, ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
 
 /// One collection of one tenant.
@@ -28,6 +29,7 @@ pub(crate) struct KeySpace {
     template: Option<(u64, Arc<SharedTemplate>)>,
     /// Total [`cost`] of the objects. Template objects count toward every tenant that shares them.
     bytes: usize,
+    pub(crate) usage: UsageIndex,
 }
 
 impl KeySpace {
@@ -100,6 +102,11 @@ impl State {
     pub(crate) fn resource(&self, tenant: &str, name: &str) -> Resource {
         let known = self.spaces.get(tenant).and_then(|space| space.collections.get_key_value(name));
         known.map_or_else(|| Resource::stored(name), |(resource, _)| resource.clone())
+    }
+
+    /// Returns the stored size of all objects, which estimates the size of a snapshot without history.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        self.live_bytes as u64
     }
 
     pub(crate) fn has_tenant(&self, tenant: &Tenant) -> bool {
@@ -186,13 +193,23 @@ impl State {
     pub(crate) fn space(&mut self, tenant: &Tenant) -> &mut KeySpace {
         if !self.spaces.contains_key(tenant) {
             let history = ScopeHistory::new(self.default_compact_revision(tenant));
-            let space = KeySpace { collections: BTreeMap::new(), history, template: None, bytes: 0 };
+            let space = KeySpace {
+                collections: BTreeMap::new(),
+                history,
+                template: None,
+                bytes: 0,
+                usage: UsageIndex::default(),
+            };
             self.spaces.insert(tenant.clone(), space);
         }
         self.spaces.get_mut(tenant).expect("inserted above")
     }
 
-    fn collection_mut(&mut self, tenant: &Tenant, resource: &Resource) -> (&mut Collection, &mut usize) {
+    fn collection_mut(
+        &mut self,
+        tenant: &Tenant,
+        resource: &Resource,
+    ) -> (&mut Collection, &mut usize, &mut UsageIndex) {
         let compact_revision = self.default_compact_revision(tenant);
         let space = self.space(tenant);
         if !space.collections.contains_key(resource) {
@@ -200,14 +217,16 @@ impl State {
             space.collections.insert(resource.clone(), collection);
         }
         let collection = space.collections.get_mut(resource).expect("inserted above");
-        (collection, &mut space.bytes)
+        (collection, &mut space.bytes, &mut space.usage)
     }
 
     /// Inserts or replaces an object without recording an event.
     pub(crate) fn insert(&mut self, tenant: &Tenant, entry: Arc<Entry>) {
         let added = cost(&entry);
-        let (collection, bytes) = self.collection_mut(tenant, &entry.resource.clone());
-        let freed = collection.objects.put(entry).map_or(0, |previous| cost(&previous));
+        let (collection, bytes, usage) = self.collection_mut(tenant, &entry.resource.clone());
+        usage.insert(&entry);
+        let previous = collection.objects.put(entry).inspect(|previous| usage.remove(previous));
+        let freed = previous.map_or(0, |previous| cost(&previous));
         *bytes = *bytes + added - freed;
         self.live_bytes = self.live_bytes + added - freed;
     }
@@ -215,9 +234,10 @@ impl State {
     /// Fills an empty collection with `objects` without recording events.
     pub(crate) fn insert_all(&mut self, tenant: &Tenant, resource: &Resource, objects: &Objects) {
         let added = objects.iter_from(0).map(|entry| cost(entry)).sum::<usize>();
-        let (collection, bytes) = self.collection_mut(tenant, resource);
+        let (collection, bytes, usage) = self.collection_mut(tenant, resource);
         debug_assert!(collection.objects.is_empty());
         collection.objects = objects.clone();
+        objects.iter_from(0).for_each(|entry| usage.insert(entry));
         *bytes += added;
         self.live_bytes += added;
     }
@@ -226,8 +246,9 @@ impl State {
         match event.kind {
             EventKind::Added | EventKind::Modified => self.insert(&event.tenant, event.entry.clone()),
             EventKind::Deleted => {
-                let (collection, bytes) = self.collection_mut(&event.tenant, &event.entry.resource);
+                let (collection, bytes, usage) = self.collection_mut(&event.tenant, &event.entry.resource);
                 if let Some(previous) = collection.objects.remove(name_of(&event.entry)) {
+                    usage.remove(&previous);
                     *bytes -= cost(&previous);
                     self.live_bytes -= cost(&previous);
                 }

@@ -5,7 +5,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::{Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Tenant, WatchScope, Write};
+use crate::{
+    DiskSpace, Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Tenant, Usage, WatchScope, Write,
+};
+
+/// The reason of [`StoreError::disk_full`].
+const DISK_FULL: &str = "the disk is full; free some space or delete objects, and writes resume without a restart";
 
 /// An error from a store operation.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -35,7 +40,7 @@ pub enum StoreError {
         /// The latest revision.
         current: Revision,
     },
-    /// The store rejects writes until it is restarted or repaired. Reads still work.
+    /// The store rejects writes, but reads still work. It needs a restart unless [`StoreError::is_disk_full`].
     #[error("the store is read-only: {reason}")]
     ReadOnly {
         /// The cause. It contains no server paths and is safe to show to clients.
@@ -50,6 +55,18 @@ pub enum StoreError {
     /// The store cannot be reached. Nothing was written.
     #[error("the store is not available: {reason}")]
     Unavailable { reason: Arc<str> },
+}
+
+impl StoreError {
+    /// Returns the error for a lack of disk space that the store recovers from by itself.
+    pub fn disk_full() -> Self {
+        StoreError::ReadOnly { reason: DISK_FULL.into() }
+    }
+
+    /// Returns whether this is [`StoreError::disk_full`].
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, StoreError::ReadOnly { reason } if **reason == *DISK_FULL)
+    }
 }
 
 /// A revisioned object store.
@@ -122,9 +139,26 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the latest revision.
     async fn revision(&self) -> Result<Revision, StoreError>;
 
-    /// Returns an error if the store is known to reject writes. Does not attempt a write.
+    /// Returns an error if the store is known to reject writes or is low on disk space. Does not attempt a write.
     async fn writable(&self) -> Result<(), StoreError> {
         Ok(())
+    }
+
+    /// Returns what the tenant stores, except under the given [`Key::prefix`]es. It includes all acknowledged writes.
+    ///
+    /// A backend that does not count returns zero, which disables quotas.
+    fn usage(&self, _tenant: &Tenant, _except: &[String]) -> Usage {
+        Usage::default()
+    }
+
+    /// Returns what the tenant stores under one [`Key::prefix`].
+    fn prefix_usage(&self, _tenant: &Tenant, _prefix: &str) -> Usage {
+        Usage::default()
+    }
+
+    /// Returns the remaining disk space, if it is known.
+    fn disk_space(&self) -> Option<DiskSpace> {
+        None
     }
 
     /// Returns all tenants, sorted by name.

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
 
-use super::files::{FileWriter, Files};
+use super::files::{Capacity, FileWriter, Files};
 use super::{LOCK, OpenError};
 
 /// A directory on disk, accessed with blocking I/O.
@@ -112,6 +112,15 @@ impl Files for Directory {
 
     async fn sync_folder(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
+    }
+
+    async fn capacity(&self) -> Option<Capacity> {
+        // File systems without a size limit report zero blocks.
+        let stat = rustix::fs::statvfs(&self.path).ok().filter(|stat| stat.f_blocks > 0)?;
+        Some(Capacity {
+            total: stat.f_blocks.checked_mul(stat.f_frsize)?,
+            free: stat.f_bavail.checked_mul(stat.f_frsize)?,
+        })
     }
 }
 

@@ -43,6 +43,19 @@ pub trait Files: Debug + Send + Sync + 'static {
 
     /// Makes creations, renames and removals durable.
     async fn sync_folder(&self) -> io::Result<()>;
+
+    /// Returns the size and free space of the file system. Without them, the store needs a restart after a full disk.
+    async fn capacity(&self) -> Option<Capacity> {
+        None
+    }
+}
+
+/// The size of a file system, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Capacity {
+    pub total: u64,
+    /// The space that an unprivileged process can allocate.
+    pub free: u64,
 }
 
 /// An append-only file. Space after the write position may be preallocated.

@@ -29,7 +29,7 @@ use async_trait::async_trait;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-pub use files::{FileWriter, Files};
+pub use files::{Capacity, FileWriter, Files};
 pub use recover::Losses;
 pub use repair::Repair;
 
@@ -38,9 +38,10 @@ use crate::history::HistoryLimits;
 use crate::shared::Shared;
 use crate::state::State;
 use crate::{
-    Entry, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Watch, WatchScope, Write,
+    DiskSpace, Entry, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
+    WatchScope, Write,
 };
-use writer::{Command, Writer};
+use writer::{Command, SpaceGauge, Writer};
 
 const FORMAT: &str = "FORMAT";
 const FORMAT_TMP: &str = "FORMAT.tmp";
@@ -281,6 +282,7 @@ pub struct Embedded {
     commands: mpsc::Sender<Command>,
     /// Set once a disk failure makes the store read-only.
     read_only_reason: Arc<OnceLock<Arc<str>>>,
+    space: Arc<SpaceGauge>,
     report: Arc<Report>,
     /// Owns the writer when it runs as a task. Dropping the last clone aborts it.
     _tasks: Arc<JoinSet<()>>,
@@ -314,13 +316,16 @@ impl Embedded {
         let shared = Arc::new(Shared::new(state));
         let read_only_reason = Arc::new(OnceLock::new());
         let mut tasks = JoinSet::new();
-        let task = Writer::new(writer, shared.clone(), read_only_reason.clone()).run(queue);
+        let space = Arc::new(SpaceGauge::default());
+        let mut writer = Writer::new(writer, shared.clone(), read_only_reason.clone(), space.clone());
+        writer.measure_space().await;
+        let task = writer.run(queue);
         spawn(files.blocks(), &mut tasks, "store-writer", task).map_err(|source| OpenError::Io {
             action: "start a thread for",
             path: files.path(""),
             source,
         })?;
-        Ok(Embedded { shared, commands, read_only_reason, report: Arc::new(report), _tasks: Arc::new(tasks) })
+        Ok(Embedded { shared, commands, read_only_reason, space, report: Arc::new(report), _tasks: Arc::new(tasks) })
     }
 
     /// Returns a summary of the store's contents at the time it was opened.
@@ -328,7 +333,7 @@ impl Embedded {
         &self.report
     }
 
-    /// Returns why writes are rejected if the disk is full, read-only or has failed. The reason contains no paths.
+    /// Returns why writes are rejected until the store is reopened, if they are. The reason contains no paths.
     pub fn read_only(&self) -> Option<Arc<str>> {
         self.read_only_reason.get().cloned()
     }
@@ -392,8 +397,21 @@ impl Store for Embedded {
         match self.read_only() {
             Some(reason) => Err(StoreError::ReadOnly { reason }),
             None if self.commands.is_closed() => Err(closed()),
+            None if self.disk_space().is_some_and(|space| space.is_low()) => Err(StoreError::disk_full()),
             None => Ok(()),
         }
+    }
+
+    fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
+        self.shared.usage(tenant, except)
+    }
+
+    fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
+        self.shared.prefix_usage(tenant, prefix)
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        self.space.get(&self.shared)
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
-use super::files::{FileWriter, Files};
+use super::files::{Capacity, FileWriter, Files};
 
 /// The faults that a [`Disk`] injects.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,6 +56,8 @@ struct Inner {
     /// Changes to directory entries since that sync.
     renames: Vec<Rename>,
     next_file: u64,
+    /// The size of the file system, if it is limited.
+    size: Option<u64>,
 }
 
 /// An atomic change to the directory: a create, a remove or a rename.
@@ -188,6 +190,12 @@ impl Inner {
         names
     }
 
+    fn capacity(&self) -> Option<Capacity> {
+        let total = self.size?;
+        let files = self.names.values().filter_map(|file| self.files.get(file));
+        Some(Capacity { total, free: total.saturating_sub(files.map(|file| file.data.len() as u64).sum()) })
+    }
+
     fn find(&self, name: &str) -> io::Result<u64> {
         self.names.get(name).copied().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
     }
@@ -251,6 +259,11 @@ impl Disk {
             next_file: inner.next_file,
             ..Inner::default()
         })))
+    }
+
+    /// Limits the total size of all files. Unlike [`DiskFaults::room`], the store can see this limit.
+    pub fn set_size(&self, bytes: u64) {
+        self.inner().size = Some(bytes);
     }
 
     /// Returns a fault-free copy that keeps unsynced data, as after a process crash.
@@ -362,6 +375,10 @@ impl Files for Disk {
         if cut { Err(io::Error::other("simulated power failure")) } else { Ok(()) }
     }
 
+    async fn capacity(&self) -> Option<Capacity> {
+        self.inner().capacity()
+    }
+
     async fn sync_folder(&self) -> io::Result<()> {
         tokio::task::yield_now().await;
         let mut inner = self.inner();
@@ -390,7 +407,8 @@ impl DiskFile {
         let cut = inner.step()?;
         inner.writes += 1;
         let breaks = inner.faults.break_write_at == Some(inner.writes);
-        let room = inner.faults.room.unwrap_or(usize::MAX);
+        let free = inner.capacity().map_or(usize::MAX, |capacity| capacity.free as usize);
+        let room = inner.faults.room.unwrap_or(free);
         let allocated = inner.content(self.file).data.len().saturating_sub(at);
         let fits = if cut || breaks { bytes.len() / 2 } else { bytes.len().min(allocated.saturating_add(room)) };
         if let Some(room) = &mut inner.faults.room {

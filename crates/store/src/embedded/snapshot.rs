@@ -45,6 +45,11 @@ impl Snapshot {
         }
     }
 
+    /// Drops the history to save space. After a restart, watches from earlier revisions must relist.
+    pub(super) fn without_history(self) -> Self {
+        Snapshot { compact_revision: self.revision, history: Vec::new(), ..self }
+    }
+
     /// Writes and syncs the new file `name`. Returns its length, or `None` if `stop` cancelled the write.
     pub(super) async fn write(&self, files: &dyn Files, name: &str, stop: &AtomicBool) -> io::Result<Option<u64>> {
         let mut out = FrameWriter {

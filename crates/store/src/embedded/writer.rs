@@ -2,7 +2,10 @@
 //! frame, syncs, publishes the changes and responds. New writes queue up in the meantime.
 //!
 //! Disk errors are not retried, because a second fsync can succeed without persisting anything. A write that may or may
-//! not be durable fails with [`StoreError::Unknown`], and the store becomes read-only.
+//! not be durable fails with [`StoreError::Unknown`], and the store becomes read-only. The exception is a write that
+//! does not fit on the disk and is rolled back: it fails alone.
+
+mod space;
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -27,6 +30,7 @@ use crate::history::Change;
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{Outcome, StoreError};
+pub(super) use space::SpaceGauge;
 
 /// Size at which a batch is committed, so that the first of many large writes does not wait for all of them.
 const MAX_BATCH_BYTES: usize = 4 << 20;
@@ -169,10 +173,18 @@ pub(super) struct Writer {
     snapshot: Option<oneshot::Receiver<Option<u64>>>,
     stop: Arc<AtomicBool>,
     tasks: JoinSet<()>,
+    space: Arc<SpaceGauge>,
+    /// Whether space was low at the last check.
+    low_space: bool,
 }
 
 impl Writer {
-    pub(super) fn new(opened: Opened, shared: Arc<Shared>, read_only_reason: Arc<OnceLock<Arc<str>>>) -> Self {
+    pub(super) fn new(
+        opened: Opened,
+        shared: Arc<Shared>,
+        read_only_reason: Arc<OnceLock<Arc<str>>>,
+        space: Arc<SpaceGauge>,
+    ) -> Self {
         let Opened { files, options, log, name, len, snapshot_len, templates } = opened;
         Writer {
             files,
@@ -190,6 +202,8 @@ impl Writer {
             snapshot: None,
             stop: Arc::default(),
             tasks: JoinSet::new(),
+            space,
+            low_space: false,
         }
     }
 
@@ -206,8 +220,12 @@ impl Writer {
                 }
             }
             self.commit(batch).await;
-            if self.len >= self.snapshot_at && self.can_snapshot() {
-                self.start_snapshot().await;
+            if self.space.is_stale() {
+                self.manage_space().await;
+            }
+            if self.is_snapshot_due() {
+                let snapshot = self.capture_snapshot();
+                self.start_snapshot(snapshot).await;
             }
         }
         self.seal_log(true).await;
@@ -238,6 +256,12 @@ impl Writer {
             }
             self.needs_seal = false;
             self.seal_log(false).await;
+        }
+        while self.space.is_known() {
+            match timeout(space::MEASURE_INTERVAL, queue.recv_many(commands, MAX_BATCH_WRITES)).await {
+                Ok(received) => return received,
+                Err(_) => self.manage_space().await,
+            }
         }
         queue.recv_many(commands, MAX_BATCH_WRITES).await
     }
@@ -343,6 +367,11 @@ impl Writer {
 
     /// Preallocates space after `end`, the current end of the log.
     async fn reserve(&mut self, end: u64) {
+        if self.low_space && self.snapshot.is_some() {
+            // The snapshot needs the remaining space.
+            self.reserved = end;
+            return;
+        }
         // Advance even on failure, so that a full disk is not retried on every write.
         self.reserved = end + self.options.log_reserve_bytes;
         if let Err(error) = self.log.reserve(self.options.log_reserve_bytes).await {
@@ -368,16 +397,25 @@ impl Writer {
             Err(error) => (Err(error), false),
         };
         let Err(error) = result else {
+            self.space.record_write(end - self.len);
             self.len = end;
             return Ok(());
         };
-        let action = if fully_written { "syncing" } else { "writing" };
-        let reason = self.fail(&format!("{action} {}", self.files.path(&self.name)), &error);
         // If the truncation is durable, the write definitely did not happen.
         let truncated = match self.log.truncate(self.len).await {
             Ok(()) => self.log.sync().await,
             Err(error) => Err(error),
         };
+        let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        if is_full && !fully_written && truncated.is_ok() && self.space.is_known() {
+            // The truncation removed the seal and released the preallocated space.
+            self.needs_seal = true;
+            self.reserve(self.len).await;
+            self.measure_space().await;
+            return Err(StoreError::disk_full());
+        }
+        let action = if fully_written { "syncing" } else { "writing" };
+        let reason = self.fail(&format!("{action} {}", self.files.path(&self.name)), &error);
         // A failed write also never stores its last byte, and that position holds a zero because a seal is shorter than
         // any frame with records. The frame can therefore be complete only if it ends in a zero, as it does after an
         // empty string.
@@ -401,8 +439,16 @@ impl Writer {
         self.read_only_reason.get_or_init(|| Arc::from(reason)).clone()
     }
 
+    fn is_snapshot_due(&mut self) -> bool {
+        if self.low_space || self.len < self.snapshot_at {
+            return false;
+        }
+        // A finished snapshot moves the threshold.
+        self.poll_snapshot() && self.len >= self.snapshot_at
+    }
+
     /// Collects the result of the previous snapshot and returns whether a new one can start.
-    fn can_snapshot(&mut self) -> bool {
+    fn poll_snapshot(&mut self) -> bool {
         let Some(snapshot) = &mut self.snapshot else { return self.read_only_reason.get().is_none() };
         match snapshot.try_recv() {
             Err(oneshot::error::TryRecvError::Empty) => return false,
@@ -412,12 +458,11 @@ impl Writer {
             }
         }
         self.snapshot = None;
-        self.read_only_reason.get().is_none() && self.len >= self.snapshot_at
+        self.read_only_reason.get().is_none()
     }
 
     /// Rotates the log and starts writing a snapshot of the current state in the background.
-    async fn start_snapshot(&mut self) {
-        let snapshot = Snapshot::capture(&self.shared.read());
+    async fn start_snapshot(&mut self, snapshot: Snapshot) {
         match create_segment(&*self.files, snapshot.revision + 1).await {
             Ok(log) => {
                 self.log = log;
@@ -442,6 +487,10 @@ impl Writer {
         let task = async move {
             let written = write_snapshot(&*files, &snapshot, &stop).await;
             drop(snapshot);
+            if written.is_err() {
+                // A partial snapshot would keep the disk full. If this fails too, the next start removes it.
+                let _ = files.remove(SNAPSHOT_TMP).await;
+            }
             drop(files);
             let len = written.unwrap_or_else(|error| {
                 tracing::warn!(%error, "failed to write a snapshot; keeping the log");
