@@ -68,6 +68,7 @@ async fn store(server: &ApiServer) -> Result<(), String> {
     };
     match tokio::time::timeout(STORE_TIMEOUT, probe).await {
         Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) if error.is_disk_full() => Err(error.to_string()),
         // A read-only server should not receive traffic, although reads still work.
         Ok(Err(error @ StoreError::ReadOnly { .. })) => {
             Err(format!("{error}; fix the disk problem and restart the server"))

@@ -34,8 +34,11 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
     let segments: Vec<&str> = path.split('/').collect();
     let handled = match segments.as_slice() {
         ["healthz" | "livez" | "readyz", ..] => Some(health::handle(cx, &segments, query).await),
-        // Metrics cover all tenants, so only the platform serves them.
+        // Metrics and usage cover all tenants, so only the platform serves them.
         ["metrics"] if cx.tenant.tenant.is_platform() => Some(metrics(cx).await),
+        ["usage"] if cx.tenant.tenant.is_platform() => {
+            cx.server.usage_report().await.map(|report| response(200, "application/json", ResponseBody::full(report)))
+        }
         [".well-known" | "openid", ..] => {
             auth::openid_document(&cx.tenant, &cx.info.path).map(|document| openid(parts, document))
         }
@@ -101,7 +104,7 @@ fn document(cx: &Context, parts: &Parts, segments: &[&str]) -> Result<Option<Res
             list
         }
         ["version"] if is_put => return Err(ApiError::method_not_allowed()),
-        ["version"] => Some(Document::Value(version(&cx.tenant.version))),
+        ["version"] => Some(Document::Value(version(&cx.tenant.current_version()))),
         [""] => Some(Document::Value(paths(cx))),
         _ => None,
     };

@@ -57,7 +57,7 @@ pub(crate) async fn serve(
     segments: &[&str],
 ) -> Option<Response<ResponseBody>> {
     let registry = cx.tenant.registry();
-    let version = &cx.tenant.version;
+    let version = &cx.tenant.current_version();
     match segments {
         ["v2"] => {
             let document = document::v2_document(&registry, version);

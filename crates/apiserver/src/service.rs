@@ -172,10 +172,10 @@ where
     let info = RequestInfo::parse(&parts.method, path, &query);
     let verb = info.verb;
     let response = match server.tenant(&tenant) {
-        None => plain_not_found(),
+        None => not_served(server, &tenant, &parts),
         Some(state) => {
             let work = serve_tenant(server, Arc::clone(&state), &parts, info, &query, body);
-            state.run_until_removed(work).await.unwrap_or_else(plain_not_found)
+            state.run_until_removed(work).await.unwrap_or_else(|| not_served(server, &tenant, &parts))
         }
     };
     server.metrics().record_response(verb, response.status().as_u16());
@@ -196,6 +196,17 @@ fn resolve_tenant(parts: &Parts) -> Option<(Tenant, &str)> {
         return None;
     }
     Some((tenant, path))
+}
+
+/// Responds for a tenant that is suspended or does not exist.
+fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<ResponseBody> {
+    // The tenant may have resumed since the lookup. A 404 would then look like a deleted object.
+    if !server.is_suspended(tenant) && server.tenant(tenant).is_none() {
+        return plain_not_found();
+    }
+    let message =
+        "this cluster is suspended: its etcd or API server has 0 replicas, or the object that owns it is gone";
+    status_response(&ApiError::unavailable(message), errors_accept(parts))
 }
 
 async fn serve_tenant<B>(

@@ -8,6 +8,7 @@ mod flow_control;
 mod hostile;
 mod kinds;
 mod openapi;
+mod quota;
 mod tenants;
 mod tokens;
 

@@ -40,7 +40,7 @@ pub(super) async fn ensure(client: &Client, namespace: &Arc<str>) -> Result<(), 
         client.create(&account, object(json!({"metadata": {}}))).await?;
     }
     let certificates = key("configmaps", namespace, ROOT_CA_CONFIG_MAP);
-    let pem = &*client.tenant().root_ca_pem;
+    let pem = &*client.tenant().current_root_ca();
     let data = json!({"ca.crt": pem});
     match client.get(&certificates).await? {
         None => {

@@ -55,6 +55,13 @@ impl Index {
         self.tenants.extract_if(.., |tenant, _| !live.contains(tenant)).map(|(tenant, _)| tenant).collect()
     }
 
+    /// Returns the work for all of a tenant's token Secrets.
+    pub(super) fn token_secrets(&self, tenant: &Tenant) -> Vec<Work> {
+        let names = self.tenants.get(tenant).into_iter().flat_map(|index| index.token_secrets.keys().cloned());
+        let key = |(namespace, name)| ObjectKey { resource: Resource::new("secrets", ""), namespace, name };
+        names.map(key).map(Work::TokenSecret).collect()
+    }
+
     /// Returns the dependents of the owner with this UID.
     pub(super) fn dependents(&self, tenant: &Tenant, uid: &str) -> Vec<ObjectKey> {
         self.tenants.get(tenant).map(|index| index.graph.dependents(uid)).unwrap_or_default()

@@ -30,7 +30,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use allotment_store::{ListQuery, Revision, Scope, StoreError, WatchScope};
+use allotment_store::{ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 
@@ -100,6 +100,12 @@ async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mu
             Some(result) = workers.join_next(), if !workers.is_empty() => {
                 finish(queue, result);
             }
+            tenants = server.next_resync() => {
+                if let Err(error) = resync(server, index, queue, tenants).await {
+                    drain(&mut workers, queue).await;
+                    return Err(error);
+                }
+            }
             event = source.next() => {
                 let event = match event {
                     Ok(event) => event,
@@ -168,6 +174,25 @@ async fn scan(server: &ApiServer, index: &SharedIndex, queue: &mut Queue) -> Res
     Ok(revision)
 }
 
+/// Enqueues the tenants' postponed work and all objects that contain their root CA.
+async fn resync(
+    server: &ApiServer,
+    index: &SharedIndex,
+    queue: &mut Queue,
+    tenants: BTreeSet<Tenant>,
+) -> Result<(), StoreError> {
+    queue.retry_now(&tenants);
+    for tenant in tenants {
+        let scope = Scope { tenant: tenant.clone(), resource: Resource::new("namespaces", ""), namespace: None };
+        let namespaces = server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await?.entries;
+        let defaults = namespaces.iter().map(|namespace| Work::Defaults(namespace.name.clone()));
+        for work in defaults.chain(index.lock().token_secrets(&tenant)) {
+            queue.add(Item { tenant: tenant.clone(), work });
+        }
+    }
+    Ok(())
+}
+
 /// Removes deleted tenants from the index and the queue.
 async fn prune_tenants(server: &ApiServer, index: &SharedIndex, queue: &mut Queue) {
     let Ok(tenants) = server.store().tenants().await else { return };
@@ -187,6 +212,9 @@ async fn run_item(server: ApiServer, index: Arc<SharedIndex>, item: Item) -> (It
 async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Result<(), ReconcileError> {
     // After a restart, a tenant's objects exist before the tenant is registered.
     let Some(tenant) = server.tenant(&item.tenant) else { return Err(ReconcileError::NotServed) };
+    if server.has_paused_controllers(&item.tenant) {
+        return Err(ReconcileError::NotServed);
+    }
     let client = Client::new(server.clone(), Arc::clone(&tenant));
     let work = async {
         match &item.work {

@@ -81,6 +81,16 @@ impl Queue {
         Some(item)
     }
 
+    /// Ends the backoff of these tenants' items.
+    pub(super) fn retry_now(&mut self, tenants: &BTreeSet<Tenant>) {
+        let due: Vec<_> = self.delayed.extract_if(.., |(_, item)| tenants.contains(&item.tenant)).collect();
+        self.dirty.extend(self.running.iter().filter(|item| tenants.contains(&item.tenant)).cloned());
+        for (_, item) in due {
+            self.failures.remove(&item);
+            self.add(item);
+        }
+    }
+
     /// Returns the time of the earliest retry.
     pub(super) fn next_retry(&self) -> Option<Instant> {
         self.delayed.first().map(|(deadline, _)| *deadline)

@@ -48,7 +48,7 @@ async fn populate(client: &Client, secret: &ObjectKey, found: &Object, account: 
     let existing = content.get("data").and_then(Value::as_object).cloned().unwrap_or_default();
     let missing = |key: &str| existing.get(key).and_then(Value::as_str).is_none_or(str::is_empty);
     let mut data = existing.clone();
-    data.insert("ca.crt", STANDARD.encode(&*client.tenant().root_ca_pem));
+    data.insert("ca.crt", STANDARD.encode(&*client.tenant().current_root_ca()));
     if missing("namespace") {
         data.insert("namespace", STANDARD.encode(&*secret.namespace));
     }

@@ -4,7 +4,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::metadata as rules;
 use allotment_machinery::object::{Encoded, metadata_mut, metadata_str};
-use allotment_store::Expect;
+use allotment_store::{Expect, Usage};
 use bytes::Bytes;
 
 use super::admission::{Admission, check_namespace};
@@ -217,6 +217,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     if !dry_run {
         check_no_version(&object)?;
     }
+    let _permit = cx.acquire_quota(&key, Usage::default(), encoded.bytes.len()).await?;
     if dry_run {
         return match store::find(cx, &key).await? {
             Some(current) => Err(CreateError::AlreadyExists(already_exists(resource, &object, Some(&current.body())))),

@@ -83,6 +83,9 @@ pub(crate) fn api_error(error: &StoreError) -> ApiError {
             ApiError::expired(format!("too old resource version: {asked} ({oldest})"))
         }
         StoreError::Future { asked, current } => too_large_version(*asked, *current),
+        StoreError::ReadOnly { reason } if error.is_disk_full() => {
+            ApiError::new(507, "InternalError", format!("nothing was written: {reason}"))
+        }
         StoreError::ReadOnly { reason } => ApiError::new(
             507,
             "InternalError",
@@ -122,7 +125,7 @@ pub(super) async fn get(cx: &Context, resource: &RegisteredResource, key: &Key) 
     find(cx, key).await?.ok_or_else(|| ApiError::not_found(subject(resource, &key.name)))
 }
 
-/// Creates or replaces an object.
+/// Creates or replaces an object. Unless the write is part of a deletion, call [`Context::acquire_quota`] first.
 pub(super) async fn put(cx: &Context, key: Key, expect: Expect, body: Encoded) -> Result<Arc<Entry>, WriteError> {
     if body.bytes.len() > MAX_OBJECT_BYTES {
         return Err(WriteError::Failed(ApiError::too_large(format_args!(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::metadata as rules;
-use allotment_machinery::object::{metadata_mut, metadata_str};
+use allotment_machinery::object::{Encoded, metadata_mut, metadata_str};
 use allotment_store::{Entry, Expect, Key};
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ use super::store::{self, WriteError, subject};
 use super::{Call, Output, crds, create, decode, managed_fields, metadata, services};
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
-use crate::server::{AdmissionOperation, Context, Reservation};
+use crate::server::{AdmissionOperation, Context, QuotaPermit, Reservation};
 use crate::status::ApiError;
 
 /// Maximum attempts for an unconditional write that loses races with concurrent writes.
@@ -399,7 +399,7 @@ async fn write(
         if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let unchanged = Bytes::from(encoded.at_revision(current.revision.0));
     let finalized = is_finalized(resource, &object);
-    if dry_run || (current.has_body(&unchanged) && !finalized) {
+    if (finalized && dry_run) || (!finalized && current.has_body(&unchanged)) {
         return Ok(unchanged);
     }
     let key = current.key(&cx.tenant.tenant);
@@ -408,6 +408,10 @@ async fn write(
         // revision.
         store::delete(cx, key, current.revision).await.map(|_| unchanged)
     } else {
+        let (encoded, _permit) = acquire_quota(cx, resource, &key, current, object, encoded).await?;
+        if dry_run {
+            return Ok(unchanged);
+        }
         let entry = store::put(cx, key, Expect::Revision(current.revision), encoded).await;
         entry.map(|entry| entry.body().into_owned())
     };
@@ -415,6 +419,40 @@ async fn write(
         WriteError::Conflict(_) => AttemptError::Conflict,
         WriteError::Failed(error) => AttemptError::Failed(error),
     })
+}
+
+/// Reserves room for an update, and returns the bytes to store.
+///
+/// Removing a finalizer or a binding's subject must work in a full cluster, but recording the field manager can make
+/// the object larger. Such an update keeps the previous managedFields instead.
+async fn acquire_quota<'a>(
+    cx: &'a Context,
+    resource: &RegisteredResource,
+    key: &Key,
+    current: &Entry,
+    mut object: Map,
+    encoded: Encoded,
+) -> Result<(Encoded, QuotaPermit<'a>), ApiError> {
+    let used = current.usage();
+    let denial = match cx.acquire_quota(key, used, encoded.bytes.len()).await {
+        Ok(permit) => return Ok((encoded, permit)),
+        Err(denial) => denial,
+    };
+    let mut stored = store::decode(resource, &current.body())?;
+    let previous = metadata_mut(&mut stored).and_then(|metadata| metadata.remove("managedFields"));
+    if let Some(metadata) = metadata_mut(&mut object) {
+        metadata.remove("managedFields");
+        if let Some(previous) = previous {
+            metadata.insert("managedFields", previous);
+        }
+    }
+    let encoded = store::encode(resource, &object)?;
+    if encoded.bytes.len() as u64 >= used.bytes {
+        return Err(denial);
+    }
+    let permit = cx.acquire_quota(key, used, encoded.bytes.len()).await?;
+    cx.warn("metadata.managedFields was not updated because the storage is full");
+    Ok((encoded, permit))
 }
 
 /// Returns the placeholder for a value that an error must not reveal.

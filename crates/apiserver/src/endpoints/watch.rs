@@ -130,8 +130,8 @@ async fn open(
         initial_end: ends_initial.then_some(from),
         bookmark: options.bookmarks.then(|| Box::pin(sleep_until(now + BOOKMARK_INTERVAL))),
         deadline: Box::pin(sleep_until(now + timeout(call.cx, options))),
-        // Use a child token, so watches do not contend on the lock of the server's token.
-        stopped: Box::pin(call.cx.server.stopping().child_token().cancelled_owned()),
+        // Use a child token, so watches do not contend on the lock of the tenant's token.
+        stopped: Box::pin(call.cx.tenant.stop_watches.child_token().cancelled_owned()),
         ended: false,
         _permit: permit,
     };

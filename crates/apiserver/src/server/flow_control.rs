@@ -79,6 +79,8 @@ struct State {
     tenants: BTreeMap<Tenant, TenantQueue>,
     /// The tenants with queued requests, in service order.
     ring: VecDeque<Tenant>,
+    /// The tenants with fewer seats than [`Limits::seats_per_tenant`].
+    tenant_seats: BTreeMap<Tenant, usize>,
 }
 
 /// The requests of one tenant.
@@ -152,6 +154,21 @@ impl FlowControl {
         }
     }
 
+    /// Lowers a tenant's seats, or restores the default.
+    pub(super) fn set_tenant_seats(&self, tenant: &Tenant, seats: Option<usize>) {
+        let mut state = self.lock();
+        match seats {
+            Some(seats) => state.tenant_seats.insert(tenant.clone(), seats.clamp(1, self.0.limits.seats_per_tenant)),
+            None => state.tenant_seats.remove(tenant),
+        };
+        let admitted: Vec<_> = std::iter::from_fn(|| state.next(&self.0.limits)).collect();
+        drop(state);
+        for (tenant, waiter) in admitted {
+            // If the waiter was cancelled, the seat is dropped and released again.
+            let _ = waiter.send(self.seat(&tenant));
+        }
+    }
+
     fn request(&self, tenant: &Tenant, user: &str) -> Result<Acquisition, ApiError> {
         let limits = &self.0.limits;
         let mut state = self.lock();
@@ -189,8 +206,8 @@ impl FlowControl {
 impl State {
     /// Returns whether the tenant can execute another request.
     fn has_capacity(&self, limits: &Limits, tenant: &Tenant) -> bool {
-        self.executing < limits.seats
-            && self.tenants.get(tenant).is_none_or(|queue| queue.executing < limits.seats_per_tenant)
+        let seats = self.tenant_seats.get(tenant).copied().unwrap_or(limits.seats_per_tenant);
+        self.executing < limits.seats && self.tenants.get(tenant).is_none_or(|queue| queue.executing < seats)
     }
 
     fn occupy(&mut self, tenant: &Tenant) {
@@ -314,6 +331,16 @@ mod tests {
         fixture.request("quiet/a").expect("the request is accepted");
         let order: Vec<_> = (0..4).map_while(|_| fixture.complete(0)).collect();
         assert_eq!(order, ["noisy/a", "third/a", "quiet/a", "noisy/a"]);
+    }
+
+    #[test]
+    fn tenant_seats_can_be_lowered_and_restored() {
+        let mut fixture = Fixture::new(LIMITS);
+        fixture.flow_control.set_tenant_seats(&Tenant::logical("one"), Some(1));
+        (0..5).for_each(|_| fixture.request("one/a").expect("the request is accepted"));
+        assert_eq!(fixture.executing_in("one"), 1);
+        fixture.flow_control.set_tenant_seats(&Tenant::logical("one"), None);
+        assert_eq!(fixture.flow_control.lock().executing, LIMITS.seats_per_tenant);
     }
 
     #[test]

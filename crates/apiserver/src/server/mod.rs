@@ -4,6 +4,8 @@ mod admission;
 mod cache_sync;
 mod context;
 mod flow_control;
+mod lifecycle;
+mod quota;
 mod service_allocator;
 mod template;
 mod tenant;
@@ -26,6 +28,8 @@ pub use admission::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProc
 pub use context::Context;
 use flow_control::FlowControl;
 pub(crate) use flow_control::Seat;
+pub(crate) use quota::QuotaPermit;
+pub use quota::{Quota, QuotaPolicy, QuotaScope};
 pub(crate) use service_allocator::{Reservation, ReserveError, ServiceAllocator};
 pub use template::bootstrap_template;
 pub use tenant::{TenantConfig, TenantState};
@@ -88,8 +92,12 @@ struct Shared {
     config: ServerConfig,
     tenants: RwLock<BTreeMap<Tenant, Arc<TenantState>>>,
     tenant_locks: tenant_locks::TenantLocks,
+    lifecycle: lifecycle::Lifecycle,
     flow_control: FlowControl,
     large_list_seats: FlowControl,
+    quota_policy: OnceLock<Arc<dyn QuotaPolicy>>,
+    /// The size of all client writes in flight.
+    pending_writes: quota::PendingGrowth,
     tasks: TaskTracker,
     stop: CancellationToken,
     /// Cancelled when a critical task panics.
@@ -121,8 +129,11 @@ impl ApiServer {
                 config,
                 tenants: RwLock::default(),
                 tenant_locks: tenant_locks::TenantLocks::default(),
+                lifecycle: lifecycle::Lifecycle::default(),
                 flow_control: FlowControl::default(),
                 large_list_seats: FlowControl::for_large_lists(),
+                quota_policy: OnceLock::new(),
+                pending_writes: quota::PendingGrowth::default(),
                 tasks: TaskTracker::new(),
                 stop: CancellationToken::new(),
                 fatal_error: CancellationToken::new(),
@@ -273,7 +284,7 @@ impl ApiServer {
         self.store().commit(write).await.map_err(|error| ApiError::internal(error.to_string()))?;
         let tenant = config.tenant.clone();
         let registry = Arc::new(self.shared.config.builtin.clone());
-        let state = Arc::new(TenantState::new(config, registry, Arc::clone(&self.shared.interner)));
+        let state = Arc::new(TenantState::new(config, registry, Arc::clone(&self.shared.interner), self.stopping()));
         let state = {
             let mut tenants = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(tenants.entry(tenant).or_insert(state))
@@ -283,6 +294,7 @@ impl ApiServer {
         let namespaces = template::ensure_namespaces(self, &state).await;
         namespaces.map_err(|error| ApiError::internal(error.to_string()))?;
         state.set_ready();
+        self.shared.lifecycle.resume(&state.tenant);
         Ok(state)
     }
 
@@ -294,6 +306,8 @@ impl ApiServer {
         let lock = self.shared.tenant_locks.get(tenant);
         let _guard = lock.lock().await;
         self.shared.tenant_locks.remove(tenant);
+        self.shared.lifecycle.forget(tenant);
+        self.set_tenant_seats(tenant, None);
         let state = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(tenant);
         if let Some(state) = state {
             state.end().await;

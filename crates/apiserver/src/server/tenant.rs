@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::flow_control::MAX_WATCHES;
+use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
 use crate::registry::Registry;
@@ -47,19 +48,23 @@ impl fmt::Debug for TenantConfig {
 pub struct TenantState {
     /// The storage tenant.
     pub tenant: Tenant,
-    /// The Kubernetes version that `/version` reports, without a leading `v`.
+    /// The Kubernetes version with which the tenant started, without a leading `v`.
     pub version: String,
     /// The external URL.
     pub server_url: String,
-    /// The certificate authority that clients trust, as PEM.
+    /// The certificate authority with which the tenant started, as PEM.
     pub root_ca_pem: Arc<str>,
     /// Authenticators and the RBAC index.
     pub access: Access,
     pub(crate) service_allocator: ServiceAllocator,
+    pub(super) pending_growth: PendingGrowth,
     /// Held during CRD writes, so two CRDs cannot both acquire a free name.
     pub(crate) naming: Arc<tokio::sync::Mutex<()>>,
     /// Limits the watches of network clients.
     pub(crate) watches: Arc<Semaphore>,
+    /// Cancelled when the server stops or the tenant is suspended.
+    pub(crate) stop_watches: CancellationToken,
+    published: RwLock<Published>,
     registry: RwLock<Arc<Registry>>,
     /// Deduplicates CRD schemas across tenants.
     pub(super) interner: Arc<Interner>,
@@ -72,8 +77,21 @@ pub struct TenantState {
     work: TaskTracker,
 }
 
+/// The settings that can change while the tenant is served.
+#[derive(Debug)]
+struct Published {
+    version: Arc<str>,
+    root_ca_pem: Arc<str>,
+}
+
 impl TenantState {
-    pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, interner: Arc<Interner>) -> Self {
+    pub(super) fn new(
+        config: TenantConfig,
+        registry: Arc<Registry>,
+        interner: Arc<Interner>,
+        stop: &CancellationToken,
+    ) -> Self {
+        let published = Published { version: config.version.as_str().into(), root_ca_pem: config.root_ca_pem.clone() };
         TenantState {
             tenant: config.tenant,
             version: config.version,
@@ -81,8 +99,11 @@ impl TenantState {
             root_ca_pem: config.root_ca_pem,
             access: Access::new(config.access),
             service_allocator: ServiceAllocator::default(),
+            pending_growth: PendingGrowth::default(),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             naming: Arc::default(),
+            stop_watches: stop.child_token(),
+            published: RwLock::new(published),
             registry: RwLock::new(registry),
             interner,
             loaded: tokio::sync::Mutex::default(),
@@ -117,6 +138,20 @@ impl TenantState {
 
     pub(super) fn set_ready(&self) {
         self.ready.store(true, Ordering::Release);
+    }
+
+    /// Returns the version that `/version` reports.
+    pub(crate) fn current_version(&self) -> Arc<str> {
+        self.published.read().unwrap_or_else(PoisonError::into_inner).version.clone()
+    }
+
+    /// Returns the content of `kube-root-ca.crt`.
+    pub(crate) fn current_root_ca(&self) -> Arc<str> {
+        self.published.read().unwrap_or_else(PoisonError::into_inner).root_ca_pem.clone()
+    }
+
+    pub(super) fn publish(&self, version: Arc<str>, root_ca_pem: Arc<str>) {
+        *self.published.write().unwrap_or_else(PoisonError::into_inner) = Published { version, root_ca_pem };
     }
 
     /// Returns a snapshot of the registry. A request uses one snapshot throughout.

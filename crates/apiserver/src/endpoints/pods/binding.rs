@@ -29,11 +29,13 @@ impl Connect for Binding {
             check_preconditions(cx, &object, &bound)?;
             bind(cx, &object, &node, &mut bound)?;
             let encoded = store::encode(&resource, &bound)?;
+            let key = entry.key(&cx.tenant.tenant);
+            let _permit = cx.acquire_quota(&key, entry.usage(), encoded.bytes.len()).await?;
             if dry_run {
                 return Ok(success_status());
             }
             let expect = Expect::Revision(entry.revision);
-            match store::put(cx, entry.key(&cx.tenant.tenant), expect, encoded).await {
+            match store::put(cx, key, expect, encoded).await {
                 Ok(_) => return Ok(success_status()),
                 Err(WriteError::Conflict(_)) => {}
                 Err(WriteError::Failed(error)) => return Err(error),

@@ -1,0 +1,205 @@
+//! Storage quotas: limits on the objects and bytes of a tenant, and on growth when the disk is full.
+//!
+//! The store counts committed data. A write reserves its growth until it is committed, so concurrent writes never
+//! exceed a limit. A write that fits only if another one fails waits for that outcome.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use allotment_store::{Key, Store, StoreError, Tenant, Usage};
+use tokio::sync::Notify;
+
+use super::{ApiServer, Context};
+use crate::endpoints::api_error;
+use crate::status::{ApiError, ErrorSubject};
+
+/// Disk space that a client's updates never use. It remains for deletions and the platform's controllers.
+const MIN_AVAILABLE_BYTES: u64 = 128 << 10;
+
+/// The source of the quotas of logical clusters.
+pub trait QuotaPolicy: Debug + Send + Sync + 'static {
+    /// Returns the quota for an object with this [`Key::prefix`]. It runs for every write that adds data.
+    fn quota(&self, tenant: &Tenant, prefix: Option<&str>) -> Quota;
+
+    /// Returns the JSON document that the platform serves at `/usage`.
+    fn report(&self, server: &ApiServer, store_health: Result<(), StoreError>) -> Vec<u8>;
+}
+
+/// A limit on a set of objects.
+#[derive(Clone, Debug)]
+pub struct Quota {
+    pub scope: QuotaScope,
+    pub limit: Usage,
+    /// The setting that raises the limit, for error messages.
+    pub setting: &'static str,
+}
+
+/// The objects of a tenant that a quota covers.
+#[derive(Clone, Debug)]
+pub enum QuotaScope {
+    /// The objects with this name prefix.
+    Prefix(String),
+    /// All objects except those with these name prefixes.
+    AllExcept(Vec<String>),
+}
+
+/// A write's claim on its quota and on disk space. Hold it until the store has responded.
+#[derive(Default)]
+pub(crate) struct QuotaPermit<'a> {
+    _quota: Option<Claim<'a>>,
+    _disk: Option<Claim<'a>>,
+}
+
+/// The growth of the writes in flight, by name prefix.
+#[derive(Debug, Default)]
+pub(super) struct PendingGrowth {
+    by_prefix: Mutex<BTreeMap<String, Usage>>,
+    released: Notify,
+}
+
+struct Claim<'a> {
+    pending: &'a PendingGrowth,
+    prefix: String,
+    growth: Usage,
+}
+
+impl Quota {
+    /// Returns the usage that counts against this quota.
+    pub fn usage(&self, store: &dyn Store, tenant: &Tenant) -> Usage {
+        match &self.scope {
+            QuotaScope::Prefix(prefix) => store.prefix_usage(tenant, prefix),
+            QuotaScope::AllExcept(prefixes) => store.usage(tenant, prefixes),
+        }
+    }
+
+    /// Checks only what grows, so that a tenant with too many objects can still update them.
+    fn allows(&self, used: Usage, growth: Usage) -> bool {
+        let total = used + growth;
+        (growth.objects == 0 || total.objects <= self.limit.objects) && total.bytes <= self.limit.bytes
+    }
+
+    fn exceeded(&self, key: &Key, used: Usage, growth: Usage) -> ApiError {
+        let owner = match &self.scope {
+            QuotaScope::Prefix(prefix) => format!("the tenant with the prefix {prefix:?}"),
+            QuotaScope::AllExcept(prefixes) if prefixes.is_empty() => "this cluster".to_owned(),
+            QuotaScope::AllExcept(_) => "this cluster, outside its tenants' prefixes,".to_owned(),
+        };
+        let Quota { limit, setting, .. } = self;
+        let amount = if (used + growth).bytes > limit.bytes {
+            format!("{} of its limit of {} bytes, and this write adds {}", used.bytes, limit.bytes, growth.bytes)
+        } else {
+            format!("{} of its limit of {} objects", used.objects, limit.objects)
+        };
+        let (resource, group) = key.resource.as_str().split_once('.').unwrap_or((key.resource.as_str(), ""));
+        let detail =
+            format!("exceeded quota: {owner} uses {amount}; delete objects, or ask an operator to raise {setting}");
+        ApiError::forbidden(ErrorSubject { group, resource, name: &key.name }, &detail)
+    }
+}
+
+impl ApiServer {
+    /// Sets the quota policy. Without one, tenants are unlimited. Only the first call has an effect.
+    pub fn set_quota_policy(&self, policy: Arc<dyn QuotaPolicy>) {
+        self.shared.quota_policy.get_or_init(|| policy);
+    }
+
+    /// Returns the policy's usage report, if there is a policy.
+    pub async fn usage_report(&self) -> Option<Vec<u8>> {
+        let health = self.store().writable().await;
+        Some(self.shared.quota_policy.get()?.report(self, health))
+    }
+}
+
+impl Context {
+    /// Reserves room for a write that replaces `old` by an object of `len` bytes. `old` is zero for a new object.
+    ///
+    /// In-process users are exempt, so that the platform can always grant and revoke access.
+    ///
+    /// # Errors
+    /// 403 if the write exceeds a quota, and 507 if the disk is full.
+    pub(crate) async fn acquire_quota(&self, key: &Key, old: Usage, len: usize) -> Result<QuotaPermit<'_>, ApiError> {
+        if self.user.is_in_process() {
+            return Ok(QuotaPermit::default());
+        }
+        let new = Usage { objects: 1, bytes: len as u64 };
+        let quota = self.claim_growth(key, new - old).await?;
+        // An update in the platform can revoke access even if it adds bytes.
+        let is_cleanup = new.bytes < old.bytes || (old.objects > 0 && key.tenant.is_platform());
+        Ok(QuotaPermit { _quota: quota, _disk: Some(self.claim_disk(new, is_cleanup).await?) })
+    }
+
+    async fn claim_growth(&self, key: &Key, growth: Usage) -> Result<Option<Claim<'_>>, ApiError> {
+        let applies = growth.bytes > 0 && !key.tenant.is_platform();
+        let Some(policy) = self.server.shared.quota_policy.get().filter(|_| applies) else { return Ok(None) };
+        let quota = policy.quota(&key.tenant, key.prefix());
+        let prefix = match &quota.scope {
+            QuotaScope::Prefix(prefix) => prefix.as_str(),
+            QuotaScope::AllExcept(_) => "",
+        };
+        let fits = |pending| {
+            let used = quota.usage(self.server.store().as_ref(), &key.tenant);
+            if !quota.allows(used, growth) {
+                return Err(quota.exceeded(key, used, growth));
+            }
+            Ok(quota.allows(used + pending, growth))
+        };
+        self.tenant.pending_growth.claim(prefix, growth, fits).await.map(Some)
+    }
+
+    async fn claim_disk(&self, size: Usage, is_cleanup: bool) -> Result<Claim<'_>, ApiError> {
+        let fits = |pending: Usage| {
+            let Some(space) = self.server.store().disk_space() else { return Ok(true) };
+            // The reserve covers one write of any size. New data is thus rejected exactly while `/readyz` fails.
+            let needed = if is_cleanup { MIN_AVAILABLE_BYTES + size.bytes } else { space.reserved };
+            if space.available < needed {
+                return Err(api_error(&StoreError::disk_full()));
+            }
+            // An object takes space in the log and in the next snapshot.
+            Ok(space.available >= needed + 2 * pending.bytes)
+        };
+        self.server.shared.pending_writes.claim("", size, fits).await
+    }
+}
+
+impl PendingGrowth {
+    /// Waits until `fits` accepts the pending growth, then adds `growth` to it. `fits` must either accept zero or fail.
+    async fn claim(
+        &self,
+        prefix: &str,
+        growth: Usage,
+        fits: impl Fn(Usage) -> Result<bool, ApiError>,
+    ) -> Result<Claim<'_>, ApiError> {
+        loop {
+            let released = {
+                let mut by_prefix = self.lock();
+                let pending = by_prefix.get(prefix).copied().unwrap_or_default();
+                if fits(pending)? {
+                    by_prefix.insert(prefix.to_owned(), pending + growth);
+                    return Ok(Claim { pending: self, prefix: prefix.to_owned(), growth });
+                }
+                // Subscribe under the lock, so that no release is missed.
+                self.released.notified()
+            };
+            released.await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Usage>> {
+        self.by_prefix.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        let mut by_prefix = self.pending.lock();
+        match by_prefix.get_mut(&self.prefix) {
+            Some(pending) if *pending != self.growth => *pending = *pending - self.growth,
+            _ => {
+                by_prefix.remove(&self.prefix);
+            }
+        }
+        drop(by_prefix);
+        self.pending.released.notify_waiters();
+    }
+}
