@@ -11,5 +11,6 @@ pub mod conditions;
 pub mod controlplanes;
 pub mod metadata;
 pub mod providers;
+pub mod quota;
 pub mod requests;
 pub mod write;

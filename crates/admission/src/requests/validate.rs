@@ -11,6 +11,7 @@ use allotment_core::requests::{Forecast, Snapshot, Version, forecast, is_well_fo
 use allotment_machinery::duration::Duration;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
+use allotment_machinery::quantity::Quantity;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -166,6 +167,12 @@ fn purpose(purpose: &PurposeSpec, snapshot: Option<&Snapshot>, report: &mut Repo
             let detail = format!("must be greater than or equal to {min}");
             report.errors.push(FieldError::invalid(&spec().child(field), i64::from(value), detail));
         }
+    }
+    if let Some(bytes) = &purpose.tenant_max_bytes
+        && bytes.quantity().is_none_or(|quantity| quantity < Quantity::from_units(1))
+    {
+        let detail = "must be a quantity of at least one byte, such as 256Mi";
+        report.errors.push(FieldError::invalid(&spec().child("tenantMaxBytes"), bytes.text(), detail));
     }
     let profiles = spec().child("profiles");
     unique_names(&purpose.profiles, &profiles, report);

@@ -5,6 +5,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::Amount;
 use crate::traits::TraitEntry;
 
 /// Scheduling and access rules for Clusters with this Purpose.
@@ -45,6 +46,15 @@ pub struct PurposeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_clusters: Option<i32>,
+    /// Maximum number of objects in a dedicated `local` Cluster, or for each tenant of a shared one. Defaults to
+    /// `--tenant-max-objects`. If a Cluster has several Purposes, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub tenant_max_objects: Option<i64>,
+    /// Maximum total size of the objects in a dedicated `local` Cluster, or for each tenant of a shared one, such as
+    /// `1Gi`. Defaults to `--tenant-max-bytes`. If a Cluster has several Purposes, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant_max_bytes: Option<Amount>,
     /// Selects the namespaces that can request this Purpose. If unset, all namespaces can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed_namespaces: Option<LabelSelector>,
