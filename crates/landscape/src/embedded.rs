@@ -12,7 +12,7 @@ use allotment_controllers::framework::{Env, Tasks, supervise};
 use allotment_controllers::providers::Runner;
 use allotment_controllers::providers::kind::Programs;
 use allotment_controllers::{Controllers, Settings};
-use allotment_pki::{CertificateAuthority, KeySource, PrivateKey};
+use allotment_pki::{CertificateAuthority, KeySource, PrivateKey, ServiceAccountKeys};
 use allotment_store::{Store, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
@@ -76,7 +76,7 @@ impl Landscape {
         let Config { store, seams: env, keys, authority, service_account_key, created, url, programs } = config;
         let admission = Arc::new(Context::new(CONTROLLERS, env.clock.clone()));
         let readiness = Arc::new(ControllersSynced::default());
-        let access = access(authority.bundle(), service_account_key, &url)?;
+        let access = access(authority.bundle(), ServiceAccountKeys::new(service_account_key, &[])?, &url);
         let clusters = LogicalClustersConfig {
             store,
             seams: env,
@@ -178,6 +178,11 @@ impl Landscape {
     /// Returns the controllers' in-process client.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Returns the host of the logical clusters.
+    pub fn clusters(&self) -> &LogicalClusters {
+        &self.clusters
     }
 
     /// Returns the API server.

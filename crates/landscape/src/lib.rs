@@ -16,6 +16,7 @@ mod external;
 mod install;
 mod logical_clusters;
 mod prefixes;
+mod quotas;
 mod readiness;
 mod tenants;
 pub mod webhook;

@@ -8,18 +8,22 @@ use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, bootstrap_template};
+use allotment_apiserver::tls::ServingCertificates;
+use allotment_controllers::controlplanes::Runtime;
 use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::ProviderRegistry;
 use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
-use allotment_controllers::runtimes::logical::LogicalRuntime;
+use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime};
 use allotment_controllers::{Controllers, Settings, start};
+use allotment_core::quota::TenantLimits;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
 use kube::Client;
 
 use crate::prefixes::{ClusterIndex, PrefixPolicy};
+use crate::quotas::Quotas;
 use crate::tenants::LogicalTenants;
 
 /// Configuration of [`LogicalClusters`].
@@ -49,12 +53,13 @@ pub struct LogicalClusters {
     env: Env,
     keys: Arc<dyn KeySource>,
     url: String,
-    home: String,
     programs: Arc<dyn Programs>,
     root_ca_pem: Arc<str>,
     template: Arc<Template>,
     prefixes: Arc<PrefixPolicy>,
-    index: Arc<ClusterIndex>,
+    quotas: Arc<Quotas>,
+    tenants: Arc<LogicalTenants>,
+    nested: Arc<NestedLogicalRuntime>,
 }
 
 impl fmt::Debug for LogicalClusters {
@@ -84,22 +89,42 @@ impl LogicalClusters {
             readiness,
         });
         let template = Arc::new(bootstrap_template(created));
-        LogicalClusters { server, env, keys, url, home, programs, root_ca_pem, template, prefixes, index }
+        let quotas = Arc::new(Quotas::new(index.clone()));
+        server.set_quota_policy(quotas.clone());
+        let tenants = Arc::new(LogicalTenants::new(
+            server.clone(),
+            template.clone(),
+            url.clone(),
+            home,
+            root_ca_pem.clone(),
+            index,
+            quotas.clone(),
+        ));
+        let nested = Arc::new(NestedLogicalRuntime::new(tenants.clone()));
+        LogicalClusters { server, env, keys, url, programs, root_ca_pem, template, prefixes, quotas, tenants, nested }
+    }
+
+    /// Sets the default storage quota. Only the first call has an effect.
+    pub fn set_tenant_limits(&self, limits: TenantLimits) {
+        self.quotas.defaults.get_or_init(|| limits);
+    }
+
+    /// Sets the listener's certificates, to which nested control planes add their own. Call it once, before the
+    /// controllers start.
+    pub fn set_serving_certificates(&self, certificates: Arc<ServingCertificates>) {
+        self.tenants.certificates.get_or_init(|| certificates);
+    }
+
+    /// Returns the runtime that hosts NestedControlPlanes in this server.
+    pub fn control_plane_runtime(&self) -> Arc<dyn Runtime> {
+        self.nested.clone()
     }
 
     /// Returns the built-in providers, which store their records through `platform`.
     pub fn providers(&self, platform: Client) -> ProviderRegistry {
-        let tenants = LogicalTenants::new(
-            self.server.clone(),
-            self.template.clone(),
-            self.url.clone(),
-            self.home.clone(),
-            Arc::clone(&self.root_ca_pem),
-            Arc::clone(&self.index),
-        );
         let existing = Existing::new(platform.clone(), self.env.clone());
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
-        let runtime = LogicalRuntime::new(platform, Arc::new(tenants), self.keys.clone(), self.env.clone());
+        let runtime = LogicalRuntime::new(platform, self.tenants.clone(), self.keys.clone(), self.env.clone());
         ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
     }
 
@@ -118,9 +143,10 @@ impl LogicalClusters {
         controllers
     }
 
-    /// Sets the controllers whose cache the name prefix policy uses.
+    /// Sets the controllers whose cache the name prefix policy and the quotas use.
     pub fn set_controllers(&self, controllers: &Arc<Controllers>) {
         self.prefixes.set_controllers(controllers.clone());
+        self.quotas.controllers.set(controllers.clone());
     }
 
     /// Returns the API server.

@@ -18,21 +18,41 @@ use crate::controllers::CurrentControllers;
 /// API groups of the review resources, which are never stored.
 const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
 
-/// The key and UID of each logical cluster's Cluster object, by logical cluster ID.
+/// The owner of each logical cluster, by logical cluster ID.
 #[derive(Debug, Default)]
-pub(crate) struct ClusterIndex(RwLock<BTreeMap<String, (ObjectKey, String)>>);
+pub(crate) struct ClusterIndex {
+    /// The key and UID of the Cluster object.
+    clusters: RwLock<BTreeMap<String, (ObjectKey, String)>>,
+    nested: RwLock<BTreeMap<String, NestedOwner>>,
+}
+
+/// The NestedControlPlane that owns a logical cluster, and its byte limit.
+#[derive(Clone, Debug)]
+pub(crate) struct NestedOwner {
+    pub(crate) key: ObjectKey,
+    pub(crate) max_bytes: Option<u64>,
+}
 
 impl ClusterIndex {
     pub(crate) fn set(&self, id: &str, cluster: ObjectKey, uid: String) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), (cluster, uid));
+        self.clusters.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), (cluster, uid));
+    }
+
+    pub(crate) fn set_nested(&self, id: &str, owner: NestedOwner) {
+        self.nested.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), owner);
     }
 
     pub(crate) fn remove(&self, id: &str) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(id);
+        self.clusters.write().unwrap_or_else(PoisonError::into_inner).remove(id);
+        self.nested.write().unwrap_or_else(PoisonError::into_inner).remove(id);
     }
 
-    fn get(&self, id: &str) -> Option<(ObjectKey, String)> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    pub(crate) fn get(&self, id: &str) -> Option<(ObjectKey, String)> {
+        self.clusters.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    }
+
+    pub(crate) fn nested(&self, id: &str) -> Option<NestedOwner> {
+        self.nested.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }
 }
 
@@ -66,6 +86,7 @@ impl PrefixPolicy {
         });
         match cached {
             Some(allowed) => allowed,
+            None if self.index.nested(id).is_some() => NamesAllowed::Any,
             None if username.starts_with("system:serviceaccount:") => NamesAllowed::Unknown,
             None => NamesAllowed::Any,
         }

@@ -1,18 +1,21 @@
 //! Implements logical control planes as storage tenants of the in-process API server.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, ServiceAccountIssuer, UserInfo};
 use allotment_apiserver::server::{ApiServer, TenantConfig};
+use allotment_apiserver::tls::ServingCertificates;
+use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::Endpoint;
-use allotment_controllers::runtimes::logical::{Tenant, TenantError, Tenants};
-use allotment_pki::{CaBundle, PkiError, PrivateKey, ServiceAccountKeys};
-use allotment_store::{Template, Tenant as StorageTenant};
+use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
+use allotment_pki::{CaBundle, CertificatePair, ServiceAccountKeys};
+use allotment_store::{Template, Tenant as StorageTenant, Write};
 use async_trait::async_trait;
 use kube::Client;
 
 use crate::client::client_of;
-use crate::prefixes::ClusterIndex;
+use crate::prefixes::{ClusterIndex, NestedOwner};
+use crate::quotas::Quotas;
 
 /// The backend of the logical runtime.
 pub(crate) struct LogicalTenants {
@@ -23,6 +26,9 @@ pub(crate) struct LogicalTenants {
     home: String,
     root_ca_pem: Arc<str>,
     index: Arc<ClusterIndex>,
+    quotas: Arc<Quotas>,
+    /// Unset if the server has no TLS listener.
+    pub(crate) certificates: OnceLock<Arc<ServingCertificates>>,
 }
 
 impl std::fmt::Debug for LogicalTenants {
@@ -40,8 +46,21 @@ impl LogicalTenants {
         home: String,
         root_ca_pem: Arc<str>,
         index: Arc<ClusterIndex>,
+        quotas: Arc<Quotas>,
     ) -> Self {
-        LogicalTenants { server, template, base_url, home, root_ca_pem, index }
+        LogicalTenants { server, template, base_url, home, root_ca_pem, index, quotas, certificates: OnceLock::new() }
+    }
+
+    fn config(&self, id: &str, version: String, authorities: CaBundle, keys: ServiceAccountKeys) -> TenantConfig {
+        let server_url = self.server_url(id);
+        TenantConfig {
+            tenant: StorageTenant::logical(id),
+            version,
+            access: access(authorities, keys, &server_url),
+            server_url,
+            root_ca_pem: Arc::clone(&self.root_ca_pem),
+            template: Arc::clone(&self.template),
+        }
     }
 
     fn server_url(&self, id: &str) -> String {
@@ -49,18 +68,14 @@ impl LogicalTenants {
     }
 }
 
-/// Configures authentication with client certificates from `authorities` and tokens signed with `key`.
-pub(crate) fn access(authorities: CaBundle, key: PrivateKey, issuer: &str) -> Result<AccessConfig, PkiError> {
-    let service_accounts = ServiceAccountIssuer {
-        issuer: issuer.to_owned(),
-        keys: ServiceAccountKeys::new(key, &[])?,
-        audiences: Vec::new(),
-    };
-    Ok(AccessConfig {
+/// Configures authentication with client certificates from `authorities` and tokens signed with `keys`.
+pub(crate) fn access(authorities: CaBundle, keys: ServiceAccountKeys, issuer: &str) -> AccessConfig {
+    let service_accounts = ServiceAccountIssuer { issuer: issuer.to_owned(), keys, audiences: Vec::new() };
+    AccessConfig {
         client_authorities: authorities,
         service_accounts: Some(service_accounts),
         ..AccessConfig::default()
-    })
+    }
 }
 
 fn failed(error: impl std::fmt::Display) -> TenantError {
@@ -72,16 +87,8 @@ impl Tenants for LogicalTenants {
     async fn ensure(&self, tenant: &Tenant) -> Result<(), TenantError> {
         // Register the Cluster before serving it, so that no request bypasses the name prefix policy.
         self.index.set(&tenant.id, tenant.cluster.clone(), tenant.cluster_uid.clone());
-        let server_url = self.server_url(&tenant.id);
-        let access = access(tenant.authority.bundle(), tenant.service_account_key.clone(), &server_url);
-        let config = TenantConfig {
-            tenant: StorageTenant::logical(&tenant.id),
-            version: tenant.version.clone(),
-            server_url,
-            root_ca_pem: Arc::clone(&self.root_ca_pem),
-            access: access.map_err(failed)?,
-            template: Arc::clone(&self.template),
-        };
+        let keys = ServiceAccountKeys::new(tenant.service_account_key.clone(), &[]).map_err(failed)?;
+        let config = self.config(&tenant.id, tenant.version.clone(), tenant.authority.bundle(), keys);
         self.server.ensure_tenant(config).await.map(drop).map_err(failed)
     }
 
@@ -96,6 +103,9 @@ impl Tenants for LogicalTenants {
     async fn remove(&self, id: &str) -> Result<(), TenantError> {
         self.server.remove_tenant(&StorageTenant::logical(id)).await.map_err(failed)?;
         self.index.remove(id);
+        if let Some(certificates) = self.certificates.get() {
+            certificates.remove_tenant(id);
+        }
         Ok(())
     }
 
@@ -110,5 +120,51 @@ impl Tenants for LogicalTenants {
             certificate_authority: self.root_ca_pem.to_string(),
             tls_server_name: None,
         }
+    }
+}
+
+#[async_trait]
+impl NestedTenants for LogicalTenants {
+    async fn has_storage(&self, id: &str) -> Result<bool, TenantError> {
+        Ok(!self.server.store().resources(&StorageTenant::logical(id)).await.map_err(failed)?.is_empty())
+    }
+
+    async fn create_storage(&self, id: &str) -> Result<(), TenantError> {
+        let write = Write::Instantiate { tenant: StorageTenant::logical(id), template: Arc::clone(&self.template) };
+        self.server.store().commit(write).await.map(drop).map_err(failed)
+    }
+
+    fn register(&self, id: &str, owner: ObjectKey, max_bytes: Option<u64>) {
+        self.index.set_nested(id, NestedOwner { key: owner, max_bytes });
+    }
+
+    fn percent_used(&self, id: &str) -> u64 {
+        let used = self.server.store().usage(&StorageTenant::logical(id), &[]);
+        let limits = self.quotas.limits(self.index.nested(id).and_then(|owner| owner.max_bytes));
+        limits.percent_used(used.objects, used.bytes)
+    }
+
+    async fn store_problem(&self) -> Option<String> {
+        self.server.store().writable().await.err().map(|error| error.to_string())
+    }
+
+    fn set_certificate(&self, id: &str, certificate: &CertificatePair) -> Result<(), TenantError> {
+        self.certificates.get().map_or(Ok(()), |certificates| certificates.set_tenant(id, certificate).map_err(failed))
+    }
+
+    async fn serve(&self, id: &str, server: NestedServer) -> Result<(), TenantError> {
+        let NestedServer { version, authorities, service_account_keys, seats } = server;
+        let root_ca_pem = authorities.to_pem().into();
+        let config = TenantConfig { root_ca_pem, ..self.config(id, version, authorities, service_account_keys) };
+        self.server.set_tenant_seats(&config.tenant, seats);
+        self.server.apply_tenant(config).await.map_err(failed)
+    }
+
+    async fn suspend(&self, id: &str) {
+        self.server.suspend_tenant(&StorageTenant::logical(id)).await;
+    }
+
+    fn set_controllers_running(&self, id: &str, running: bool) {
+        self.server.set_controllers_paused(&StorageTenant::logical(id), !running);
     }
 }

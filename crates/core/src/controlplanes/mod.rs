@@ -1,6 +1,7 @@
 //! Decisions about nested control planes, and the data that their controller and runtimes exchange.
 
 mod identity;
+mod logical;
 pub mod membership;
 mod templates;
 mod workload;
@@ -8,6 +9,7 @@ mod workload;
 pub use identity::{
     ControlPlane, MAX_CLUSTER_NAME_LENGTH, SecretKind, Secrets, cluster_name, is_valid_cluster_name, owning_cluster,
 };
+pub use logical::LogicalSettings;
 pub use templates::{
     Channels, ChannelsError, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version, render,
     validate_patch_targets, validate_patches,

@@ -1,7 +1,10 @@
 //! Logical control planes: key ranges in the platform's store, served by its own API server through [`Tenants`].
 //!
+//! [`LogicalRuntime`] hosts the Clusters of the `local` provider, and [`NestedLogicalRuntime`] hosts
+//! NestedControlPlanes.
+//!
 //! # Flow
-//! The runtime first records a control plane in a Secret in `allot-planes`, named after a hash of the Cluster's UID.
+//! `LogicalRuntime` first records a control plane in a Secret in `allot-planes`, named after a hash of the Cluster's UID.
 //! The record holds the storage tenant's ID, the certificate authority and the service account key. The name is
 //! deterministic, so a restart or a second replica never creates a second record.
 //!
@@ -13,6 +16,7 @@
 //! Removing a control plane that belongs to another store deletes only its record and keys. It is never served again,
 //! but its data stays in that store.
 
+mod nested;
 mod record;
 mod tenants;
 
@@ -29,9 +33,10 @@ use crate::contract::{AdminAccess, ClusterContext, records};
 use crate::error::ProviderError;
 use crate::framework::{Env, Writer, is_conflict};
 
+pub use nested::NestedLogicalRuntime;
 pub use record::PLANES_NAMESPACE;
 use record::{from_secret, record_name, to_secret};
-pub use tenants::{Tenant, TenantError, Tenants};
+pub use tenants::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 
 /// The runtime for logical control planes.
 #[derive(Debug)]

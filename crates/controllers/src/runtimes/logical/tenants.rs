@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use allotment_pki::{CertificateAuthority, PrivateKey};
+use allotment_pki::{CaBundle, CertificateAuthority, CertificatePair, PrivateKey, ServiceAccountKeys};
 use async_trait::async_trait;
 
 use crate::contract::Endpoint;
@@ -61,4 +61,48 @@ pub trait Tenants: Debug + Send + Sync + 'static {
 
     /// Returns the tenant's endpoint.
     fn endpoint(&self, id: &str) -> Endpoint;
+}
+
+/// The API server configuration of a nested control plane. It holds keys, so it does not implement `Debug`.
+pub struct NestedServer {
+    /// The version that `/version` reports.
+    pub version: String,
+    /// The CAs for client certificates, which are also published as `kube-root-ca.crt`.
+    pub authorities: CaBundle,
+    /// The keys that sign and verify service account tokens.
+    pub service_account_keys: ServiceAccountKeys,
+    /// The maximum number of concurrent requests, if it is below the default.
+    pub seats: Option<usize>,
+}
+
+/// Separate control over a tenant's storage, API and controllers, for nested control planes. All methods are
+/// idempotent.
+#[async_trait]
+pub trait NestedTenants: Tenants {
+    /// Returns whether the tenant has any objects.
+    async fn has_storage(&self, id: &str) -> Result<bool, TenantError>;
+
+    /// Creates the tenant's key space with the bootstrap objects.
+    async fn create_storage(&self, id: &str) -> Result<(), TenantError>;
+
+    /// Records the tenant's NestedControlPlane and its byte limit. `None` selects the default limit.
+    fn register(&self, id: &str, owner: ObjectKey, max_bytes: Option<u64>);
+
+    /// Returns the utilization of the tenant's quota, in percent.
+    fn percent_used(&self, id: &str) -> u64;
+
+    /// Returns why the store rejects writes, if it does.
+    async fn store_problem(&self) -> Option<String>;
+
+    /// Sets the certificate for the tenant's TLS server name.
+    fn set_certificate(&self, id: &str, certificate: &CertificatePair) -> Result<(), TenantError>;
+
+    /// Starts serving the tenant, or reconfigures it without interrupting requests.
+    async fn serve(&self, id: &str, server: NestedServer) -> Result<(), TenantError>;
+
+    /// Ends the tenant's watches and responds to its requests with 503. Keeps its data.
+    async fn suspend(&self, id: &str);
+
+    /// Starts or stops the tenant's built-in controllers.
+    fn set_controllers_running(&self, id: &str, running: bool);
 }

@@ -1,0 +1,283 @@
+//! The logical runtime for NestedControlPlanes. It runs each one as a tenant, like a cluster of the `local` provider.
+//!
+//! Etcd is the tenant's key space, the API server is its endpoint on the shared listener, and the controller manager is
+//! its part of the server's built-in controllers. The tenant's ID is the control plane's UID.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, RuntimeKind};
+use allotment_api::reasons::ControlPlaneReason;
+use allotment_core::controlplanes::{
+    ControlPlane, LogicalSettings, Network, Problem, Readiness, SecretKind, Secrets, WorkloadState,
+};
+use allotment_core::quota::FULL_PERCENT;
+use allotment_pki::{CaBundle, CertificatePair, PkiError, PrivateKey, PublicKey, ServiceAccountKeys};
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Service;
+
+use super::tenants::{NestedServer, NestedTenants};
+use crate::contract::records;
+use crate::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
+use crate::framework::ObjectKey;
+
+/// How often the runtime checks the store's health and the usage of each control plane.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The Secrets that a logical API server loads.
+const SERVER_SECRETS: [SecretKind; 3] = [SecretKind::Ca, SecretKind::ServiceAccount, SecretKind::ApiServer];
+
+/// The [`Runtime`] that starts no processes. Keep one for the lifetime of the API server, so that a restart of the
+/// controllers interrupts no control plane.
+pub struct NestedLogicalRuntime {
+    tenants: Arc<dyn NestedTenants>,
+    /// The control planes by UID.
+    planes: Mutex<BTreeMap<String, Applied>>,
+}
+
+/// What the runtime has applied for one control plane.
+struct Applied {
+    key: ObjectKey,
+    /// The components that have replicas.
+    running: BTreeMap<ComponentKind, Running>,
+    server: Option<ServerInput>,
+    /// The probe result that the controller saw last.
+    reported: Probe,
+}
+
+#[derive(Clone)]
+struct Running {
+    version: String,
+    secrets_revision: String,
+}
+
+/// The inputs of the API server's configuration. Keys are parsed only when these change.
+#[derive(Clone, PartialEq)]
+struct ServerInput {
+    version: String,
+    seats: Option<usize>,
+    secrets: Secrets,
+}
+
+#[derive(Clone, Default, PartialEq)]
+struct Probe {
+    store_problem: Option<String>,
+    is_full: bool,
+}
+
+impl fmt::Debug for NestedLogicalRuntime {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("NestedLogicalRuntime").finish_non_exhaustive()
+    }
+}
+
+impl NestedLogicalRuntime {
+    /// Creates a runtime that hosts its control planes in `tenants`.
+    pub fn new(tenants: Arc<dyn NestedTenants>) -> Self {
+        NestedLogicalRuntime { tenants, planes: Mutex::default() }
+    }
+
+    /// Creates the key space if the control plane is new. Returns whether it exists.
+    async fn ensure_storage(&self, plane: &ControlPlane) -> Result<bool, RuntimeError> {
+        let exists = self.tenants.has_storage(&plane.uid).await.map_err(RuntimeError::other)?;
+        if !exists && !plane.initialized {
+            self.tenants.create_storage(&plane.uid).await.map_err(RuntimeError::other)?;
+        }
+        Ok(exists || !plane.initialized)
+    }
+
+    async fn ensure_server(&self, desired: &DesiredWorkload<'_>, seats: Option<usize>) -> Result<(), RuntimeError> {
+        let plane = desired.plane;
+        let loaded = self.with_plane(plane, |applied| applied.server.clone());
+        let secret = |kind| desired.secrets.get(kind).or_else(|| loaded.as_ref()?.secrets.get(kind));
+        let secrets = SERVER_SECRETS.iter().filter_map(|kind| Some((*kind, secret(kind)?.clone()))).collect();
+        let input = ServerInput { version: desired.workload.version.clone(), seats, secrets };
+        let serve = desired.component.spec.replicas() > 0 && self.running(plane, ComponentKind::Etcd).is_some();
+        if loaded.as_ref() == Some(&input) && self.tenants.is_served(&plane.uid) == serve {
+            return Ok(());
+        }
+        let (certificate, server) = input.parse(plane)?;
+        // A sleeping API server needs its certificate too, to respond with 503.
+        self.tenants.set_certificate(&plane.uid, &certificate).map_err(RuntimeError::other)?;
+        if serve {
+            let has_controllers = self.running(plane, ComponentKind::ControllerManager).is_some();
+            self.tenants.set_controllers_running(&plane.uid, has_controllers);
+            self.tenants.serve(&plane.uid, server).await.map_err(RuntimeError::other)?;
+        } else {
+            self.tenants.suspend(&plane.uid).await;
+        }
+        self.with_plane(plane, |applied| applied.server = Some(input));
+        Ok(())
+    }
+
+    async fn stop(&self, plane: &ControlPlane, kind: ComponentKind) {
+        match kind {
+            ComponentKind::Etcd | ComponentKind::ApiServer => self.tenants.suspend(&plane.uid).await,
+            ComponentKind::ControllerManager => self.tenants.set_controllers_running(&plane.uid, false),
+        }
+        self.with_plane(plane, |applied| applied.running.remove(&kind));
+    }
+
+    fn probe(&self, uid: &str, store_problem: Option<String>) -> Probe {
+        Probe { store_problem, is_full: self.tenants.percent_used(uid) >= FULL_PERCENT }
+    }
+
+    fn running(&self, plane: &ControlPlane, kind: ComponentKind) -> Option<Running> {
+        self.lock().get(&plane.uid)?.running.get(&kind).cloned()
+    }
+
+    fn with_plane<T>(&self, plane: &ControlPlane, access: impl FnOnce(&mut Applied) -> T) -> T {
+        let new = || Applied { key: plane.key(), running: BTreeMap::new(), server: None, reported: Probe::default() };
+        access(self.lock().entry(plane.uid.clone()).or_insert_with(new))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Applied>> {
+        self.planes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[async_trait]
+impl Runtime for NestedLogicalRuntime {
+    fn kind(&self) -> RuntimeKind {
+        RuntimeKind::Logical
+    }
+
+    async fn run(&self, notifier: Notifier) {
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            if self.lock().is_empty() {
+                continue;
+            }
+            let store_problem = self.tenants.store_problem().await;
+            for (uid, applied) in self.lock().iter() {
+                if applied.running.contains_key(&ComponentKind::Etcd)
+                    && applied.reported != self.probe(uid, store_problem.clone())
+                {
+                    notifier.notify(&applied.key);
+                }
+            }
+        }
+    }
+
+    async fn prepare(&self, plane: &ControlPlane, _service: Option<&Service>) -> Result<Network, RuntimeError> {
+        let url: http::Uri = self.tenants.endpoint(&plane.uid).server.parse().map_err(RuntimeError::other)?;
+        let (host, port) = (url.host().unwrap_or_default(), url.port_u16().unwrap_or(443));
+        Ok(Network {
+            endpoint: ApiEndpoint { host: host.trim_matches(['[', ']']).to_owned(), port: port.into() },
+            tls_server_name: Some(plane.server_name()),
+            internal_url: format!("https://{host}:{port}"),
+            extra_sans: Vec::new(),
+        })
+    }
+
+    async fn ensure(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState, RuntimeError> {
+        let (plane, kind) = (desired.plane, desired.component.kind);
+        let settings = LogicalSettings::new(kind, &desired.component.spec);
+        let has_replicas = desired.component.spec.replicas() > 0;
+        match kind {
+            ComponentKind::Etcd if self.ensure_storage(plane).await? => {
+                self.tenants.register(&plane.uid, plane.key(), settings.max_bytes);
+            }
+            ComponentKind::Etcd => return Ok(data_loss()),
+            ComponentKind::ApiServer => self.ensure_server(desired, settings.seats).await?,
+            ComponentKind::ControllerManager => self.tenants.set_controllers_running(&plane.uid, has_replicas),
+        }
+        if has_replicas {
+            let (version, secrets_revision) = (desired.workload.version.clone(), desired.secrets_revision.to_owned());
+            self.with_plane(plane, |applied| applied.running.insert(kind, Running { version, secrets_revision }));
+        } else {
+            self.stop(plane, kind).await;
+        }
+        Ok(WorkloadState { not_applied: settings.not_applied, ..self.observe(plane, kind).await? })
+    }
+
+    async fn observe(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<WorkloadState, RuntimeError> {
+        let Some(running) = self.running(plane, kind) else { return Ok(WorkloadState::default()) };
+        let mut state = WorkloadState {
+            readiness: Readiness::Ready,
+            version: Some(running.version),
+            program: Some(RuntimeKind::Logical.to_string()),
+            secrets_revision: Some(running.secrets_revision),
+            ..WorkloadState::default()
+        };
+        let not_ready = |reason, message: &str| Readiness::NotReady(Problem::new(reason, message));
+        match kind {
+            ComponentKind::Etcd => {
+                let probe = self.probe(&plane.uid, self.tenants.store_problem().await);
+                if let Some(problem) = &probe.store_problem {
+                    state.readiness = not_ready(ControlPlaneReason::ProbeFailed, problem);
+                }
+                state.quota_exceeded = probe.is_full.then(|| {
+                    format!(
+                        "the storage is at least {FULL_PERCENT}% full (see `allot top storage`); delete objects, or \
+                         raise the NestedEtcd's spec.resources.limits.memory or --tenant-max-objects"
+                    )
+                });
+                self.with_plane(plane, |applied| applied.reported = probe);
+            }
+            _ if self.tenants.is_served(&plane.uid) => {}
+            ComponentKind::ApiServer => {
+                state.readiness = not_ready(ControlPlaneReason::WaitingForEtcd, "etcd is not running");
+            }
+            ComponentKind::ControllerManager => {
+                state.readiness = not_ready(ControlPlaneReason::WaitingForAPIServer, "the API server is not running");
+            }
+        }
+        Ok(state)
+    }
+
+    async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
+        if self.running(plane, kind).is_some() {
+            self.stop(plane, kind).await;
+        }
+        Ok(Progress::Done)
+    }
+
+    async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
+        self.tenants.remove(&plane.uid).await.map_err(RuntimeError::other)?;
+        self.lock().remove(&plane.uid);
+        let has_storage = self.tenants.has_storage(&plane.uid).await.map_err(RuntimeError::other)?;
+        Ok(if has_storage { Progress::Pending } else { Progress::Done })
+    }
+}
+
+impl ServerInput {
+    fn parse(&self, plane: &ControlPlane) -> Result<(CertificatePair, NestedServer), Problem> {
+        let authorities = self.load(plane, SecretKind::Ca, |bundle, _| CaBundle::from_pem(bundle))?;
+        let service_account_keys = self.load(plane, SecretKind::ServiceAccount, |public, private| {
+            ServiceAccountKeys::new(PrivateKey::from_pem(private)?, &PublicKey::all_from_pem(public)?)
+        })?;
+        let server =
+            NestedServer { version: self.version.clone(), authorities, service_account_keys, seats: self.seats };
+        Ok((self.load(plane, SecretKind::ApiServer, CertificatePair::from_pem)?, server))
+    }
+
+    /// Parses a Secret's `tls.crt` and `tls.key`.
+    fn load<T>(
+        &self,
+        plane: &ControlPlane,
+        kind: SecretKind,
+        parse: impl FnOnce(&str, &str) -> Result<T, PkiError>,
+    ) -> Result<T, Problem> {
+        let name = plane.secret_name(kind);
+        let Some(secret) = self.secrets.get(&kind) else {
+            return Err(Problem::new(ControlPlaneReason::CAMissing, format!("Secret {name} is missing; restore it")));
+        };
+        let entry = |key| records::entry(secret, key).unwrap_or_default();
+        parse(entry("tls.crt"), entry("tls.key")).map_err(|error| {
+            Problem::new(ControlPlaneReason::CAInvalid, format!("Secret {name} is invalid: {error}; correct it"))
+        })
+    }
+}
+
+fn data_loss() -> WorkloadState {
+    let message = "the server's data directory does not hold this control plane; start the server with the original \
+                   --data-dir, or restore it from a backup";
+    WorkloadState {
+        readiness: Readiness::NotReady(Problem::new(ControlPlaneReason::DataLoss, message)),
+        data_loss: Some(message.to_owned()),
+        ..WorkloadState::default()
+    }
+}

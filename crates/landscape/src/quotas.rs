@@ -1,0 +1,111 @@
+//! Supplies the API server with the storage quotas that `allotment-core` derives from Clusters and Purposes.
+
+use std::cmp::Reverse;
+use std::sync::{Arc, OnceLock};
+
+use allotment_api::requests::{Cluster, Tenant};
+use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
+use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
+use allotment_store::{Store, StoreError, Tenant as StorageTenant, Usage};
+
+use crate::controllers::CurrentControllers;
+use crate::prefixes::ClusterIndex;
+
+/// Maximum number of quotas in a report. Even with the longest names, the report then fits into a ConfigMap.
+const MAX_REPORTED_QUOTAS: usize = 1000;
+
+const PURPOSE_SETTING: &str = "the Purpose's spec.tenantMaxObjects or spec.tenantMaxBytes";
+const NESTED_SETTING: &str = "--tenant-max-objects or the NestedEtcd's spec.resources.limits.memory";
+
+/// The quota policy of all logical clusters.
+#[derive(Debug)]
+pub(crate) struct Quotas {
+    index: Arc<ClusterIndex>,
+    pub(crate) controllers: CurrentControllers,
+    pub(crate) defaults: OnceLock<TenantLimits>,
+}
+
+impl Quotas {
+    pub(crate) fn new(index: Arc<ClusterIndex>) -> Self {
+        Quotas { index, controllers: CurrentControllers::default(), defaults: OnceLock::new() }
+    }
+
+    /// Returns the default limits, with an optional override of the size.
+    pub(crate) fn limits(&self, max_bytes: Option<u64>) -> TenantLimits {
+        let defaults = self.defaults.get().copied().unwrap_or_default();
+        TenantLimits { max_bytes: max_bytes.unwrap_or(defaults.max_bytes), ..defaults }
+    }
+
+    /// Calls `read` with the cached Cluster of a logical cluster and its limits.
+    fn with_cluster<T>(&self, id: &str, read: impl FnOnce(&Cluster, TenantLimits) -> T) -> Option<T> {
+        let (key, uid) = self.index.get(id)?;
+        self.controllers.get()?.try_with_snapshot(|snapshot| {
+            let cluster = snapshot.cluster(&key).filter(|cluster| cluster.metadata.uid.as_ref() == Some(&uid))?;
+            Some(read(cluster, self.limits(None).for_cluster(snapshot, cluster)))
+        })?
+    }
+
+    fn usage(&self, store: &dyn Store, storage: &StorageTenant) -> Option<Vec<QuotaUsage>> {
+        let id = storage.as_str();
+        if let Some(nested) = self.index.nested(id) {
+            let limits = self.limits(nested.max_bytes);
+            return Some(vec![row(&nested.key.to_string(), None, store.usage(storage, &[]), limits)]);
+        }
+        let name = self.index.get(id)?.0.to_string();
+        let (cluster, limits) = self.with_cluster(id, |cluster, limits| (cluster.clone(), limits))?;
+        let owner = cluster.spec.tenants.iter().find(|tenant| tenant.prefix.is_empty() && !tenant.released);
+        let rest = row(&name, owner, store.usage(storage, &prefixes(&cluster)), limits);
+        let tenants = tenants_with_quota(&cluster)
+            .map(|tenant| row(&name, Some(tenant), store.prefix_usage(storage, &tenant.prefix), limits));
+        Some(tenants.chain([rest]).collect())
+    }
+}
+
+impl QuotaPolicy for Quotas {
+    fn quota(&self, tenant: &StorageTenant, prefix: Option<&str>) -> Quota {
+        let of_cluster = self.with_cluster(tenant.as_str(), |cluster, limits| {
+            let scope = match prefix.filter(|prefix| has_own_quota(cluster, prefix)) {
+                Some(prefix) => QuotaScope::Prefix(prefix.to_owned()),
+                None => QuotaScope::AllExcept(prefixes(cluster)),
+            };
+            (scope, limits, PURPOSE_SETTING)
+        });
+        let everything = QuotaScope::AllExcept(Vec::new());
+        let (scope, limits, setting) = of_cluster.unwrap_or_else(|| match self.index.nested(tenant.as_str()) {
+            Some(nested) => (everything, self.limits(nested.max_bytes), NESTED_SETTING),
+            // The controllers are restarting.
+            None => (everything, self.limits(None), PURPOSE_SETTING),
+        });
+        Quota { scope, limit: Usage { objects: limits.max_objects, bytes: limits.max_bytes }, setting }
+    }
+
+    fn report(&self, server: &ApiServer, store_health: Result<(), StoreError>) -> Vec<u8> {
+        let tenants = server.tenants();
+        let usage = tenants.iter().filter_map(|state| self.usage(server.store().as_ref(), &state.tenant));
+        let mut quotas: Vec<QuotaUsage> = usage.flatten().collect();
+        quotas.sort_by_key(|quota| Reverse((quota.percent(), quota.bytes)));
+        let omitted = quotas.len().saturating_sub(MAX_REPORTED_QUOTAS);
+        quotas.truncate(MAX_REPORTED_QUOTAS);
+        let store_problem = store_health.err().map(|error| match error.is_disk_full() {
+            true => error.to_string(),
+            false => format!("{error}; fix the cause and restart the server"),
+        });
+        // The report holds only strings and integers, so encoding cannot fail.
+        serde_json::to_vec(&UsageReport { store_problem, quotas, omitted }).unwrap_or_default()
+    }
+}
+
+fn prefixes(cluster: &Cluster) -> Vec<String> {
+    tenants_with_quota(cluster).map(|tenant| tenant.prefix.clone()).collect()
+}
+
+fn row(cluster: &str, tenant: Option<&Tenant>, used: Usage, limits: TenantLimits) -> QuotaUsage {
+    QuotaUsage {
+        cluster: cluster.to_owned(),
+        request: tenant.map(|tenant| format!("{}/{}", tenant.namespace, tenant.name)),
+        prefix: tenant.map(|tenant| tenant.prefix.clone()).filter(|prefix| !prefix.is_empty()),
+        objects: used.objects,
+        bytes: used.bytes,
+        limits,
+    }
+}
