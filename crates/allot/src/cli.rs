@@ -2,6 +2,7 @@
 
 mod catalog;
 mod inspect;
+mod limits;
 #[cfg(test)]
 mod reference;
 mod requests;
@@ -119,6 +120,8 @@ pub(crate) struct Up {
     pub(crate) environment: String,
     #[command(flatten)]
     pub(crate) lifetimes: Lifetimes,
+    #[command(flatten)]
+    pub(crate) limits: limits::LimitFlags,
 }
 
 /// Lifetimes and deadlines shared by `allot up` and `allot controllers`.
@@ -178,6 +181,8 @@ pub(crate) struct Controllers {
     pub(crate) without_catalog: bool,
     #[command(flatten)]
     pub(crate) lifetimes: Lifetimes,
+    #[command(flatten)]
+    pub(crate) limits: limits::LimitFlags,
 }
 
 /// A reference to a port of a Kubernetes Service.

@@ -78,6 +78,8 @@ pub(crate) enum Section {
     Requests,
     /// ClusterProviders
     Providers,
+    /// Objects and bytes in logical clusters, with their limits
+    Storage,
 }
 
 /// The row order of `allot top`.

@@ -93,6 +93,7 @@ fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
         webhook_address: service.or(url.map(WebhookAddress::Url)),
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
+        tenant_limits: arguments.limits.into(),
         leaf_lifetime: arguments.lifetimes.leaf_lifetime,
         settings: Settings {
             access_token_lifetime: arguments.lifetimes.access_token_lifetime,

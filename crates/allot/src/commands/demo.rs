@@ -88,6 +88,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
         listen: Some(([127, 0, 0, 1], 0).into()),
         access_token_lifetime: Duration::from_secs(12 * 3600),
         provisioning_deadline: Duration::from_secs(30 * 60),
+        tenant_limits: Default::default(),
         leaf_lifetime: Duration::from_secs(24 * 3600),
         kubeconfig: None,
         provider_dir: None,

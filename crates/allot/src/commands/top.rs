@@ -1,9 +1,11 @@
-//! `allot top`: an overview of Clusters, Purposes, pending requests and providers.
+//! `allot top`: an overview of Clusters, Purposes, pending requests, providers and storage.
 //!
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
 mod rows;
 mod snapshot;
+mod storage;
+mod table;
 mod watch;
 
 use anyhow::anyhow;
@@ -35,10 +37,30 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
 }
 
 fn render(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {
-    let sections = rows::sections(snapshot, arguments, now);
+    let mut sections = rows::sections(snapshot, arguments, now);
     Ok(match (arguments.output, arguments.watch) {
-        (TopFormat::Json, Some(_)) => serde_json::to_string(&rows::as_value(&sections, &snapshot.omissions))?,
-        (TopFormat::Json, None) => output::json(&rows::as_value(&sections, &snapshot.omissions))?,
-        (format, _) => rows::as_text(&sections, format == TopFormat::Wide),
+        (TopFormat::Json, Some(_)) => serde_json::to_string(&table::as_value(&sections, &snapshot.omissions))?,
+        (TopFormat::Json, None) => output::json(&table::as_value(&sections, &snapshot.omissions))?,
+        (format, _) => {
+            let is_wide = format == TopFormat::Wide;
+            let width = terminal_width().filter(|_| !is_wide);
+            if let Some(width) = width {
+                sections.iter_mut().for_each(|section| section.fit(width));
+            }
+            let text = table::as_text(&sections, is_wide);
+            match snapshot.storage.as_ref().and_then(|report| report.store_problem.as_ref()) {
+                Some(problem) => {
+                    let warning = format!("WARNING: {}", output::sanitize(problem));
+                    format!("{}\n\n{text}", table::wrap(&warning, width.unwrap_or(usize::MAX)))
+                }
+                None => text,
+            }
+        }
     })
+}
+
+/// Returns the number of columns if stdout is a terminal that reports its size.
+fn terminal_width() -> Option<usize> {
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+    Some(usize::from(size.ws_col)).filter(|width| *width > 0)
 }

@@ -97,6 +97,7 @@ mod tests {
             listen: Some(([127, 0, 0, 1], 0).into()),
             access_token_lifetime: Duration::from_secs(3600),
             provisioning_deadline: Duration::from_secs(60),
+            tenant_limits: Default::default(),
             leaf_lifetime: Duration::from_secs(3600),
             kubeconfig: None,
             provider_dir: None,

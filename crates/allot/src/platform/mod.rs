@@ -14,6 +14,7 @@ mod outputs;
 mod programs;
 mod replica;
 mod service;
+mod usage;
 mod webhooks;
 
 use std::net::SocketAddr;
@@ -25,6 +26,7 @@ use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{FailureSignal, Tasks};
+use allotment_core::quota::TenantLimits;
 use allotment_landscape::{Config, Landscape};
 use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys, SubjectName};
 use allotment_store::{Embedded, OpenError};
@@ -56,6 +58,8 @@ pub(crate) struct Options {
     pub(crate) provisioning_deadline: Duration,
     /// The lifetime of the serving and admin certificates. They are reissued at startup and before they expire.
     pub(crate) leaf_lifetime: Duration,
+    /// The default storage quota of logical clusters.
+    pub(crate) tenant_limits: TenantLimits,
     /// An additional path to write the admin kubeconfig to.
     pub(crate) kubeconfig: Option<PathBuf>,
     /// The directory of allowed provider executables. If unset, none may run.
@@ -126,6 +130,8 @@ impl Platform {
         });
         let landscape = landscape.with_runner(Arc::new(children));
         let certificates = Arc::new(ServingCertificates::new(&serving)?);
+        landscape.clusters().set_tenant_limits(options.tenant_limits);
+        landscape.clusters().set_serving_certificates(certificates.clone());
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
         landscape.ensure().await.map_err(anyhow::Error::from)?;
         let settings = Settings {

@@ -23,6 +23,7 @@ use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
+use allotment_core::quota::TenantLimits;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_landscape::{ExternalConfig, ExternalLandscape, LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_pki::{RandomKeys, SubjectName};
@@ -70,6 +71,8 @@ pub(crate) struct ReplicaOptions {
     pub(crate) environment: String,
     /// The lifetime of the serving certificate for logical clusters.
     pub(crate) leaf_lifetime: Duration,
+    /// The default storage quota of logical clusters.
+    pub(crate) tenant_limits: TenantLimits,
     pub(crate) settings: Settings,
 }
 
@@ -93,6 +96,7 @@ pub(crate) struct Replica {
     url: Option<String>,
     lease_duration: Duration,
     leaf_lifetime: Duration,
+    tenant_limits: TenantLimits,
     webhooks: Webhooks,
     metrics: Metrics,
     tasks: Tasks,
@@ -168,6 +172,7 @@ impl Replica {
             url: options.url,
             lease_duration: options.lease_duration,
             leaf_lifetime: options.leaf_lifetime,
+            tenant_limits: options.tenant_limits,
             webhooks,
             metrics,
             tasks,
@@ -402,6 +407,7 @@ impl Replica {
             }
             tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;
         }
+        tasks.spawn(super::usage::publish(client.clone(), clusters.server().clone()));
         if let Some(PendingListener { listener, certificates, issuer, since }) = pending.take() {
             service::serve(serving, listener, server_config(certificates.clone())?, clusters.server());
             // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.
@@ -439,6 +445,8 @@ impl Replica {
             programs: Arc::new(MachinePrograms),
         };
         let clusters = LogicalClusters::serve(config, None, Vec::new());
+        clusters.set_tenant_limits(self.tenant_limits);
+        clusters.set_serving_certificates(certificates.clone());
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
         fatal::monitor(&tasks, clusters.server(), &store);
         Ok(ClusterServer {

@@ -30,6 +30,7 @@ mod prefix_enforcement;
 mod prefixes;
 mod profiles;
 mod provider_permissions;
+mod quotas;
 mod replicas;
 mod requests;
 mod steady_state;

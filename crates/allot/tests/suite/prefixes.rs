@@ -16,7 +16,7 @@ use crate::policy::check_rbac_cases;
 use crate::requests::is_ready;
 
 /// Requests a shared Cluster, and returns the Grant once it is ready.
-async fn request_shared(admin: &Client, name: &str, prefix: &str) -> ClusterRequestGrant {
+pub(crate) async fn request_shared(admin: &Client, name: &str, prefix: &str) -> ClusterRequestGrant {
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
     create(
         &requests,
@@ -37,7 +37,7 @@ async fn grant_access(admin: &Client, namespace: &str, name: &str, reference: &V
 }
 
 /// Returns a client with the permissions of `rule` in the referenced cluster.
-async fn grant_rule(admin: &Client, namespace: &str, name: &str, reference: &Value, rule: &Value) -> Client {
+pub(crate) async fn grant_rule(admin: &Client, namespace: &str, name: &str, reference: &Value, rule: &Value) -> Client {
     let access = Api::<AccessRequest>::namespaced(admin.clone(), namespace);
     let mut spec = json!({"permissions": [{"rules": [rule]}]});
     spec.as_object_mut().expect("an object").extend(reference.as_object().expect("an object").clone());

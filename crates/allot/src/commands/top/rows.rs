@@ -1,40 +1,19 @@
-//! Sorts and formats an `allot top` snapshot as tables or JSON.
+//! Turns an `allot top` snapshot into sorted tables.
 
 use std::collections::BTreeMap;
 
+use allotment_core::requests::MAX_TENANT_RECORDS;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::snapshot::{ClusterSummary, ProviderSummary, PurposeSummary, RequestSummary, Requests, Snapshot};
+use super::storage;
+use super::table::{Row, Table};
 use crate::cli::{Section, SortBy, Top};
 use crate::output;
 
 /// Maximum number of prefixes or profiles in a table cell.
 const MAX_NAMES: usize = 3;
-
-/// One section of the output.
-pub(super) struct Table {
-    /// The section's key in JSON output.
-    field: &'static str,
-    /// The summary line above the table.
-    title: String,
-    /// Whether the user can list the resource. If not, there are no rows or totals.
-    visible: bool,
-    heading: &'static [&'static str],
-    /// The number of trailing columns that only `-o wide` shows.
-    wide: usize,
-    rows: Vec<Row>,
-    /// The number of rows dropped by `--limit`.
-    omitted: usize,
-    /// The totals in JSON output.
-    totals: Value,
-}
-
-/// One row, as table cells and as JSON.
-struct Row {
-    cells: Vec<String>,
-    value: Value,
-}
 
 /// Builds the selected sections, sorted and truncated.
 pub(super) fn sections(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Vec<Table> {
@@ -52,40 +31,12 @@ pub(super) fn sections(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> 
     if is_selected(Section::Providers) {
         tables.push(providers(snapshot, arguments, now));
     }
+    match &snapshot.storage {
+        Some(report) if is_selected(Section::Storage) => tables.push(storage::table(report, arguments)),
+        None if arguments.section == Some(Section::Storage) => tables.push(forbidden("storage", "Storage")),
+        _ => {}
+    }
     tables
-}
-
-/// Formats the sections as tables separated by blank lines.
-pub(super) fn as_text(sections: &[Table], wide: bool) -> String {
-    let mut parts = Vec::new();
-    for section in sections {
-        let columns = section.heading.len() - if wide { 0 } else { section.wide };
-        let cells = |row: &Row| row.cells.iter().take(columns).cloned().collect::<Vec<_>>();
-        let rows: Vec<Vec<String>> = section.rows.iter().map(cells).collect();
-        let mut text = section.title.clone();
-        if !rows.is_empty() {
-            text = format!("{text}\n{}", output::table(&section.heading[..columns], &rows));
-        }
-        if section.omitted > 0 {
-            text = format!("{text}\nand {} more; --limit 0 shows all", section.omitted);
-        }
-        parts.push(text);
-    }
-    parts.join("\n\n")
-}
-
-/// Formats the sections as a JSON object.
-pub(super) fn as_value(sections: &[Table], omissions: &[String]) -> Value {
-    let mut value = json!({ "unseen": omissions });
-    for section in sections {
-        let items: Vec<&Value> = section.rows.iter().map(|row| &row.value).collect();
-        let mut object = section.totals.clone();
-        object["seen"] = json!(section.visible);
-        object["items"] = if section.visible { json!(items) } else { Value::Null };
-        object["omitted"] = json!(section.omitted);
-        value[section.field] = object;
-    }
-    value
 }
 
 /// Builds the placeholder for a section that the user cannot list. The reason is printed separately.
@@ -108,7 +59,7 @@ fn count_or_dash(count: Option<usize>) -> String {
 }
 
 /// Sorts by the key `by` and keeps `limit` items. Also returns the number of dropped items.
-fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&T) -> K) -> (Vec<&T>, usize) {
+pub(super) fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&T) -> K) -> (Vec<&T>, usize) {
     let mut sorted: Vec<&T> = items.iter().collect();
     sorted.sort_by_cached_key(|item| by(item));
     let kept = if limit == 0 { sorted.len() } else { limit.min(sorted.len()) };
@@ -129,12 +80,12 @@ fn clusters(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
     let Some(items) = &snapshot.clusters else { return forbidden("clusters", "Clusters") };
     let purposes = snapshot.purposes.iter().flatten();
     let limits: BTreeMap<&str, usize> =
-        purposes.filter_map(|purpose| Some((purpose.name.as_str(), purpose.max_tenants?))).collect();
+        purposes.map(|purpose| (purpose.name.as_str(), purpose.max_tenants.unwrap_or(MAX_TENANT_RECORDS))).collect();
     let access = |cluster: &ClusterSummary| {
         snapshot.access.as_ref().map(|access| access.get(&cluster.uid).copied().unwrap_or(0))
     };
     let utilization = |cluster: &ClusterSummary| {
-        // Utilization in thousandths. A Cluster without a limit counts as empty.
+        // Utilization in thousandths. A Cluster with an unknown limit counts as empty.
         capacity(cluster, &limits).map_or(0, |capacity| cluster.tenants * 1000 / capacity.max(1))
     };
     let (sorted, omitted) = sort_and_limit(items, arguments.limit, |cluster| {
@@ -255,7 +206,7 @@ fn purposes(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
             count_or_dash(tenants(purpose)),
             count_or_dash(waiting(purpose)),
             age(purpose.created, now),
-            count_or_dash(purpose.max_tenants),
+            if purpose.dedicated { 1 } else { purpose.max_tenants.unwrap_or(MAX_TENANT_RECORDS) }.to_string(),
         ],
         value: json!({
             "purpose": purpose.name, "dedicated": purpose.dedicated, "clusters": purpose.clusters,
@@ -397,9 +348,11 @@ fn age(since: Option<Timestamp>, now: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use serde_json::Value;
 
     use super::*;
     use crate::cli::{Cli, Command};
+    use crate::commands::top::table::{as_text, as_value};
 
     fn cluster(name: &str, tenants: usize, health: &'static str) -> ClusterSummary {
         ClusterSummary {
@@ -464,6 +417,7 @@ mod tests {
             }]),
             access: Some([("uid-n/a".to_owned(), 2)].into()),
             clusters_by_provider: Some([("p".to_owned(), 3)].into()),
+            storage: None,
             partial: false,
             omissions: Vec::new(),
         }
@@ -538,6 +492,22 @@ p          Ready    AllGood   3          q          -";
         snapshot = Snapshot::default();
         let nothing = ["Clusters", "Purposes", "ClusterRequests", "ClusterProviders"];
         check(&snapshot, &[], &nothing.map(|resource| format!("- {resource}: no permission to list")).join("\n\n"));
+    }
+
+    #[test]
+    fn unset_max_tenants_shows_the_real_limit() {
+        let mut snapshot = snapshot();
+        snapshot.purposes.iter_mut().flatten().for_each(|purpose| purpose.max_tenants = None);
+        let text = as_text(&sections(&snapshot, &arguments(&[]), at(0)), true);
+        assert!(text.contains(" 5/1000 ") && text.contains(" 1000\n"), "{text}");
+    }
+
+    #[test]
+    fn store_problem_comes_first_in_every_section() {
+        let mut snapshot = snapshot();
+        snapshot.storage.get_or_insert_default().store_problem = Some("the disk is full".to_owned());
+        let text = super::super::render(&snapshot, &arguments(&["purposes"]), at(0)).expect("text");
+        assert_eq!(text.lines().next(), Some("WARNING: the disk is full"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, Purpose};
+use allotment_core::quota::UsageReport;
 use allotment_core::requests::counts_against;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
@@ -84,6 +85,7 @@ pub(super) struct Snapshot {
     pub(super) purposes: Option<Vec<PurposeSummary>>,
     pub(super) requests: Option<Requests>,
     pub(super) providers: Option<Vec<ProviderSummary>>,
+    pub(super) storage: Option<UsageReport>,
     /// The number of active AccessRequests, by Cluster UID.
     pub(super) access: Option<BTreeMap<String, usize>>,
     /// The number of Clusters per provider, if the user can list all Clusters.
@@ -161,6 +163,7 @@ impl Snapshot {
                 not_granted: rows.into_iter().flatten().collect(),
             }),
             providers: providers.map(|(rows, _)| rows),
+            storage: super::storage::read(&platform.client).await?,
             access,
             clusters_by_provider: counted.map(|counted| counted.clusters_by_provider),
             omissions: lister.omissions,

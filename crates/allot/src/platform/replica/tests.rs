@@ -57,6 +57,7 @@ impl TestReplica {
             webhook_address: None,
             lease_duration: Duration::from_secs(3),
             environment: "test".to_owned(),
+            tenant_limits: Default::default(),
             leaf_lifetime: Duration::from_secs(3600),
             settings: Settings {
                 access_token_lifetime: Duration::from_secs(3600),
