@@ -60,6 +60,12 @@ macro_rules! component_kind {
             pub component: ComponentSpec,
         }
 
+        impl From<Component> for $root {
+            fn from(Component { metadata, spec, status, .. }: Component) -> Self {
+                $root { metadata, spec: $spec { component: spec }, status }
+            }
+        }
+
         impl From<$root> for Component {
             fn from($root { metadata, spec, status }: $root) -> Self {
                 Component { kind: ComponentKind::$variant, metadata, spec: spec.component, status }

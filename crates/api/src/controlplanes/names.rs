@@ -22,6 +22,8 @@ pub const DEFAULT_ENDPOINT: &str = "controlplane.allotment.dev/default-endpoint"
 pub const ROTATE: &str = "controlplane.allotment.dev/rotate";
 /// Component annotation with the version that was last passed to the runtime.
 pub const RESOLVED_VERSION: &str = "controlplane.allotment.dev/resolved-version";
+/// Component annotation with the version with which the component was last ready.
+pub const REACHED_VERSION: &str = "controlplane.allotment.dev/reached-version";
 /// Component annotation with the spec that was last passed to the runtime, as JSON.
 pub const APPLIED_SPEC: &str = "controlplane.allotment.dev/applied-spec";
 /// Component annotation that hands the component to an external controller. Any non-empty value counts.

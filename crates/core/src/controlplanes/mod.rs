@@ -1,9 +1,14 @@
 //! Decisions about nested control planes, and the data that their controller and runtimes exchange.
 
+pub mod endpoint;
 mod identity;
 mod logical;
 pub mod membership;
+pub mod order;
+pub mod ownership;
+pub mod status;
 mod templates;
+pub mod update;
 mod workload;
 
 pub use identity::{
