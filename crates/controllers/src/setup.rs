@@ -1,7 +1,11 @@
 //! Starts the watches and controllers of a chosen set of areas.
 
+use std::sync::Arc;
+
+use allotment_pki::KeySource;
 use kube::Client;
 
+use crate::controlplanes::{self, ControlPlaneOptions};
 use crate::framework::{Controllers, Env, Registry, Tasks};
 use crate::providers::ProviderRegistry;
 use crate::settings::Settings;
@@ -47,6 +51,12 @@ impl ControllersBuilder {
     /// Adds CloudProfiles, PrivateCloudProfiles and Shoots.
     pub fn catalog(mut self) -> Self {
         catalog::register(&mut self.registry);
+        self
+    }
+
+    /// Adds NestedControlPlanes and their components. The area needs no other, so it can run against any cluster.
+    pub fn control_planes(mut self, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) -> Self {
+        controlplanes::register(&mut self.registry, options, keys);
         self
     }
 

@@ -1,7 +1,15 @@
 //! The controller for nested control planes, and the interface to the runtimes that run them.
 
+mod cache;
+mod certificates;
+mod cluster_api;
+mod controller;
 mod options;
+mod orphans;
 mod runtime;
+mod setup;
+mod writes;
 
 pub use options::ControlPlaneOptions;
 pub use runtime::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
+pub(crate) use setup::register;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
+use allotment_core::controlplanes::Channels;
 
 use super::Runtime;
 
@@ -16,6 +17,8 @@ const DEFAULT_LEAF_LIFETIME: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 pub struct ControlPlaneOptions {
     /// The runtime of control planes that do not select one.
     pub default_runtime: RuntimeKind,
+    /// The channels and templates.
+    pub channels: Arc<Channels>,
     /// The component kinds that are left to external controllers.
     pub disabled: BTreeSet<ComponentKind>,
     /// The lifetime of leaf certificates, including the admin kubeconfig.
@@ -31,6 +34,7 @@ impl ControlPlaneOptions {
     pub fn new(default_runtime: RuntimeKind) -> Self {
         ControlPlaneOptions {
             default_runtime,
+            channels: Channels::embedded(),
             disabled: BTreeSet::new(),
             leaf_lifetime: DEFAULT_LEAF_LIFETIME,
             image_registry: None,

@@ -1,8 +1,9 @@
 //! Kubernetes Events. An Event's name is a hash of its content, so repetitions increment the count of one Event.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use allotment_api::reasons::EventReason;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, Time};
 use kube::api::{Patch, PatchParams, PostParams};
@@ -33,12 +34,15 @@ pub async fn emit_warning<K>(
 where
     K: Resource<DynamicType = ()>,
 {
-    let namespace = object.namespace().unwrap_or_else(|| "default".to_owned());
+    emit(client, &new_event(env.now(), object.object_ref(&()), "Warning", reason, message)).await
+}
+
+/// Creates an Event, or counts a repetition of it.
+pub(crate) async fn emit(client: &Client, event: &Event) -> Result<(), kube::Error> {
     let params = PostParams { field_manager: Some(COMPONENT.to_owned()), ..PostParams::default() };
-    let event = warning(env, object, &namespace, reason, message);
-    let api = Api::<Event>::namespaced(client.clone(), &namespace);
-    match api.create(&params, &event).await {
-        Err(kube::Error::Api(status)) if status.code == 409 => increment_count(&api, &event).await,
+    let api = Api::<Event>::namespaced(client.clone(), &event.namespace().unwrap_or_default());
+    match api.create(&params, event).await {
+        Err(kube::Error::Api(status)) if status.code == 409 => increment_count(&api, event).await,
         result => ignore_rejection(result.map(drop)),
     }
 }
@@ -72,14 +76,17 @@ async fn increment_count(api: &Api<Event>, event: &Event) -> Result<(), kube::Er
     ignore_rejection(api.patch(&name, &params, &Patch::Merge(&patch)).await.map(drop))
 }
 
-fn warning<K>(env: &Env, object: &K, namespace: &str, reason: EventReason, message: &str) -> Event
-where
-    K: Resource<DynamicType = ()>,
-{
-    let now = env.now();
-    let uid = object.uid().unwrap_or_default();
+pub(crate) fn new_event(
+    now: Timestamp,
+    object: ObjectReference,
+    type_: &str,
+    reason: impl Display,
+    message: &str,
+) -> Event {
+    let namespace = object.namespace.as_deref().unwrap_or("default");
+    let uid = object.uid.as_deref().unwrap_or_default();
     let message = truncate(message, MAX_MESSAGE_BYTES);
-    let mut name = truncate(&object.name_any(), MAX_NAME_BYTES).to_owned();
+    let mut name = truncate(object.name.as_deref().unwrap_or_default(), MAX_NAME_BYTES).to_owned();
     name.push('.');
     for byte in &allotment_pki::sha256(format!("{uid}\n{reason}\n{message}").as_bytes())[..8] {
         // Writing to a String cannot fail.
@@ -87,16 +94,9 @@ where
     }
     Event {
         metadata: ObjectMeta { name: Some(name), namespace: Some(namespace.to_owned()), ..ObjectMeta::default() },
-        involved_object: ObjectReference {
-            api_version: Some(K::api_version(&()).into_owned()),
-            kind: Some(K::kind(&()).into_owned()),
-            name: Some(object.name_any()),
-            namespace: object.namespace(),
-            uid: Some(uid),
-            ..ObjectReference::default()
-        },
-        type_: Some("Warning".to_owned()),
-        reason: Some(reason.as_str().to_owned()),
+        involved_object: object,
+        type_: Some(type_.to_owned()),
+        reason: Some(reason.to_string()),
         message: Some(message.to_owned()),
         source: Some(EventSource { component: Some(COMPONENT.to_owned()), host: None }),
         count: Some(1),
@@ -123,7 +123,6 @@ mod tests {
     use allotment_api::requests::Cluster;
     use allotment_machinery::env::{Clock, Entropy};
     use http::{Method, Request, Response};
-    use jiff::Timestamp;
     use kube::client::Body;
     use serde_json::Value;
 

@@ -47,6 +47,23 @@ impl<S: CacheState> Executor<S> {
         Ok(true)
     }
 
+    /// Writes like [`Self::write`] and returns the response, without its managed fields.
+    pub(crate) async fn write_returning<K>(
+        &self,
+        key: &ObjectKey,
+        operation: &Operation<'_>,
+    ) -> Result<Option<K>, kube::Error>
+    where
+        K: Cached<S> + Resource<DynamicType = ()> + Clone + DeserializeOwned,
+    {
+        let Some(mut object) = operation.send::<K>(&self.client, self.field_manager, key).await? else {
+            return Ok(None);
+        };
+        object.meta_mut().managed_fields = None;
+        self.cache.apply_response(object.clone());
+        Ok(Some(object))
+    }
+
     /// Writes a large object and receives only its new metadata. The caller knows the rest, and updates the cache.
     pub(crate) async fn write_returning_metadata<K>(
         &self,

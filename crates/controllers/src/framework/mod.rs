@@ -34,6 +34,7 @@ pub use env::Env;
 #[cfg(test)]
 pub(crate) use env::fixed_env;
 pub use events::emit_warning;
+pub(crate) use events::{emit, new_event};
 pub(crate) use executor::Executor;
 pub use failure_signal::FailureSignal;
 pub(crate) use failure_signal::{catch_panic, catch_panic_sync};

@@ -1,0 +1,83 @@
+//! Claims the cluster name, adopts the referenced components and releases the others.
+
+use allotment_api::controlplanes::{Component, ComponentKind};
+use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::Problem;
+use allotment_core::controlplanes::ownership::{
+    adopt, check_cluster_name, check_secret_owners, claim, disown, has_claimed_name, remove_finalizer,
+    resolve_reference,
+};
+use allotment_core::controlplanes::update::inherit_version;
+use futures::future::try_join_all;
+
+use super::Pass;
+use crate::controlplanes::{Progress, RuntimeError};
+use crate::framework::ObjectKey;
+
+impl Pass<'_> {
+    /// Makes the report list exactly the referenced components that the control plane can own.
+    pub(super) async fn adopt_components(&mut self) -> Result<(), RuntimeError> {
+        let (controller, referenced) = (self.controller, self.resolve_references());
+        self.claim_name(!referenced.is_empty()).await?;
+        self.release_unreferenced().await?;
+        let (plane, ncp) = (&self.plane, &self.ncp);
+        let adoptions = referenced.into_iter().map(|component| async move {
+            let mut report = controller.report_of(component);
+            let edit = |component: &mut Component| {
+                adopt(&mut component.metadata, plane, report.is_external);
+                if !report.is_external {
+                    inherit_version(component, &ncp.metadata);
+                }
+            };
+            controller.writes.edit_component(&mut report.component, edit).await?;
+            Ok::<_, kube::Error>(report)
+        });
+        self.report.components = try_join_all(adoptions).await?;
+        Ok(())
+    }
+
+    /// Returns the usable components, and reports a reference that has none.
+    fn resolve_references(&mut self) -> Vec<Component> {
+        let state = self.controller.cache.read();
+        let (mut components, mut problems) = (Vec::new(), Vec::new());
+        for kind in ComponentKind::ALL {
+            let find = |name: &str| state.component(kind, &ObjectKey::new(&self.plane.namespace, name));
+            match resolve_reference(&self.ncp, kind, find) {
+                Ok(component) => components.push(component),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        // A component that does not exist may be about to be created, so other problems come first.
+        self.report.problem = problems.into_iter().min_by_key(|problem| problem.reason == Reason::RefNotFound);
+        components
+    }
+
+    async fn claim_name(&mut self, fix_name: bool) -> Result<(), RuntimeError> {
+        let (controller, plane) = (self.controller, &self.plane);
+        let _guard = if has_claimed_name(&self.ncp) { None } else { Some(controller.name_lock.lock().await) };
+        check_cluster_name(&self.ncp, &plane.cluster_name, controller.cache.read().namesakes(plane))?;
+        check_secret_owners(plane, &self.secrets)?;
+        // The finalizer could never be removed without the runtime.
+        self.runtime()?;
+        Ok(controller.writes.edit(&mut self.ncp, |ncp| claim(&mut ncp.metadata, plane, fix_name)).await?)
+    }
+
+    /// Stops and disowns components whose reference was changed before the control plane was initialized.
+    async fn release_unreferenced(&mut self) -> Result<(), RuntimeError> {
+        let owned = self.report.components.iter().map(|report| &report.component);
+        let unreferenced: Vec<_> =
+            owned.filter(|owned| self.ncp.spec.component_name(owned.kind) != Some(owned.name())).cloned().collect();
+        for mut component in unreferenced {
+            if self.remove_workload(&component).await? == Progress::Pending {
+                let message = format!("waiting for the replaced {} {} to stop", component.kind, component.name());
+                return Err(Problem::new(Reason::ComponentsNotReady, message).into());
+            }
+            let release = |component: &mut Component| {
+                disown(&mut component.metadata, &self.plane);
+                remove_finalizer(&mut component.metadata);
+            };
+            self.controller.writes.edit_component(&mut component, release).await?;
+        }
+        Ok(())
+    }
+}

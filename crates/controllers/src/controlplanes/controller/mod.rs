@@ -1,0 +1,169 @@
+//! The controller that reconciles a NestedControlPlane together with its components.
+//!
+//! # Flow
+//! A [`Pass`] claims the cluster name, adopts the components, renders their workloads, reserves addresses, issues
+//! certificates, hands each workload to the runtime, and then writes the statuses. No step waits for a workload.
+//!
+//! # Guarantees
+//! Finalizers and annotations are stored before the effects that they describe, so a pass can stop at any point.
+
+mod adoption;
+mod deletion;
+mod network;
+mod secrets;
+mod status;
+mod workloads;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_api::controlplanes::{Component, NestedControlPlane, names};
+use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::ownership::{is_external, is_paused};
+use allotment_core::controlplanes::status::{ComponentReport, Report};
+use allotment_core::controlplanes::{ControlPlane, Problem, Secrets};
+use allotment_pki::KeySource;
+use async_trait::async_trait;
+use kube::{Client, ResourceExt};
+
+use super::cache::State;
+use super::cluster_api::{Cluster, find_cluster};
+use super::writes::Writes;
+use super::{ControlPlaneOptions, Runtime, RuntimeError};
+use crate::framework::{Cache, Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
+
+/// Interval for retrying after a problem, and for reading objects that no watch covers.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// Timeout for one runtime call, so that a stuck control plane cannot keep a worker.
+const RUNTIME_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub(super) struct ControlPlaneController {
+    pub(super) cache: Arc<Cache<State>>,
+    pub(super) client: Client,
+    pub(super) writes: Writes,
+    pub(super) options: ControlPlaneOptions,
+    pub(super) keys: Arc<dyn KeySource>,
+    pub(super) env: Env,
+    /// Held from checking a cluster name to recording it, so that two control planes cannot both claim it.
+    pub(super) name_lock: tokio::sync::Mutex<()>,
+}
+
+/// The state of one reconcile. Its objects include the pass's own writes.
+struct Pass<'a> {
+    controller: &'a ControlPlaneController,
+    ncp: NestedControlPlane,
+    plane: ControlPlane,
+    cluster: Option<Cluster>,
+    secrets: Secrets,
+    report: Report,
+    requeue: Option<Duration>,
+}
+
+#[async_trait]
+impl Reconcile for ControlPlaneController {
+    fn name(&self) -> &'static str {
+        "control-planes"
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let Some(ncp) = self.cache.read().control_planes.get(key).cloned() else { return Ok(Next::Change) };
+        let cluster = find_cluster(&self.client, &ncp).await?;
+        let mut pass = Pass::new(self, Arc::unwrap_or_clone(ncp), cluster);
+        pass.run().await?;
+        Ok(pass.requeue.map_or(Next::Change, Next::After))
+    }
+}
+
+impl<'a> Pass<'a> {
+    fn new(controller: &'a ControlPlaneController, ncp: NestedControlPlane, cluster: Option<Cluster>) -> Self {
+        let mut plane = ControlPlane::of(&ncp, controller.options.default_runtime);
+        if let Some(cluster) = cluster.as_ref().filter(|_| !ncp.annotations().contains_key(names::CLUSTER_NAME)) {
+            plane.cluster_name.clone_from(&cluster.name);
+        }
+        let owned = controller.cache.read().owned_by(&plane);
+        let components = owned.into_iter().map(|component| controller.report_of(component)).collect();
+        let (report, requeue) = (Report { components, ..Report::default() }, cluster.as_ref().map(|_| POLL_INTERVAL));
+        Pass { controller, ncp, plane, cluster, secrets: Secrets::new(), report, requeue }
+    }
+
+    async fn run(&mut self) -> Result<(), ReconcileError> {
+        if let Some(message) = self.pause_message() {
+            self.write_paused(&message).await?;
+            return self.keep_serving().await.map_err(ReconcileError::other);
+        }
+        let is_deleting = self.ncp.metadata.deletion_timestamp.is_some();
+        match if is_deleting { self.delete().await } else { self.converge().await } {
+            Ok(()) if is_deleting => return Ok(()),
+            Ok(()) => {}
+            Err(error) => {
+                let problem = self.problem_from(error)?;
+                let problem = if is_deleting { Problem::new(Reason::Deleting, problem.message) } else { problem };
+                self.observe_workloads(&problem).await?;
+                self.report.problem = Some(problem);
+            }
+        }
+        Ok(self.write_statuses().await?)
+    }
+
+    async fn converge(&mut self) -> Result<(), RuntimeError> {
+        self.read_secrets().await?;
+        self.adopt_components().await?;
+        self.finalize_components().await?;
+        self.plan_updates();
+        let network = self.ensure_network().await?;
+        let revisions = self.ensure_certificates(&network, &self.unknown_revisions()).await?;
+        self.ensure_workloads(&revisions).await?;
+        // A rotation moves to its next phase once the workloads have loaded the current Secrets.
+        self.ensure_certificates(&network, &self.loaded_revisions()).await?;
+        Ok(())
+    }
+
+    fn pause_message(&self) -> Option<String> {
+        if is_paused(&self.ncp.metadata) {
+            return Some(format!("remove the annotation {} from the NestedControlPlane to resume", names::PAUSED));
+        }
+        let cluster = self.cluster.as_ref().filter(|cluster| cluster.is_paused)?;
+        Some(format!("unset spec.paused of Cluster {} to resume", cluster.name))
+    }
+
+    fn runtime(&self) -> Result<&'a dyn Runtime, Problem> {
+        let kind = self.plane.runtime;
+        let runtime = self.controller.options.runtimes.iter().find(|runtime| runtime.kind() == kind);
+        runtime.map(Arc::as_ref).ok_or_else(|| {
+            let message = format!("this installation has no {kind} runtime; recreate the control plane on another one");
+            Problem::new(Reason::RuntimeMismatch, message)
+        })
+    }
+
+    /// Converts an error for the status and schedules a retry. Transient API errors end the pass instead, because they
+    /// say nothing about the control plane's health.
+    fn problem_from(&mut self, error: RuntimeError) -> Result<Problem, kube::Error> {
+        self.requeue_after(POLL_INTERVAL);
+        match error {
+            RuntimeError::Blocked(problem) => Ok(problem),
+            RuntimeError::Api(error) if !is_rejection(&error) => Err(error),
+            error => Ok(Problem::new(Reason::RuntimeFailed, error_chain(&error))),
+        }
+    }
+
+    fn requeue_after(&mut self, delay: Duration) {
+        self.requeue = Some(self.requeue.map_or(delay, |earlier| earlier.min(delay)));
+    }
+}
+
+impl ControlPlaneController {
+    fn report_of(&self, component: Component) -> ComponentReport {
+        let is_external = is_external(&component, &self.options.disabled);
+        ComponentReport::new(component, is_external)
+    }
+}
+
+/// Limits a runtime call to [`RUNTIME_TIMEOUT`].
+async fn bounded<T>(call: impl Future<Output = Result<T, RuntimeError>>) -> Result<T, RuntimeError> {
+    tokio::time::timeout(RUNTIME_TIMEOUT, call).await.map_err(|_| RuntimeError::other("the runtime timed out"))?
+}
+
+/// Returns whether the API server would reject the request again, for example because of a quota or a policy.
+fn is_rejection(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if matches!(status.code, 400 | 403 | 413 | 422))
+}

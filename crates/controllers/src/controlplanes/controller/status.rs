@@ -1,0 +1,84 @@
+//! Writes the statuses of a control plane and its in-tree components, and emits Events for their transitions.
+
+use allotment_api::controlplanes::{Component, NestedControlPlane, names};
+use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::ownership::is_paused;
+use allotment_core::controlplanes::status::{ComponentReport, is_error, mark_paused, transitions};
+use allotment_core::controlplanes::update::record_reached;
+use futures::future::try_join_all;
+use kube::{Resource, ResourceExt};
+use tracing::debug;
+
+use super::Pass;
+use crate::framework::{emit, error_chain, new_event, with_timeout};
+
+impl Pass<'_> {
+    pub(super) async fn write_statuses(&mut self) -> Result<(), kube::Error> {
+        let (writes, now) = (&self.controller.writes, self.controller.env.now());
+        if !self.plane.initialized && self.report.is_initialized() {
+            let annotation = [(names::INITIALIZED.to_owned(), "true".to_owned())];
+            writes.edit(&mut self.ncp, |ncp| ncp.annotations_mut().extend(annotation)).await?;
+            self.plane.initialized = true;
+        }
+        let reports = std::mem::take(&mut self.report.components);
+        self.report.components = try_join_all(reports.into_iter().map(|report| self.write_component(report))).await?;
+        let (old, new) = (self.ncp.status.clone().unwrap_or_default(), self.report.status(&self.ncp, now));
+        writes.edit(&mut self.ncp, |ncp| ncp.status = Some(new.clone())).await?;
+        for (reason, message) in transitions(&old.common.conditions, &new.common.conditions) {
+            self.emit(reason, message).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn write_paused(&mut self, message: &str) -> Result<(), kube::Error> {
+        let now = self.controller.env.now();
+        for report in &self.report.components {
+            if !report.is_external {
+                self.pause_component(&mut report.component.clone(), message).await?;
+            }
+        }
+        let edit = |ncp: &mut NestedControlPlane| {
+            mark_paused(&mut ncp.status.get_or_insert_default().common, ncp.metadata.generation, message, now);
+        };
+        self.controller.writes.edit(&mut self.ncp, edit).await
+    }
+
+    async fn write_component(&self, mut report: ComponentReport) -> Result<ComponentReport, kube::Error> {
+        let metadata = &report.component.metadata;
+        let is_gone = metadata.deletion_timestamp.is_some() && metadata.finalizers.as_ref().is_none_or(Vec::is_empty);
+        if report.is_external || is_gone {
+            return Ok(report);
+        }
+        if is_paused(metadata) {
+            let message = format!("remove the annotation {} to resume", names::PAUSED);
+            self.pause_component(&mut report.component, &message).await?;
+            return Ok(report);
+        }
+        let (writes, status) = (&self.controller.writes, report.status(Some(&self.plane), self.controller.env.now()));
+        let new_error = report.new_error();
+        let ComponentReport { component, state, .. } = &mut report;
+        writes.edit_component(component, |component| record_reached(&mut component.metadata, state)).await?;
+        writes.edit_component(component, |component| component.status = Some(status)).await?;
+        if let Some(problem) = new_error {
+            self.emit(problem.reason, &problem.message).await;
+        }
+        Ok(report)
+    }
+
+    async fn pause_component(&self, component: &mut Component, message: &str) -> Result<(), kube::Error> {
+        let (generation, now) = (component.metadata.generation, self.controller.env.now());
+        let edit = |component: &mut Component| {
+            mark_paused(&mut component.status.get_or_insert_default().common, generation, message, now);
+        };
+        self.controller.writes.edit_component(component, edit).await
+    }
+
+    /// Emits an Event for the control plane. The problems of its components are reported there too.
+    async fn emit(&self, reason: Reason, message: &str) {
+        let type_ = if is_error(reason) { "Warning" } else { "Normal" };
+        let event = new_event(self.controller.env.now(), self.ncp.object_ref(&()), type_, reason, message);
+        if let Err(error) = with_timeout(emit(&self.controller.client, &event)).await {
+            debug!(object = %self.plane.key(), error = %error_chain(&error), "failed to write an Event");
+        }
+    }
+}

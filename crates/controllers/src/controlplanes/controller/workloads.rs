@@ -1,0 +1,162 @@
+//! Renders the components' workloads and hands them to the runtime in start order.
+
+use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, RuntimeKind};
+use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::order::{Gate, decide_gate, etcd_servers};
+use allotment_core::controlplanes::ownership::is_paused;
+use allotment_core::controlplanes::status::ComponentReport;
+use allotment_core::controlplanes::update::{UpdatePlan, decide_update, has_started, last_good, record_applied};
+use allotment_core::controlplanes::{Problem, Readiness, RenderInput, Workload, WorkloadState, render};
+
+use super::secrets::{LoadedRevisions, Revisions};
+use super::{Pass, bounded};
+use crate::controlplanes::{DesiredWorkload, RuntimeError};
+
+impl Pass<'_> {
+    pub(super) fn plan_updates(&mut self) {
+        for index in self.managed() {
+            let component = &self.report.components[index].component;
+            let render = |spec: &ComponentSpec| self.render(component.kind, spec);
+            let update = if is_paused(&component.metadata) {
+                UpdatePlan { target: last_good(component, render), ..UpdatePlan::default() }
+            } else {
+                let head = self.controller.options.channels.head(component.kind, component.spec.channel());
+                decide_update(component, head, self.report.peer_version(component.kind), render)
+            };
+            self.report.components[index].update = update;
+        }
+    }
+
+    pub(super) async fn ensure_workloads(&mut self, revisions: &Revisions) -> Result<(), kube::Error> {
+        for index in self.managed() {
+            let state = match self.ensure_workload(index, revisions).await {
+                Ok(Some(state)) => state,
+                Ok(None) => self.observe(index).await?,
+                Err(error) => {
+                    self.report.components[index].problem = Some(self.problem_from(error)?);
+                    self.observe(index).await?
+                }
+            };
+            if let Some(delay) = state.recheck_after {
+                self.requeue_after(delay);
+            }
+            self.report.components[index].state = state;
+        }
+        Ok(())
+    }
+
+    /// Reads the state of all workloads, while `problem` keeps the control plane from changing them.
+    pub(super) async fn observe_workloads(&mut self, problem: &Problem) -> Result<(), kube::Error> {
+        for index in self.managed() {
+            let state = self.observe(index).await?;
+            let report = &mut self.report.components[index];
+            if state.readiness == Readiness::Stopped {
+                report.waiting = Some(Problem::new(Reason::WaitingForControlPlane, &problem.message));
+            }
+            report.state = state;
+        }
+        Ok(())
+    }
+
+    /// Serves a paused logical control plane again after a restart. Other workloads outlive this process.
+    pub(super) async fn keep_serving(&mut self) -> Result<(), RuntimeError> {
+        if self.plane.runtime != RuntimeKind::Logical || self.ncp.metadata.deletion_timestamp.is_some() {
+            return Ok(());
+        }
+        self.read_secrets().await?;
+        for index in self.managed() {
+            let component = &self.report.components[index].component;
+            if let Some((spec, workload)) = last_good(component, |spec| self.render(component.kind, spec)) {
+                self.apply(&Component { spec, ..component.clone() }, workload, "").await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns what is known before the runtime is called: any component may run with any revision.
+    pub(super) fn unknown_revisions(&self) -> LoadedRevisions {
+        let managed = self.report.components.iter().filter(|report| report.is_managed());
+        let started = managed.filter(|report| self.plane.initialized || has_started(&report.component));
+        started.map(|report| (report.component.kind, None)).collect()
+    }
+
+    pub(super) fn loaded_revisions(&self) -> LoadedRevisions {
+        let running = self.report.components.iter().filter(|report| report.state.readiness != Readiness::Stopped);
+        running.map(|report| (report.component.kind, report.state.secrets_revision.clone())).collect()
+    }
+
+    /// Returns `None` if the workload must stay as it is.
+    async fn ensure_workload(
+        &mut self,
+        index: usize,
+        revisions: &Revisions,
+    ) -> Result<Option<WorkloadState>, RuntimeError> {
+        let component = &self.report.components[index].component;
+        let gate = decide_gate(self.plane.runtime, component, |kind| {
+            self.report.get(kind).map(ComponentReport::as_dependency)
+        });
+        let report = &mut self.report.components[index];
+        match gate {
+            Gate::Open => {}
+            Gate::Degraded(problem) => report.waiting = Some(problem),
+            Gate::Closed(problem) => {
+                report.waiting = Some(problem);
+                return Ok(None);
+            }
+        }
+        let revision = revisions.get(&report.component.kind).cloned().transpose()?;
+        let Some((revision, (spec, workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
+        let writes = &self.controller.writes;
+        writes
+            .edit_component(&mut report.component, |component| record_applied(&mut component.metadata, &spec))
+            .await?;
+        let component = Component { spec, ..report.component.clone() };
+        self.apply(&component, workload, &revision).await.map(Some)
+    }
+
+    async fn apply(
+        &self,
+        component: &Component,
+        mut workload: Workload,
+        secrets_revision: &str,
+    ) -> Result<WorkloadState, RuntimeError> {
+        let (plane, secrets, external_etcd) = (&self.plane, &self.secrets, self.external_etcd().is_some());
+        workload.adapt_to_ca(secrets);
+        let desired =
+            DesiredWorkload { plane, component, workload: &workload, secrets, secrets_revision, external_etcd };
+        bounded(self.runtime()?.ensure(&desired)).await
+    }
+
+    async fn observe(&mut self, index: usize) -> Result<WorkloadState, kube::Error> {
+        let component = &self.report.components[index].component;
+        if !self.plane.initialized && !has_started(component) {
+            return Ok(WorkloadState::default());
+        }
+        let state = async { bounded(self.runtime()?.observe(&self.plane, component.kind)).await }.await;
+        state.or_else(|error| {
+            Ok(WorkloadState { readiness: Readiness::NotReady(self.problem_from(error)?), ..WorkloadState::default() })
+        })
+    }
+
+    fn render(&self, kind: ComponentKind, spec: &ComponentSpec) -> Result<Workload, Problem> {
+        let options = &self.controller.options;
+        let input = RenderInput {
+            plane: &self.plane,
+            kind,
+            version: spec.version().unwrap_or_default(),
+            spec,
+            etcd_servers: &self.external_etcd().map(etcd_servers).unwrap_or_default(),
+            image_registry: options.image_registry.as_deref(),
+        };
+        render(&options.channels, &input)
+    }
+
+    fn external_etcd(&self) -> Option<&Component> {
+        self.report.get(ComponentKind::Etcd).filter(|report| report.is_external).map(|report| &report.component)
+    }
+
+    /// Returns the positions in the report of the components that Allotment runs.
+    fn managed(&self) -> Vec<usize> {
+        (0..self.report.components.len()).filter(|index| self.report.components[*index].is_managed()).collect()
+    }
+}

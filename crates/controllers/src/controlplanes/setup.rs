@@ -1,0 +1,47 @@
+//! Registers the watches, controllers and runtimes of the control plane area.
+
+use std::sync::Arc;
+
+use allotment_api::controlplanes::{NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd, names};
+use allotment_pki::KeySource;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+
+use super::cache::State;
+use super::controller::ControlPlaneController;
+use super::orphans::OrphanController;
+use super::writes::Writes;
+use super::{ControlPlaneOptions, Notifier};
+use crate::framework::{Executor, Registry, WatchOptions};
+
+const FIELD_MANAGER: &str = "allot-control-planes";
+
+pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) {
+    // Admission does not use this cache, so a standby replica needs no watches.
+    let Some(env) = registry.env.clone() else { return };
+    let cache = registry.add_cache(State::default());
+    registry.watch::<NestedControlPlane, _>(&cache);
+    registry.watch::<NestedEtcd, _>(&cache);
+    registry.watch::<NestedAPIServer, _>(&cache);
+    registry.watch::<NestedControllerManager, _>(&cache);
+    let (named, owned) = (names::CLUSTER_NAME_LABEL, names::CONTROL_PLANE_UID_LABEL);
+    registry.watch_with(&cache, WatchOptions::default().labels(named), |secret: Secret| secret);
+    registry.watch_with(&cache, WatchOptions::default().labels(owned), |service: Service| service);
+    registry.watch_with(&cache, WatchOptions::default().labels(owned), |slice: EndpointSlice| slice);
+
+    let notifier = Notifier(cache.queues.control_planes.clone());
+    let options = options.clone();
+    for runtime in &options.runtimes {
+        let (runtime, notifier) = (runtime.clone(), notifier.clone());
+        registry.task(async move { runtime.run(notifier).await });
+    }
+
+    let client = registry.client.clone();
+    let writes = || Writes(Executor::new(client.clone(), FIELD_MANAGER, cache.clone()));
+    let disabled = options.disabled.clone();
+    let orphans = OrphanController { cache: cache.clone(), writes: writes(), disabled, env: env.clone() };
+    registry.controller(&cache, &cache.queues.orphans, orphans);
+    let (writes, name_lock) = (writes(), tokio::sync::Mutex::default());
+    let controller = ControlPlaneController { cache: cache.clone(), client, writes, options, keys, env, name_lock };
+    registry.controller(&cache, &cache.queues.control_planes, controller);
+}
