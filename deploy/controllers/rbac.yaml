@@ -73,6 +73,45 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   verbs: [get, list, watch, create, patch]
+# The remaining rules are for nested control planes. Without them, the controllers start with that feature disabled.
+- apiGroups: [controlplane.cluster.x-k8s.io]
+  resources:
+  - nestedcontrolplanes
+  - nestedcontrolplanes/status
+  - nestedcontrolplanes/finalizers
+  - nestedetcds
+  - nestedetcds/status
+  - nestedetcds/finalizers
+  - nestedapiservers
+  - nestedapiservers/status
+  - nestedapiservers/finalizers
+  - nestedcontrollermanagers
+  - nestedcontrollermanagers/status
+  - nestedcontrollermanagers/finalizers
+  verbs: [get, list, watch, create, update, patch, delete]
+- apiGroups: [nested.cluster.openmcp.cloud]
+  resources: ["*"]
+  verbs: ["*"]
+# Read the name, endpoint and paused state of a Cluster API Cluster.
+- apiGroups: [cluster.x-k8s.io]
+  resources: [clusters]
+  verbs: [get, list]
+# Run the components in their control plane's namespace.
+- apiGroups: [apps]
+  resources: [statefulsets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [services, configmaps]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [pods, persistentvolumeclaims]
+  verbs: [get, list, watch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

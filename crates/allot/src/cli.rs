@@ -1,6 +1,7 @@
 //! Command-line definitions. The doc comments on commands and arguments are the help text.
 
 mod catalog;
+mod controlplane_flags;
 mod inspect;
 mod limits;
 #[cfg(test)]
@@ -17,6 +18,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::duration;
 
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
+pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
@@ -119,6 +121,8 @@ pub(crate) struct Up {
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = namespace)]
     pub(crate) environment: String,
     #[command(flatten)]
+    pub(crate) control_planes: ControlPlaneFlags,
+    #[command(flatten)]
     pub(crate) lifetimes: Lifetimes,
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
@@ -179,6 +183,8 @@ pub(crate) struct Controllers {
     /// Do not install or manage CloudProfiles, PrivateCloudProfiles and Shoots
     #[arg(long)]
     pub(crate) without_catalog: bool,
+    #[command(flatten)]
+    pub(crate) control_planes: ControlPlaneFlags,
     #[command(flatten)]
     pub(crate) lifetimes: Lifetimes,
     #[command(flatten)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{ApiServer, TenantConfig};
+use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_controllers::framework::{Env, Tasks, supervise};
 use allotment_controllers::providers::Runner;
 use allotment_controllers::providers::kind::Programs;
@@ -59,6 +60,7 @@ pub struct Landscape {
     admission: Arc<Context>,
     readiness: Arc<ControllersSynced>,
     runner: Option<Arc<dyn Runner>>,
+    control_planes: Option<ControlPlaneOptions>,
 }
 
 impl fmt::Debug for Landscape {
@@ -102,13 +104,20 @@ impl Landscape {
         // The server owns admission, so a strong reference would form a cycle.
         admission.set_client(weak_client_of(clusters.server().downgrade(), user.clone()));
         let client = client_of(clusters.server(), &Tenant::platform(), user);
-        Ok(Landscape { clusters, client, admission, readiness, runner: None })
+        Ok(Landscape { clusters, client, admission, readiness, runner: None, control_planes: None })
     }
 
     /// Sets the runner for external providers. Without one, they are not started.
     #[must_use]
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         Landscape { runner: Some(runner), ..self }
+    }
+
+    /// Enables the controller for nested control planes. The landscape adds the logical runtime to `options`.
+    #[must_use]
+    pub fn with_control_planes(self, options: ControlPlaneOptions) -> Self {
+        self.admission.set_channels(options.channels.clone());
+        Landscape { control_planes: Some(options), ..self }
     }
 
     /// Installs any missing namespaces, CRDs, roles and default objects.
@@ -128,7 +137,14 @@ impl Landscape {
             Some(runner) => providers.with_runner(runner.clone()),
             None => providers,
         };
-        let controllers = self.clusters.start_controllers(tasks, client, providers, self.clusters.env(), settings);
+        let controllers = self.clusters.start_controllers(
+            tasks,
+            client,
+            providers,
+            self.clusters.env(),
+            settings,
+            self.control_planes.as_ref(),
+        );
         self.admission.controllers.set(controllers.clone());
         self.readiness.controllers.set(controllers.clone());
         controllers

@@ -9,9 +9,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
+use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_controllers::framework::{
     DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, error_chain, error_hint, log_failure,
 };
@@ -20,7 +22,7 @@ use allotment_controllers::{Controllers, Settings, observe};
 use allotment_machinery::backoff::exponential;
 use allotment_pki::KeySource;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
-use kube::api::PostParams;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, Client};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -87,6 +89,7 @@ pub struct ExternalLandscape {
     areas: Vec<Area>,
     admission: Arc<Context>,
     webhook: Webhook,
+    control_planes: Option<ControlPlaneOptions>,
 }
 
 impl fmt::Debug for ExternalLandscape {
@@ -129,7 +132,44 @@ impl ExternalLandscape {
             areas,
             admission,
             webhook,
+            control_planes: None,
         })
+    }
+
+    /// Enables nested control planes. The landscape adds the logical runtime to `options`.
+    ///
+    /// If permissions are missing or another system serves the kinds, it logs a warning and leaves them disabled.
+    ///
+    /// # Errors
+    /// Fails if the API server is unavailable.
+    pub async fn with_control_planes(mut self, options: ControlPlaneOptions) -> Result<Self, LandscapeError> {
+        if let Some(obstacle) = self.control_plane_obstacle().await? {
+            warn!("nested control planes are disabled: {obstacle}, then restart");
+            return Ok(self);
+        }
+        self.areas.push(areas::controlplanes::AREA);
+        self.admission.set_channels(options.channels.clone());
+        let webhook = Webhook::new(areas::admission_chain(&self.areas, &self.admission));
+        Ok(ExternalLandscape { webhook, control_planes: Some(options), ..self })
+    }
+
+    /// Returns why the control plane area cannot run on this API server, and the fix.
+    async fn control_plane_obstacle(&self) -> Result<Option<String>, LandscapeError> {
+        let (client, area) = (&self.client, &[areas::controlplanes::AREA]);
+        let mut missing = permissions::missing(client, area).await?;
+        // Some authorizers cannot list their rules, so try a request too.
+        let listed = Api::<NestedControlPlane>::all(client.clone()).list(&ListParams::default().limit(1)).await;
+        if missing.is_empty() && matches!(listed, Err(kube::Error::Api(status)) if status.code == 403) {
+            missing.push("list nestedcontrolplanes".to_owned());
+        }
+        if let Some(first) = missing.first() {
+            let user = &self.user;
+            return Ok(Some(format!("{user} lacks permissions such as `{first}`; apply deploy/controllers/rbac.yaml")));
+        }
+        match check_kinds(client, area).await {
+            Err(LandscapeError::Foreign { found }) => Ok(Some(format!("another system manages {found}; remove it"))),
+            result => result.map(|()| None),
+        }
     }
 
     /// Returns the platform's user name on the API server.
@@ -150,9 +190,7 @@ impl ExternalLandscape {
     /// # Errors
     /// Fails on a conflict, or if the API server is unavailable.
     pub async fn check_kinds(&self) -> Result<(), LandscapeError> {
-        // Check APIServices first, because discovery fails while an aggregated server is down.
-        with_timeout(conflicts::check_api_services(&self.client, &self.areas)).await?;
-        conflicts::check_resources(&self.client, &self.areas).await
+        check_kinds(&self.client, &self.areas).await
     }
 
     fn installer(&self, client: &Client) -> Installer<'_> {
@@ -230,7 +268,14 @@ impl ExternalLandscape {
     pub fn run_controllers(&self, tasks: &Tasks, client: &Client, clusters: &LogicalClusters) -> Arc<Controllers> {
         let images = Deployments::new(client.clone(), self.environment.clone());
         let providers = clusters.providers(client.clone()).with_runner(Arc::new(images));
-        let controllers = clusters.start_controllers(tasks, client, providers, &self.env, &self.settings);
+        let controllers = clusters.start_controllers(
+            tasks,
+            client,
+            providers,
+            &self.env,
+            &self.settings,
+            self.control_planes.as_ref(),
+        );
         let (admission, started) = (self.admission.clone(), controllers.clone());
         tasks.spawn(async move {
             // The standby caches are more complete until these have synced.
@@ -305,6 +350,12 @@ impl ExternalLandscape {
             Ok(_) => Err(not_ready("the API server does not call the webhooks yet".to_owned())),
         }
     }
+}
+
+async fn check_kinds(client: &Client, areas: &[Area]) -> Result<(), LandscapeError> {
+    // Check APIServices first, because discovery fails while an aggregated server is down.
+    with_timeout(conflicts::check_api_services(client, areas)).await?;
+    conflicts::check_resources(client, areas).await
 }
 
 /// Returns a warning if other clients probably share this identity. They would bypass the ownership rules.

@@ -9,14 +9,14 @@ use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, bootstrap_template};
 use allotment_apiserver::tls::ServingCertificates;
-use allotment_controllers::controlplanes::Runtime;
+use allotment_controllers::controlplanes::{ControlPlaneOptions, Runtime};
 use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::ProviderRegistry;
 use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime};
-use allotment_controllers::{Controllers, Settings, start};
+use allotment_controllers::{Controllers, ControllersBuilder, Settings};
 use allotment_core::quota::TenantLimits;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
@@ -137,8 +137,20 @@ impl LogicalClusters {
         providers: ProviderRegistry,
         env: &Env,
         settings: &Settings,
+        control_planes: Option<&ControlPlaneOptions>,
     ) -> Arc<Controllers> {
-        let controllers = Arc::new(start(tasks, client, providers, env, settings));
+        let mut control_planes = control_planes.cloned();
+        if let Some(options) = &mut control_planes {
+            options.runtimes.push(self.control_plane_runtime());
+        }
+        let mut builder = ControllersBuilder::new(tasks, client, env).requests(settings, providers);
+        if !settings.without_catalog {
+            builder = builder.catalog();
+        }
+        if let Some(options) = &control_planes {
+            builder = builder.control_planes(options, self.keys.clone());
+        }
+        let controllers = Arc::new(builder.start());
         self.set_controllers(&controllers);
         controllers
     }

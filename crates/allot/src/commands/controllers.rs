@@ -88,6 +88,7 @@ fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
         client,
         data_dir: arguments.data_dir,
         listen: arguments.listen,
+        control_planes: arguments.control_planes,
         url: arguments.url,
         webhook_listen: arguments.webhook_listen,
         webhook_address: service.or(url.map(WebhookAddress::Url)),

@@ -86,6 +86,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
     let options = Options {
         data_dir: dir.join("data"),
         listen: Some(([127, 0, 0, 1], 0).into()),
+        control_planes: Default::default(),
         access_token_lifetime: Duration::from_secs(12 * 3600),
         provisioning_deadline: Duration::from_secs(30 * 60),
         tenant_limits: Default::default(),

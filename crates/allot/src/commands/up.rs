@@ -37,6 +37,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     let options = Options {
         data_dir,
         listen: arguments.listen,
+        control_planes: arguments.control_planes,
         access_token_lifetime: arguments.lifetimes.access_token_lifetime,
         provisioning_deadline: arguments.lifetimes.provisioning_deadline,
         tenant_limits: arguments.limits.into(),

@@ -95,6 +95,7 @@ mod tests {
         let options = || Options {
             data_dir: dir.join("data"),
             listen: Some(([127, 0, 0, 1], 0).into()),
+            control_planes: Default::default(),
             access_token_lifetime: Duration::from_secs(3600),
             provisioning_deadline: Duration::from_secs(60),
             tenant_limits: Default::default(),

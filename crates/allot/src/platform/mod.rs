@@ -4,6 +4,7 @@
 
 mod certificates;
 mod children;
+mod controlplanes;
 mod env;
 mod fatal;
 mod files;
@@ -22,6 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::controlplanes::RuntimeKind;
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
@@ -33,6 +35,7 @@ use allotment_store::{Embedded, OpenError};
 use anyhow::Context as _;
 use tracing::warn;
 
+use crate::cli::ControlPlaneFlags;
 use crate::exit::{Code, Failure};
 use certificates::Issuer;
 use children::{Children, ChildrenConfig};
@@ -52,6 +55,7 @@ pub(crate) struct Options {
     pub(crate) data_dir: PathBuf,
     /// The listen address. If unset, the previous address or the default is used.
     pub(crate) listen: Option<SocketAddr>,
+    pub(crate) control_planes: ControlPlaneFlags,
     /// The lifetime of tokens issued for AccessRequests.
     pub(crate) access_token_lifetime: Duration,
     /// The time that a new Cluster has to become ready before the scheduler tries another one.
@@ -91,6 +95,8 @@ impl Platform {
         let dir = DataDir::inspect(&options.data_dir)?;
         dir.check_embedded()?;
         dir.undo_fs_group();
+        let control_planes =
+            controlplanes::options(&options.control_planes, RuntimeKind::Logical, dir.root(), options.leaf_lifetime)?;
         let env = system_env();
         // Validate the keys first. Opening the store can write, and an unusable directory must stay unchanged.
         let existing = dir.identity()?;
@@ -128,7 +134,7 @@ impl Platform {
             environment: options.environment,
             tasks: tasks.clone(),
         });
-        let landscape = landscape.with_runner(Arc::new(children));
+        let landscape = landscape.with_runner(Arc::new(children)).with_control_planes(control_planes);
         let certificates = Arc::new(ServingCertificates::new(&serving)?);
         landscape.clusters().set_tenant_limits(options.tenant_limits);
         landscape.clusters().set_serving_certificates(certificates.clone());

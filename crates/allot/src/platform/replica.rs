@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
@@ -40,7 +41,8 @@ use super::certificates::{self, Issuer};
 use super::metrics::Metrics;
 use super::programs::MachinePrograms;
 use super::webhooks::Webhooks;
-use super::{DataDir, fatal, listen, service, system_env};
+use super::{DataDir, controlplanes, fatal, listen, service, system_env};
+use crate::cli::ControlPlaneFlags;
 use crate::exit::{Code, Failure};
 
 /// Time to wait for the Lease before starting as a standby.
@@ -61,6 +63,7 @@ pub(crate) struct ReplicaOptions {
     pub(crate) data_dir: PathBuf,
     /// The listen address for logical clusters. If unset, the previous address or the default is used.
     pub(crate) listen: Option<SocketAddr>,
+    pub(crate) control_planes: ControlPlaneFlags,
     /// The advertised `https://HOST[:PORT]` of logical clusters. Defaults to the listen address.
     pub(crate) url: Option<String>,
     pub(crate) webhook_listen: SocketAddr,
@@ -120,6 +123,12 @@ impl Replica {
         dir.check_platform(None)?;
         dir.undo_fs_group();
         dir.identity()?;
+        let control_planes = controlplanes::options(
+            &options.control_planes,
+            RuntimeKind::Kubernetes,
+            dir.root(),
+            options.leaf_lifetime,
+        )?;
         if options.webhook_address.is_none() {
             check_reachable("--webhook-listen", options.webhook_listen, "--webhook-url or --webhook-service")?;
         }
@@ -148,12 +157,13 @@ impl Replica {
             environment: options.environment,
             identity,
         };
-        let external = Arc::new(ExternalLandscape::connect(config).await.map_err(anyhow::Error::from)?);
+        let external = ExternalLandscape::connect(config).await.map_err(anyhow::Error::from)?;
         let missing = external.missing_permissions().await.map_err(anyhow::Error::from)?;
         if !missing.is_empty() {
             return Err(Failure::new(Code::Failed, missing_permissions_message(external.user(), &missing)));
         }
         external.check_kinds().await.map_err(anyhow::Error::from)?;
+        let external = Arc::new(external.with_control_planes(control_planes).await.map_err(anyhow::Error::from)?);
         external.namespaces().await.map_err(anyhow::Error::from)?;
         let system = Api::<Namespace>::all(options.client).get("kube-system").await;
         let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;

@@ -7,6 +7,7 @@ use allotment_admission::{Caller, Config, Denial, Operation, Write};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_core::controlplanes::Channels;
 use allotment_machinery::env::Clock;
 use allotment_machinery::json;
 use kube::Client;
@@ -21,6 +22,7 @@ pub(crate) struct Context {
     /// The source of cached objects. It is empty during startup and restarts, so plugins must work without it.
     pub(crate) controllers: CurrentControllers,
     client: OnceLock<Client>,
+    channels: OnceLock<Arc<Channels>>,
 }
 
 impl fmt::Debug for Context {
@@ -33,12 +35,27 @@ impl Context {
     /// Creates a context that treats `platform_user` as the platform's own identity.
     pub(crate) fn new(platform_user: &str, clock: Arc<dyn Clock>) -> Self {
         let config = Config { platform_users: [platform_user.to_owned()].into() };
-        Context { config, clock, controllers: CurrentControllers::default(), client: OnceLock::new() }
+        Context {
+            config,
+            clock,
+            controllers: CurrentControllers::default(),
+            client: OnceLock::new(),
+            channels: OnceLock::new(),
+        }
     }
 
     /// Sets the client for lookups, unless one is set. The embedded server needs its plugins before it has clients.
     pub(crate) fn set_client(&self, client: Client) {
         let _ = self.client.set(client);
+    }
+
+    /// Sets the templates that control planes are validated against, unless they are set.
+    pub(crate) fn set_channels(&self, channels: Arc<Channels>) {
+        let _ = self.channels.set(channels);
+    }
+
+    pub(super) fn channels(&self) -> Arc<Channels> {
+        self.channels.get().cloned().unwrap_or_else(Channels::embedded)
     }
 
     pub(super) fn client(&self) -> Option<&Client> {

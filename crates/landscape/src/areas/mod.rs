@@ -4,6 +4,7 @@
 //! docs/dev/adding-a-kind.md.
 
 pub(crate) mod catalog;
+pub(crate) mod controlplanes;
 mod descriptor;
 mod rbac;
 pub(crate) mod requests;
@@ -16,7 +17,7 @@ use crate::admission::{Chain, Context};
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 
 /// All areas, in the order in which their admission plugins run.
-pub(crate) const ALL: &[Area] = &[requests::AREA, catalog::AREA];
+pub(crate) const ALL: &[Area] = &[requests::AREA, catalog::AREA, controlplanes::AREA];
 
 /// The marker of the requests area's default objects. Every installed landscape has it.
 pub(crate) const INITIALIZED_MARKER: &str = "landscape-made";

@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn groups_missing_verbs_by_resource() {
-        let required = manifest_rules().expect("the manifest is valid");
+        let required = required_rules(&[requests::AREA, catalog::AREA]).expect("the manifest is valid");
         assert!(required.len() > 5, "{required:?}");
         assert!(describe(uncovered(&required, &required)).is_empty());
         let all = PolicyRule {

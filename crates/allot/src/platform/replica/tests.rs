@@ -52,6 +52,7 @@ impl TestReplica {
             client: panicking_client(admin(kubernetes).await, armed.clone()),
             data_dir: data_dir.to_owned(),
             listen: Some(listen),
+            control_planes: Default::default(),
             url: None,
             webhook_listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             webhook_address: None,

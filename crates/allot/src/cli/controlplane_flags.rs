@@ -1,0 +1,67 @@
+//! The control plane flags that `allot up` and `allot controllers` share.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
+use clap::Args;
+
+const HEADING: &str = "Nested control planes";
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct ControlPlaneFlags {
+    /// Runtime of NestedControlPlanes that select none: logical, process or kubernetes [default: logical for `up`,
+    /// kubernetes for `controllers`]
+    #[arg(long, value_name = "RUNTIME", help_heading = HEADING)]
+    pub(crate) controlplane_runtime: Option<RuntimeKind>,
+    /// Directory of channels and templates that replaces the embedded one. Start from `allot channels export`
+    #[arg(long, value_name = "DIR", help_heading = HEADING)]
+    pub(crate) channels: Option<PathBuf>,
+    /// Directory to search first for etcd, kube-apiserver and kube-controller-manager
+    #[arg(long, value_name = "DIR", help_heading = HEADING)]
+    pub(crate) assets: Option<PathBuf>,
+    /// Component controllers to run: nestedetcd, nestedapiserver, nestedcontrollermanager, or `*` for all. A leading
+    /// `-` leaves a kind to an external controller, as in `*,-nestedetcd`
+    #[arg(long = "controllers", value_name = "LIST", default_value = "*", value_parser = disabled_kinds)]
+    #[arg(allow_hyphen_values = true, help_heading = HEADING)]
+    pub(crate) disabled: BTreeSet<ComponentKind>,
+    /// Registry that replaces registry.k8s.io in the images of control planes
+    #[arg(long, value_name = "REGISTRY", help_heading = HEADING)]
+    pub(crate) image_registry: Option<String>,
+}
+
+/// Parses a list like that of kube-controller-manager's `--controllers`, and returns the kinds that it leaves out.
+fn disabled_kinds(list: &str) -> Result<BTreeSet<ComponentKind>, String> {
+    let kind = |name: &str| {
+        ComponentKind::ALL.into_iter().find(|kind| kind.kind().eq_ignore_ascii_case(name)).ok_or_else(|| {
+            format!("unknown controller {name:?}; use nestedetcd, nestedapiserver, nestedcontrollermanager or *")
+        })
+    };
+    let (mut on, mut off) = (Vec::new(), Vec::new());
+    for item in list.split(',').map(str::trim) {
+        match item.strip_prefix('-') {
+            Some(name) => off.push(kind(name)?),
+            None if item == "*" => on.extend(ComponentKind::ALL),
+            None => on.push(kind(item)?),
+        }
+    }
+    if on.is_empty() {
+        return Err(format!("the list enables no controller; use '*,{list}' to keep the others"));
+    }
+    Ok(ComponentKind::ALL.into_iter().filter(|kind| off.contains(kind) || !on.contains(kind)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_controller_lists() {
+        assert_eq!(disabled_kinds("*"), Ok(BTreeSet::new()));
+        for list in ["*,-nestedetcd", "-nestedetcd,*", "nestedapiserver, nestedcontrollermanager"] {
+            assert_eq!(disabled_kinds(list), Ok([ComponentKind::Etcd].into()), "{list}");
+        }
+        assert!(disabled_kinds("*,-etcd").unwrap_err().contains("use nestedetcd"));
+        assert!(disabled_kinds("-nestedetcd").unwrap_err().contains("'*,-nestedetcd'"));
+    }
+}

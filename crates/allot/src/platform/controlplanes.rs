@@ -1,0 +1,24 @@
+//! Builds the settings of the control plane area from the command line.
+
+use std::path::Path;
+use std::time::Duration;
+
+use allotment_api::controlplanes::RuntimeKind;
+use allotment_controllers::controlplanes::ControlPlaneOptions;
+
+use crate::cli::ControlPlaneFlags;
+use crate::exit::Failure;
+
+/// Returns the settings. It does not touch `data_dir`, which this process may not own yet.
+pub(super) fn options(
+    flags: &ControlPlaneFlags,
+    default_runtime: RuntimeKind,
+    data_dir: &Path,
+    leaf_lifetime: Duration,
+) -> Result<ControlPlaneOptions, Failure> {
+    let mut options = ControlPlaneOptions::new(flags.controlplane_runtime.unwrap_or(default_runtime));
+    options.disabled.clone_from(&flags.disabled);
+    options.image_registry.clone_from(&flags.image_registry);
+    options.leaf_lifetime = leaf_lifetime;
+    Ok(options)
+}
