@@ -3,4 +3,5 @@
 //! Reproduce a failing seed with `cargo run -p allotment-sim --example seed -- N`.
 
 mod clean;
+mod controlplanes;
 mod injected_bugs;
