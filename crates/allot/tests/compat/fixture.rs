@@ -1,13 +1,12 @@
 //! A temporary copy of the recorded files, and the current `allot` running on it.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use allotment_api::requests::AccessRequest;
-use allotment_testkit::ports;
 use jiff::Timestamp;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::runtime::wait::await_condition;
@@ -15,21 +14,18 @@ use kube::{Api, Client, Config};
 use tempfile::TempDir;
 
 const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
-const RECORDED_ADDRESS: &str = "127.0.0.1:17443";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct Fixture {
     dir: TempDir,
-    address: String,
-    server: Option<Child>,
+    server: Option<(Child, File)>,
 }
 
 impl Fixture {
     pub(crate) fn new() -> Self {
-        let [port] = ports::unused().expect("a free port");
         let dir = TempDir::new().expect("a temporary directory");
-        let fixture = Self { dir, address: format!("127.0.0.1:{port}"), server: None };
+        let fixture = Self { dir, server: None };
         let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/v0.1");
         fixture.copy(&recorded, fixture.dir.path()).expect("copy the recordings");
         fixture
@@ -38,8 +34,11 @@ impl Fixture {
     /// Starts the platform and waits until it has renewed the recorded AccessRequests' expired tokens.
     pub(crate) async fn start() -> Self {
         let mut fixture = Self::new();
-        let mut up = fixture.command(&format!("up --data-dir data --pid-file pid --listen {}", fixture.address));
-        fixture.server = Some(up.stdout(Stdio::null()).spawn().expect("start allot up"));
+        // The tokens name the recorded address as their issuer, so the tests take turns listening on it.
+        let lock = File::create(std::env::temp_dir().join("allot-compat.lock")).expect("create the lock file");
+        lock.lock().expect("lock the address");
+        let mut up = fixture.command("up --data-dir data --pid-file pid");
+        fixture.server = Some((up.stdout(Stdio::null()).spawn().expect("start allot up"), lock));
         let ready = async {
             while !fixture.dir.path().join("pid").exists() {
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -83,7 +82,7 @@ impl Fixture {
             return fs::set_permissions(to, Permissions::from_mode(0o700));
         }
         if from.extension().is_some_and(|extension| extension == "kubeconfig") {
-            let text = fs::read_to_string(from)?.replace(RECORDED_ADDRESS, &self.address);
+            let text = fs::read_to_string(from)?;
             fs::write(to, text.replace("$ALLOT", ALLOT).replace("$DIR", &self.dir.path().to_string_lossy()))?;
         } else {
             fs::copy(from, to)?;
@@ -94,7 +93,7 @@ impl Fixture {
 
 impl Drop for Fixture {
     fn drop(&mut self) {
-        if let Some(server) = &mut self.server {
+        if let Some((server, _lock)) = &mut self.server {
             let _ = server.kill();
             let _ = server.wait();
         }

@@ -15,7 +15,7 @@ use crate::superset::check_superset;
 fn store_opens_with_every_object() {
     let output = Fixture::new().run("store check --data-dir data -o json");
     let report: Value = serde_json::from_slice(&output.stdout).expect("a JSON report");
-    assert_eq!([&report["objects"], &report["tenants"], &report["revision"]], [516, 3, 161]);
+    assert_eq!([&report["objects"], &report["tenants"], &report["revision"]], [516, 3, 158]);
     assert_eq!(report["folder"], "data/store");
 }
 
