@@ -176,7 +176,7 @@ async fn can_write(maps: &Api<ConfigMap>) -> bool {
         Ok(_) => true,
         Err(error) => {
             assert!(
-                matches!(&error, kube::Error::Service(reason) if reason.to_string().contains("held no longer")),
+                matches!(&error, kube::Error::Service(reason) if reason.to_string().contains("no longer holds the Lease")),
                 "{error}"
             );
             false
@@ -278,7 +278,7 @@ async fn stolen_or_deleted_lease_ends_leadership() {
             leases.delete(LEASE, &DeleteParams::default()).await.expect("deleted");
         }
         let reason = timeout(RETRY_PERIOD * 2, term.keep_renewing()).await.expect("the next renewal shows it");
-        assert_eq!(reason, if taken { "other holds it" } else { "nobody holds it" });
+        assert_eq!(reason, if taken { "other holds the Lease" } else { "no process holds the Lease" });
         assert!(!can_write(&maps).await);
     }
 }

@@ -112,8 +112,7 @@ fn enforces_size_limit_of_rendered_profile() {
     };
     let (small, large) = (with(100), with(4_990));
     let child = |count: usize| private(serde_json::json!({"parent": "central", "machineTypes": machines(count)}));
-    let expected =
-        ["spec: Forbidden: ", "with which it would be an object of ", "API servers take no more than 1572864"];
+    let expected = ["spec: Forbidden: ", "so the object would have ", "exceed the limit of 1572864"];
 
     // The entries fit in the spec, but not in both the spec and the status.
     let fixture = Fixture::default().profile(small.clone());
@@ -122,7 +121,7 @@ fn enforces_size_limit_of_rendered_profile() {
 
     let fixture = Fixture::default().profile(small.clone()).private(child(1_500));
     let list =
-        ["1 PrivateCloudProfile invalid: team/mine (spec: Forbidden: what it is rendered to", "accept-child-errors"];
+        ["1 PrivateCloudProfile invalid: team/mine (spec: Forbidden: the profile rendered from", "accept-child-errors"];
     fixture.assert_denied("root", "CloudProfile", &small, &large, &list);
     assert!(fixture.write("root", "CloudProfile", &small, &with(2_000)).is_ok());
     let accepted = annotated(&large, "allotment.dev/accept-child-errors", "true");

@@ -52,7 +52,7 @@ fn parent_must_be_a_live_cloud_profile() {
         &two,
         &stored,
         serde_json::json!({"parent": "second"}),
-        &["spec.parent", "is immutable, and was \"central\""],
+        &["spec.parent", "is immutable and must remain \"central\""],
     );
     check(&two, &stored, serde_json::json!({"parent": "third"}), &["is immutable"]);
     let form = object(

@@ -47,7 +47,7 @@ fn normalizes_both_reference_forms() {
         "Shoot",
         &Value::Null,
         &conflicting,
-        &["spec.cloudProfile.name", "set one of the two"],
+        &["spec.cloudProfile.name", "set only one of them"],
     );
 }
 
@@ -148,7 +148,7 @@ fn switching_profiles_requires_same_parent_and_used_entries() {
         assert!(fixture.write("alice", "Shoot", &named(from.clone()), &named(to.clone())).is_ok(), "{from} {to}");
     }
     for to in [on("CloudProfile", "second"), on("PrivateCloudProfile", "foreign")] {
-        let expect = ["spec.cloudProfile.name", "of CloudProfile \"central\"", "of CloudProfile \"second\""];
+        let expect = ["spec.cloudProfile.name", "root CloudProfile \"central\"", "root CloudProfile \"second\""];
         fixture.assert_denied("alice", "Shoot", &named(mine.clone()), &named(to), &expect);
     }
     let large = |profile: &serde_json::Value| {
@@ -165,7 +165,7 @@ fn switching_profiles_requires_same_parent_and_used_entries() {
 #[test]
 fn rejects_new_shoot_when_parent_is_terminating() {
     let fixture = Fixture::default().profile(terminating(&parent())).private(private(serde_json::json!({})));
-    let expect = ["CloudProfile \"central\", which PrivateCloudProfile \"mine\" is made from, is being deleted"];
+    let expect = ["CloudProfile \"central\", the parent of PrivateCloudProfile \"mine\", is being deleted"];
     fixture.assert_denied("alice", "Shoot", &Value::Null, &shoot("s", on_mine(), "1.31.0"), &expect);
     // Existing Shoots can still be updated.
     let (old, new) = (shoot("s", on_mine(), "1.30.1"), shoot("s", on_mine(), "1.31.0"));

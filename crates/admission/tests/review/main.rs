@@ -367,7 +367,7 @@ fn warns_about_likely_mistakes() {
             Write { dry_run: true, ..request(json!({"purposes": ["no"]})) },
             vec![
                 "would be Denied: UnknownPurpose",
-                "why: there is no Purpose \"no\"; there is \"w\"",
+                "why: unknown Purpose \"no\"; available Purposes: \"w\"",
                 "finding: UnknownPurpose: no",
             ],
         ),
@@ -375,7 +375,7 @@ fn warns_about_likely_mistakes() {
             Write { dry_run: true, ..request(json!({"purposes": ["w"], "kubernetes": {"version": "1.99"}})) },
             vec![
                 "would be Denied: VersionNotOffered",
-                "why: no profile with the traits required offers version \"1.99\"; offered: 1.31.0",
+                "why: no profile with the required traits offers version \"1.99\"; available versions: 1.31.0",
                 "finding: p/q VersionNotOffered: 1.99",
             ],
         ),

@@ -232,7 +232,7 @@ mod tests {
         let preview = parse(&[
             "spec.traits[0].trait: UnknownTrait: no profile publishes \"x/y\"",
             "would be Denied: NoProfileWithTrait",
-            "why: no profile of a provider that is ready has \"x/y\"",
+            "why: no ready provider offers trait \"x/y\"",
             "findings: 3 of 40",
             "finding: p/q NoProfileWithTrait: not or(x/y, z)",
             "finding: p/q n/c Dedicated",
@@ -241,7 +241,7 @@ mod tests {
         ])
         .expect("a preview");
         assert_eq!((preview.verdict, preview.reason.as_deref()), (Some(Verdict::Denied), Some("NoProfileWithTrait")));
-        assert_eq!(preview.message.as_deref(), Some("no profile of a provider that is ready has \"x/y\""));
+        assert_eq!(preview.message.as_deref(), Some("no ready provider offers trait \"x/y\""));
         assert_eq!((preview.findings.len(), preview.omitted, preview.warnings.len()), (3, 37, 2));
         let first = &preview.findings[0];
         assert_eq!((first.provider.as_str(), first.profile.as_str(), first.cluster.as_str()), ("p", "q", ""));

@@ -506,12 +506,12 @@ mod tests {
         }
         // These share a reason and a Purpose, but need different fixes.
         for name in ["x/y", "z/z"] {
-            let message = format!("no profile of a provider that is ready has {name:?}");
+            let message = format!("no ready provider offers trait {name:?}");
             tally.rejected.insert(rejected("Denied", "NoProfileWithTrait", &["own"], &message), 1);
         }
         let expect = [
-            "  denied    1 for own: NoProfileWithTrait: no profile of a provider that is ready has \"x/y\"".to_owned(),
-            "  denied    1 for own: NoProfileWithTrait: no profile of a provider that is ready has \"z/z\"".to_owned(),
+            "  denied    1 for own: NoProfileWithTrait: no ready provider offers trait \"x/y\"".to_owned(),
+            "  denied    1 for own: NoProfileWithTrait: no ready provider offers trait \"z/z\"".to_owned(),
             format!("  pending   3 for few: MaxClustersReached: {}", full(20, "few")),
             format!("  pending   1 for few, own: MaxClustersReached: {}", full(20, "few")),
             format!("  pending   1 for own: MaxClustersReached: {}", full(2, "own")),

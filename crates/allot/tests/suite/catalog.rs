@@ -60,12 +60,12 @@ fn check(files: &[(&str, &str)], arguments: &[&str], code: i32, stdout: &str, st
 
 const AT: &str = "2025-01-01T00:00:00Z";
 const PRIVATE_PROFILE: &str = "team.yaml: PrivateCloudProfile team/own";
-const UNQUOTED_VERSION: &str = "central.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: a version is a text, and \
-                    this a number: quote the version, \"15.10\"";
-const MALFORMED_DATE: &str = "team.yaml: PrivateCloudProfile team/own: spec.kubernetes.versions[1.29.1].expirationDate: \"2027-06-1T00:00:00Z\": not a \
-                    time by RFC 3339: write \"2027-06-01T00:00:00Z\"";
-const CONFLICT: &str = "team.yaml: PrivateCloudProfile team/own: spec.machineTypes[m5.large]: cpu differs from what the parent says, which holds \
-                        (parent {\"cpu\":\"4\"}, here {\"cpu\":\"2\"})";
+const UNQUOTED_VERSION: &str = "central.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: \
+    must be a string, not a number: quote the version as \"15.10\"";
+const MALFORMED_DATE: &str = "team.yaml: PrivateCloudProfile team/own: spec.kubernetes.versions[1.29.1].expirationDate: \"2027-06-1T00:00:00Z\": \
+    must be an RFC 3339 timestamp: use \"2027-06-01T00:00:00Z\"";
+const CONFLICT: &str = "team.yaml: PrivateCloudProfile team/own: spec.machineTypes[m5.large]: cpu differs from the parent's definition, which takes precedence \
+                        (parent: {\"cpu\":\"4\"}, private: {\"cpu\":\"2\"})";
 
 #[test]
 fn render_prints_profiles_to_stdout_and_warnings_to_stderr() {
@@ -129,7 +129,7 @@ fn render_prints_nothing_for_invalid_profiles() {
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), String::new()), "{err}");
     let rejected = format!(
         "error: {PRIVATE_PROFILE}: spec.kubernetes.versions[1.29.1].expirationDate: Invalid value: \"2027-06-01T00:00:00Z\": is in the past: choose \
-         a date to come, or leave the version out\nerror: nothing was rendered: 1 error in the profiles\n"
+         a future date or remove the version\nerror: nothing was rendered: 1 error in the profiles\n"
     );
     assert!(err.ends_with(&rejected), "{err}");
     for (files, message) in [
@@ -287,7 +287,7 @@ fn diff_lists_changes_and_conflicts_by_key() {
 +++ PrivateCloudProfile team/own
 ~ spec.kubernetes.versions[1.29.1].expirationDate: 2026-01-01T00:00:00Z -> 2027-06-01T00:00:00Z
 + spec.machineTypes[big]
-! spec.machineTypes[m5.large]: parent value {\"cpu\":\"4\"} overrides child value {\"cpu\":\"2\"}: cpu differs from what the parent says, which holds
+! spec.machineTypes[m5.large]: parent value {\"cpu\":\"4\"} overrides child value {\"cpu\":\"2\"}: cpu differs from the parent's definition, which takes precedence
 ";
     let warning = format!("warning: {CONFLICT}");
     check(&files, &["diff", "--at", AT], 0, expect, &[&warning]);
@@ -368,7 +368,7 @@ fn reads_kubectl_lists() {
     let (central, team) = (indented(CENTRAL), indented(TEAM));
     let list = format!("apiVersion: v1\nkind: List\nitems:\n{central}{team}");
     let found =
-        "all.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: a version is a text";
+        "all.yaml: CloudProfile central: spec.machineImages[suse].versions[15.10].version: 15.10: must be a string";
     let (_env, output) = catalog(&[("all.yaml", &list)], &["lint", "--at", AT]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output.stderr));
     assert!(text(&output.stdout).contains(found), "{}", text(&output.stdout));

@@ -139,7 +139,7 @@ async fn dry_run_predicts_the_actual_decision() {
     };
     check(&explain("r8", &["-p", "mcp"]), 0, &["would create a Cluster from local/local"]);
     check(&explain("r8", &["-p", "nope"]), 0, &["Denied (UnknownPurpose)"]);
-    check(&explain("r0", &["-p", "mcp"]), 0, &["would stay Granted on Cluster", "is granted already"]);
+    check(&explain("r0", &["-p", "mcp"]), 0, &["would stay Granted on Cluster", "is already granted"]);
     check(&explain("new", &["-p", "pair", "--prefix", "No"]), 1, &["spec.prefix"]);
     std::fs::write(env.path().join("odd.yaml"), "kind: Purpose\napiVersion: cluster.openmcp.cloud/v1alpha1\n")
         .expect("a file");

@@ -341,7 +341,7 @@ async fn provided_access_must_match_the_requested_type() {
     provider.request_access("b", "OIDC").await;
     provider.provide("b", "Token").await;
     let pending = wait_for(&provider.access(), "b", |request| {
-        request.status.as_ref().is_some_and(|status| status.message.contains("OIDC was asked for"))
+        request.status.as_ref().is_some_and(|status| status.message.contains("expected OIDC"))
     })
     .await;
     assert!(has_status(&pending, Verdict::Pending, "NotProvided"));

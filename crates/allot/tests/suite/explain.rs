@@ -274,7 +274,7 @@ async fn profiles_in_files_override_the_server() {
     check(&[&large], accepted);
     let (_, out, err) = explain(&[&large]);
     assert!(
-        out.contains("CloudProfile: 2098-01-01T00:00:00Z") && err.contains("write \"2098-01-01T00:00:00Z\""),
+        out.contains("CloudProfile: 2098-01-01T00:00:00Z") && err.contains("use \"2098-01-01T00:00:00Z\""),
         "{out}{err}"
     );
     assert_eq!(err.matches("PrivateCloudProfile: change the kind before applying").count(), 2, "{err}");

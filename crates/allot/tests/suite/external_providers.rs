@@ -185,10 +185,10 @@ async fn rejects_disallowed_packages_with_a_hint() {
     let admin = client(&env.kubeconfig()).await;
     let executable = if is_external() { "embedded server (`allot up`) only" } else { "--provider-dir DIR" };
     for (name, package, reason, expected_message) in [
-        ("a", "builtin:moon", "PackageNotAllowed", "there is builtin:"),
+        ("a", "builtin:moon", "PackageNotAllowed", "available: builtin:"),
         ("b", "planes.py", "PackageNotAllowed", executable),
         ("c", "/bin/sh", "PackageNotAllowed", executable),
-        ("d", "registry.example.com/local-cluster-provider:v1", "PackageNotAllowed", "that of builtin:local"),
+        ("d", "registry.example.com/local-cluster-provider:v1", "PackageNotAllowed", "reserved for builtin:local"),
     ] {
         create_provider(&admin, name, package).await;
         let message = wait_for_not_ready(&admin, name, reason).await;

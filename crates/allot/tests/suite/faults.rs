@@ -74,7 +74,7 @@ async fn reverts_webhook_changes_and_emits_event() {
         validating == before && conditions.count() == 1
     })
     .await;
-    server.wait_for_log("they are right again").await;
+    server.wait_for_log("repaired modified webhooks").await;
     let events = Api::<Event>::namespaced(admin.clone(), "default");
     eventually(REPAIR_TIMEOUT, "a Repaired Event exists", || async {
         let all = events.list(&ListParams::default()).await.expect("list succeeds").items;
@@ -108,7 +108,11 @@ async fn recreates_deleted_webhooks_and_emits_event() {
         all.iter().filter(|event| event.reason.as_deref() == Some("Repaired")).filter(has_kind).count()
     };
     let kinds = ["ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"];
-    assert!(!server.log().contains("it is there again"), "the first installation is not a repair: {}", server.log());
+    assert!(
+        !server.log().contains("recreated the deleted configuration"),
+        "the first installation is not a repair: {}",
+        server.log()
+    );
     let delete = async || {
         validating.delete("allotment", &DeleteParams::default()).await.expect("deleted");
         mutating.delete("allotment", &DeleteParams::default()).await.expect("deleted");
@@ -117,7 +121,7 @@ async fn recreates_deleted_webhooks_and_emits_event() {
     for kind in kinds {
         eventually(REPAIR_TIMEOUT, kind, || async { repair_events(kind).await == 1 }).await;
     }
-    assert_eq!(server.log().matches("it is there again").count(), 2, "{}", server.log());
+    assert_eq!(server.log().matches("recreated the deleted configuration").count(), 2, "{}", server.log());
     assert!(server.interrupt().await.success());
     delete().await;
     let server = Server::replica(&env, "second", &[]).await;

@@ -223,7 +223,7 @@ async fn preexisting_names_block_a_prefix() {
     })
     .await;
     let message = rejected.status.expect("a status").message;
-    assert!(message.contains("kind Namespace") && message.contains("ask with another prefix"), "{message}");
+    assert!(message.contains("kind Namespace") && message.contains("ClusterRequest with another prefix"), "{message}");
     assert_eq!(count_access_objects(&target).await, 0, "no access objects may be created");
 
     // Another tenant's access activates the policy. Preexisting ServiceAccounts stay unrestricted.

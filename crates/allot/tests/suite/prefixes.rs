@@ -196,7 +196,7 @@ async fn reserved_prefixes_are_never_assigned() {
         let honored =
             conditions.iter().find(|condition| condition.type_ == "PrefixHonored").expect("the condition is set");
         assert_eq!((honored.status.as_str(), honored.reason.as_str()), ("False", "Taken"));
-        assert!(honored.message.starts_with("names of the cluster itself begin with"), "{}", honored.message);
+        assert!(honored.message.contains("is reserved for system objects"), "{}", honored.message);
         create(
             &access,
             json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
@@ -233,7 +233,7 @@ async fn prefix_of_existing_names_gives_no_access() {
     })
     .await;
     let message = rejected.status.expect("a status").message;
-    assert!(message.contains("kind Namespace") && message.contains("ask with another prefix"), "{message}");
+    assert!(message.contains("kind Namespace") && message.contains("ClusterRequest with another prefix"), "{message}");
 
     // A new request gets a different prefix, and access.
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");

@@ -163,7 +163,7 @@ async fn deletion_waits_only_for_shoots_in_the_same_namespace() {
 
     fixture.profiles.delete("central", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for(&fixture.profiles, "central", |profile| {
-        has_condition(&conditions(profile), "InUse", "DeletionBlocked", "1 private profiles, 1 Shoots; it goes once")
+        has_condition(&conditions(profile), "InUse", "DeletionBlocked", "1 private profiles, 1 Shoots; delete them")
     })
     .await;
     fixture.shoots("one").delete("s", &DeleteParams::default()).await.expect("delete succeeds");

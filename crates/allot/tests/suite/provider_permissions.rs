@@ -144,7 +144,7 @@ async fn access_waits_for_safe_admin_credentials() {
     // The AccessRequest's status names the provider and the problem.
     let is_reported = |request: &AccessRequest| {
         let status = request.status.clone().unwrap_or_default();
-        let problem = "ClusterProvider idle gave an answer that cannot be used";
+        let problem = "ClusterProvider idle returned a credential that cannot be used";
         status.reason == "NoAdminAccess" && status.message.contains(problem)
     };
     let message = wait_for(&access, "a", is_reported).await.status.expect("a status").message;
@@ -208,9 +208,9 @@ async fn provider_is_limited_to_labelled_secrets_and_its_api_group() {
         response.map(drop).map_err(|error| error.to_string())
     };
     for (group, kind, expected_message) in [
-        ("gardener.cluster.openmcp.cloud", "ProviderConfig", "of its own group only"),
-        ("existing.cluster.openmcp.cloud", "ProviderConfig", "of its own group"),
-        (group, "Foo", "go together"),
+        ("gardener.cluster.openmcp.cloud", "ProviderConfig", "in its own group only"),
+        ("existing.cluster.openmcp.cloud", "ProviderConfig", "in its own group"),
+        (group, "Foo", "must be used together"),
     ] {
         let started = tokio::time::Instant::now();
         loop {

@@ -138,22 +138,18 @@ async fn undecodable_objects_do_not_affect_others() {
     wait_for_deletion(&private, "mine").await;
 
     let stored = Api::<Stored<CachedProfile>>::namespaced(admin.clone(), "one");
-    let message = "it cannot be read: spec.parent: invalid type: integer `5`";
+    let message = "the spec cannot be read: spec.parent: invalid type: integer `5`";
     wait_for(&stored, "odd", |profile| has_condition(conditions(profile), "Rendered", "Unreadable", message)).await;
     assert!(wait_for_event(&admin, "one", "PrivateCloudProfile").await.contains(message));
-    let message = "it cannot be read: spec.region: invalid type: integer `5`, expected a string";
+    let message = "the Shoot cannot be decoded: spec.region: invalid type: integer `5`, expected a string";
     assert!(wait_for_event(&admin, "two", "Shoot").await.contains(message));
     let log = server.log();
-    assert_eq!(
-        log.matches("it cannot be read and is passed over").count(),
-        2,
-        "expected one log line per object: {log}"
-    );
+    assert_eq!(log.matches("skipping undecodable object").count(), 2, "expected one log line per object: {log}");
 
     // An undecodable object that might use a profile blocks its deletion.
     let cloud_profiles = Api::<CloudProfile>::all(admin.clone());
     cloud_profiles.delete("central", &DeleteParams::default()).await.expect("the write succeeds");
-    let blocked = "1 private profiles, 1 Shoots; 2 of these cannot be read, and may use it; it goes once";
+    let blocked = "1 private profiles, 1 Shoots; 2 of these cannot be read and might use this profile; delete them";
     wait_for(&cloud_profiles, "central", |profile| {
         has_condition(&profile.status.clone().unwrap_or_default().conditions, "InUse", "DeletionBlocked", blocked)
     })

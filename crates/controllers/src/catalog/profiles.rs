@@ -301,7 +301,7 @@ mod tests {
         let writes = writes.lock().expect("lock is not poisoned");
         let [(first, event), (second, patch)] = writes.as_slice() else { panic!("{writes:?}") };
         assert_eq!((first, second), (&Method::POST, &Method::PATCH));
-        assert!(event.contains("removed expired versions: spec.kubernetes.versions[1.29.1]"), "{event}");
+        assert!(event.contains("removing expired versions: spec.kubernetes.versions[1.29.1]"), "{event}");
         assert!(patch.contains("1.31.0") && !patch.contains("1.29.1"), "{patch}");
     }
 

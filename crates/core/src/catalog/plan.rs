@@ -163,7 +163,7 @@ fn decide_private(catalog: &Catalog, key: &ObjectKey, now: Timestamp) -> Option<
         let versions = versions_patch(spec.kubernetes.as_ref(), &spec.machine_images);
         let mut patch = json!({"metadata": preconditions(&profile.metadata), "spec": versions});
         patch["metadata"]["annotations"] = json!({REMOVED_VERSIONS: json!(removed).to_string()});
-        let message = format!("removed expired versions: {}", paths(&expiry.removed));
+        let message = format!("removing expired versions: {}", paths(&expiry.removed));
         return Some(ProfilePlan::TakeOut {
             write: ProfileWrite { profile: id, patch: patch.to_string() },
             told: message,
@@ -279,7 +279,7 @@ fn decide_cloud(catalog: &Catalog, name: &str, now: Timestamp) -> Option<Profile
     if let Some((expiry, spec)) = expiry.as_ref().and_then(|expiry| Some((expiry, expiry.spec.as_ref()?))) {
         let versions = versions_patch(spec.kubernetes.as_ref(), &spec.machine_images);
         let patch = json!({"metadata": preconditions(&indexed.metadata), "spec": versions}).to_string();
-        let mut message = format!("removed expired versions: {}", paths(&expiry.removed));
+        let mut message = format!("removing expired versions: {}", paths(&expiry.removed));
         if spec.provider_config.is_some() {
             message.push_str("; spec.providerConfig was not changed: remove these versions from it manually");
         }

@@ -127,8 +127,8 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
         let documents = manifests::parse_file("all.yaml", FILE, &Kind::ALL).expect("YAML");
         let warnings: Vec<String> = documents.iter().flat_map(Document::all_warnings).collect();
         let expect = [
-            "all.yaml: CloudProfile central: spec.kubernetes.versions[1.30.2].expirationDate: \"2025-06-1T00:00:00Z\": not a time",
-            "all.yaml: CloudProfile central: spec.machineImages[linux].versions[15.10].version: 15.10: a version is a text",
+            "all.yaml: CloudProfile central: spec.kubernetes.versions[1.30.2].expirationDate: \"2025-06-1T00:00:00Z\": must be an RFC 3339 timestamp",
+            "all.yaml: CloudProfile central: spec.machineImages[linux].versions[15.10].version: 15.10: must be a string",
             "all.yaml: NamespacedCloudProfile team/own: spec.providerConfig: is ignored",
             "all.yaml: NamespacedCloudProfile team/own: is read as a PrivateCloudProfile",
             "all.yaml: Shoot team/: spec.cloudProfile.kind: NamespacedCloudProfile is read as PrivateCloudProfile",

@@ -421,7 +421,7 @@ fn records_removal_atomically_and_expires_children_first() {
     let ProfilePlan::TakeOut { write, told: message } = decide_profile(&catalog, &key, at(20)) else {
         panic!("expected a removal")
     };
-    assert_eq!(message, format!("removed expired versions: spec.kubernetes.versions[1.30.1] ({})", date(20)));
+    assert_eq!(message, format!("removing expired versions: spec.kubernetes.versions[1.30.1] ({})", date(20)));
     let patch: Value = serde_json::from_str(&write.patch).expect("JSON");
     assert_eq!(patch["spec"]["kubernetes"], Value::Null, "an empty kubernetes field is removed");
     let annotation = patch["metadata"]["annotations"][REMOVED_VERSIONS].as_str().expect("a string");
