@@ -267,12 +267,21 @@ impl Snapshot {
         eligible.min().map(|(_, _, key)| key.clone())
     }
 
+    /// Returns the profiles to consider for a new Cluster, each with its provider and name.
+    fn candidate_profiles(&self, requirements: &Aggregated) -> impl Iterator<Item = (&String, &String, &ProfileEntry)> {
+        let providers = self.profiles.iter();
+        let all =
+            providers.flat_map(|(provider, list)| list.iter().map(move |(name, profile)| (provider, name, profile)));
+        all.filter(|(provider, name, profile)| {
+            let Some(without) = &profile.traits_without_opt_in else { return true };
+            let mut expressions = requirements.demands.iter().map(|demand| &demand.expression);
+            expressions.any(|expression| expression.holds(&profile.traits) && !expression.holds(without))
+                || position(requirements, provider, name) != usize::MAX
+        })
+    }
+
     pub(crate) fn best_profile(&self, requirements: &Aggregated) -> Option<(String, String, ChosenVersion)> {
-        let profiles = self
-            .profiles
-            .iter()
-            .flat_map(|(provider, list)| list.iter().map(move |(name, profile)| (provider, name, profile)));
-        let eligible = profiles.filter_map(|(provider, name, profile)| {
+        let eligible = self.candidate_profiles(requirements).filter_map(|(provider, name, profile)| {
             let required = requirements.demands.iter().filter(|demand| !demand.optional);
             if !profile.ready || !required.clone().all(|demand| demand.expression.holds(&profile.traits)) {
                 return None;

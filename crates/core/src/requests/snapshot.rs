@@ -69,6 +69,8 @@ pub struct DirtyKeys {
 pub(crate) struct ProfileEntry {
     pub(crate) ready: bool,
     pub(crate) traits: BTreeSet<String>,
+    /// The traits without `optInTrait`, if the profile has one.
+    pub(crate) traits_without_opt_in: Option<BTreeSet<String>>,
     pub(crate) versions: SupportedVersions,
     pub(crate) profile: Profile,
 }

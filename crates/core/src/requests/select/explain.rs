@@ -16,11 +16,9 @@ const MAX_SUGGESTIONS: usize = 8;
 impl Snapshot {
     /// Returns whether some profile is ruled out only by its `maxClusters` limit.
     pub(super) fn waits_for_profile(&self, requirements: &Aggregated) -> bool {
-        self.profiles.iter().any(|(provider, profiles)| {
-            profiles.iter().any(|(name, profile)| {
-                let unmet = self.unmet_by_profile(provider, name, profile, requirements);
-                matches!(unmet.as_slice(), [(FindingReason::MaxClustersReached, _)])
-            })
+        self.candidate_profiles(requirements).any(|(provider, name, profile)| {
+            let unmet = self.unmet_by_profile(provider, name, profile, requirements);
+            matches!(unmet.as_slice(), [(FindingReason::MaxClustersReached, _)])
         })
     }
 
@@ -66,20 +64,26 @@ impl Snapshot {
 
     /// Returns a message suffix that lists the versions of otherwise eligible profiles.
     fn offered_versions(&self, requirements: &Aggregated) -> String {
-        let profiles = self.profiles.values().flat_map(BTreeMap::values);
-        let eligible = profiles.filter(|profile| profile.ready && unmet_traits(profile, requirements).is_empty());
-        let versions: BTreeSet<_> = eligible.flat_map(|profile| profile.versions.current()).map(Reverse).collect();
+        let profiles = self.candidate_profiles(requirements).map(|(.., profile)| profile);
+        let eligible: Vec<_> =
+            profiles.filter(|profile| profile.ready && unmet_traits(profile, requirements).is_empty()).collect();
+        let versions: BTreeSet<_> =
+            eligible.iter().flat_map(|profile| profile.versions.current()).map(Reverse).collect();
         let texts: Vec<&str> = versions.iter().take(MAX_SUGGESTIONS).map(|Reverse((_, text))| *text).collect();
-        match texts.len() {
+        let list = match texts.len() {
             0 => String::new(),
             count if count < versions.len() => format!("; available versions: {} and older", texts.join(", ")),
             _ => format!("; available versions: {}", texts.join(", ")),
+        };
+        match eligible.iter().find_map(|entry| entry.profile.version_hint.as_ref()) {
+            Some(hint) => format!("{list}; {hint}"),
+            None => list,
         }
     }
 
     /// Returns the reason and message for the profile that passed the most filters.
     pub(super) fn closest_mismatch(&self, requirements: &Aggregated) -> (RequestReason, String) {
-        let profiles = self.profiles.values().flat_map(BTreeMap::values);
+        let profiles = self.candidate_profiles(requirements).map(|(.., profile)| profile);
         let mismatches = profiles.map(|profile| {
             if !profile.ready {
                 return (RequestReason::NoReadyProvider, Vec::new());
@@ -134,14 +138,12 @@ impl Snapshot {
     ) -> Refusal {
         let mut candidates =
             Candidates::with_capacity(self.profiles.len() + self.classes.values().map(BTreeMap::len).sum::<usize>());
-        for (provider, profiles) in &self.profiles {
-            for (name, profile) in profiles {
-                let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements);
-                if unmet.is_empty() {
-                    unmet.extend(purpose_limit.clone());
-                }
-                candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));
+        for (provider, name, profile) in self.candidate_profiles(search.requirements) {
+            let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements);
+            if unmet.is_empty() {
+                unmet.extend(purpose_limit.clone());
             }
+            candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));
         }
         for (origin, groups) in &self.classes {
             let (offered, Origin { provider, profile, .. }) = (self.offered(origin, search.requirements), origin);

@@ -275,9 +275,12 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
     let ready = status.ready && provider.metadata.deletion_timestamp.is_none();
     let entry = |profile: Profile| {
         let traits = profile.supported_traits.iter().filter_map(|supported| supported.key());
+        let traits: BTreeSet<String> = traits.map(|name| equivalences.canonical(name).to_owned()).collect();
+        let without = |name| traits.iter().filter(|other| *other != equivalences.canonical(name)).cloned().collect();
         let entry = ProfileEntry {
             ready,
-            traits: traits.map(|name| equivalences.canonical(name).to_owned()).collect(),
+            traits_without_opt_in: profile.opt_in_trait.as_deref().map(without),
+            traits,
             versions: SupportedVersions::of(&profile.supported_versions),
             profile: profile.clone(),
         };
