@@ -1,7 +1,9 @@
 //! Command-line definitions. The doc comments on commands and arguments are the help text.
 
+mod assets;
 mod catalog;
 mod controlplane_flags;
+mod controlplanes;
 mod inspect;
 mod limits;
 #[cfg(test)]
@@ -17,8 +19,10 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::duration;
 
+pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates};
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
+pub(crate) use controlplanes::CpCommand;
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
@@ -78,6 +82,15 @@ pub(crate) enum Command {
     /// Check or repair the store of a stopped server
     #[command(subcommand)]
     Store(Store),
+    /// Manage nested control planes
+    #[command(subcommand)]
+    Cp(CpCommand),
+    /// Install and list the programs of nested control planes
+    #[command(subcommand)]
+    Assets(AssetsCommand),
+    /// Customize the versions and templates of nested control planes
+    #[command(subcommand)]
+    Channels(ChannelsCommand),
     /// Print the CustomResourceDefinitions
     Crds(Crds),
     /// List the well-known traits

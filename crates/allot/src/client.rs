@@ -68,7 +68,7 @@ pub(crate) async fn connect_external(target: &Target) -> anyhow::Result<kube::Cl
         })?;
         (in_cluster, None)
     };
-    if config.cluster_url.host().is_some_and(|host| ["localhost", "127.0.0.1", "[::1]"].contains(&host)) {
+    if is_loopback(&config.cluster_url) {
         config.proxy_url = None;
     }
     let server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
@@ -79,6 +79,18 @@ pub(crate) async fn connect_external(target: &Target) -> anyhow::Result<kube::Cl
             Err(unreachable(&server, path.as_deref(), &root_cause(&error), "check that the API server is running"))
         }
     }
+}
+
+/// Returns a client for the selected API server if it is on this machine. The server may not be running.
+pub(crate) async fn connect_loopback(target: &Target) -> Option<kube::Client> {
+    let (mut config, _) = read(&locate(target).ok()?, target.context.as_deref()).await.ok()?;
+    config.proxy_url = None;
+    is_loopback(&config.cluster_url).then(|| kube::Client::try_from(config).ok())?
+}
+
+/// Returns whether a URL points to this machine.
+pub(crate) fn is_loopback(url: &http::Uri) -> bool {
+    url.host().is_some_and(|host| ["localhost", "127.0.0.1", "[::1]"].contains(&host))
 }
 
 /// Builds the error for an unreachable API server.

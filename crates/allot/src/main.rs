@@ -1,5 +1,6 @@
 //! The entry point of `allot`: parses arguments, sets up logging and runs a command.
 
+mod assets;
 mod cli;
 mod client;
 mod commands;

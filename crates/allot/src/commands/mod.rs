@@ -1,7 +1,9 @@
 //! The command implementations and their shared helpers.
 
 mod access;
+mod assets;
 mod catalog;
+mod channels;
 mod controllers;
 mod crds;
 mod credential;
@@ -27,7 +29,7 @@ mod version;
 mod versions;
 mod wait;
 
-use crate::cli::{Catalog, Cli, Command, Explain, Store};
+use crate::cli::{AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Explain, Store};
 use crate::exit::Outcome;
 
 /// Runs the selected command.
@@ -55,6 +57,10 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Catalog(Catalog::Expiring(arguments)) => catalog::expiring(target, &arguments).await,
         Command::Store(Store::Check(arguments)) => store::check(arguments).await,
         Command::Store(Store::Repair(arguments)) => store::repair(arguments).await,
+        Command::Assets(AssetsCommand::Install(arguments)) => assets::install(target, arguments).await,
+        Command::Assets(AssetsCommand::List(arguments)) => assets::list(arguments),
+        Command::Channels(ChannelsCommand::Export(arguments)) => channels::export(&arguments),
+        Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),
         Command::Crds(arguments) => crds::run(arguments),
         Command::Traits(arguments) => traits::run(arguments),
         Command::Version(arguments) => version::run(arguments),

@@ -17,6 +17,9 @@ pub(super) fn options(
     leaf_lifetime: Duration,
 ) -> Result<ControlPlaneOptions, Failure> {
     let mut options = ControlPlaneOptions::new(flags.controlplane_runtime.unwrap_or(default_runtime));
+    if let Some(dir) = &flags.channels {
+        options.channels = crate::assets::load_channels(dir)?.into();
+    }
     options.disabled.clone_from(&flags.disabled);
     options.image_registry.clone_from(&flags.image_registry);
     options.leaf_lifetime = leaf_lifetime;

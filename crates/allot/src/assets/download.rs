@@ -1,0 +1,148 @@
+//! Downloads the projects' release files and verifies them against the published SHA-256 checksums.
+
+use std::env::consts::{ARCH, OS};
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use allotment_machinery::version::Version;
+use anyhow::{Context, Result, bail, ensure};
+use aws_lc_rs::digest;
+use indicatif::{ProgressBar, ProgressStyle};
+use ureq::tls::{RootCerts, TlsConfig};
+use ureq::{Agent, Proxy};
+
+use super::Project;
+use crate::{client, output};
+
+const KUBERNETES_SERVER: &str = "https://dl.k8s.io";
+const ETCD_SERVER: &str = "https://github.com";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a stalled transfer. A slow one can take any time.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Size limit for a download or an unpacked program. The largest has about 100 MB.
+const MAX_FILE_BYTES: u64 = 1 << 30;
+
+/// A release that cannot be fetched. Another source may still have it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Unavailable(String);
+
+/// Downloads a release's programs into `staging`.
+pub(super) fn fetch(project: Project, version: &Version, mirror: Option<&str>, staging: &Path) -> Result<()> {
+    let arch = release_arch()?;
+    match project {
+        Project::Kubernetes => {
+            let server = mirror.unwrap_or(KUBERNETES_SERVER);
+            let release = Release::new(format!("{server}/release/v{version}/bin/linux/{arch}"));
+            let download = |name: &&str| release.download(name, &format!("{name}.sha256"), staging);
+            project.programs().iter().try_for_each(download)
+        }
+        Project::Etcd => {
+            let server = mirror.unwrap_or(ETCD_SERVER);
+            let release = Release::new(format!("{server}/etcd-io/etcd/releases/download/v{version}"));
+            let archive = format!("etcd-v{version}-linux-{arch}.tar.gz");
+            release.download(&archive, "SHA256SUMS", staging)?;
+            unpack(&staging.join(&archive), &project.programs(), staging)
+                .with_context(|| format!("cannot unpack {archive}"))
+        }
+    }
+}
+
+/// Returns this machine's architecture as release files name it.
+pub(super) fn release_arch() -> Result<&'static str, Unavailable> {
+    match (OS, ARCH) {
+        ("linux", "x86_64") => Ok("amd64"),
+        ("linux", "aarch64") => Ok("arm64"),
+        ("linux", "powerpc64") => Ok("ppc64le"),
+        ("linux", "s390x") => Ok("s390x"),
+        _ => Err(Unavailable(format!("there are no control plane releases for {OS} on {ARCH}"))),
+    }
+}
+
+/// The directory of one release on a server.
+struct Release {
+    agent: Agent,
+    url: String,
+}
+
+impl Release {
+    fn new(url: String) -> Release {
+        let is_local = url.parse().is_ok_and(|url| client::is_loopback(&url));
+        let config = Agent::config_builder()
+            .tls_config(TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build())
+            // A redirect must not downgrade the connection.
+            .https_only(url.starts_with("https:"))
+            .proxy(Proxy::try_from_env().filter(|_| !is_local))
+            .timeout_resolve(Some(CONNECT_TIMEOUT))
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_per_read(Some(READ_TIMEOUT));
+        Release { agent: config.build().new_agent(), url }
+    }
+
+    fn download(&self, name: &str, checksums: &str, staging: &Path) -> Result<()> {
+        let list = self.get(checksums)?.read_to_string().map_err(|error| self.unavailable(checksums, &error))?;
+        let expected = checksum_of(name, &list);
+        let expected = expected.with_context(|| format!("{}/{checksums} has no checksum for {name}", self.url))?;
+
+        output::note(&format!("downloading {}/{name}", self.url));
+        let body = self.get(name)?;
+        // The bar hides itself without a terminal, and is cleared when it is dropped.
+        let style = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}")?;
+        let bar = body.content_length().map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style);
+        let mut reader = bar.wrap_read(body.into_with_config().limit(MAX_FILE_BYTES).reader());
+        let (mut file, mut hash) = (File::create(staging.join(name))?, digest::Context::new(&digest::SHA256));
+        let mut buffer = vec![0; 64 * 1024];
+        while let length @ 1.. = reader.read(&mut buffer).map_err(|error| self.unavailable(name, &error))? {
+            hash.update(&buffer[..length]);
+            file.write_all(&buffer[..length]).with_context(|| format!("cannot write to {}", staging.display()))?;
+        }
+
+        let actual: String = hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        ensure!(
+            actual.eq_ignore_ascii_case(expected),
+            "checksum mismatch: {}/{name} has SHA-256 {actual}, but {checksums} lists {expected}; retry, or use \
+             another source",
+            self.url
+        );
+        Ok(())
+    }
+
+    fn get(&self, name: &str) -> Result<ureq::Body, Unavailable> {
+        let response = self.agent.get(format!("{}/{name}", self.url)).call();
+        Ok(response.map_err(|error| self.unavailable(name, &error))?.into_body())
+    }
+
+    fn unavailable(&self, name: &str, cause: &dyn std::error::Error) -> Unavailable {
+        Unavailable(format!("cannot download {}/{name}: {cause}", self.url))
+    }
+}
+
+/// Finds a file's checksum in the output of `sha256sum`, or in a file that holds only the checksum.
+fn checksum_of<'a>(name: &str, list: &'a str) -> Option<&'a str> {
+    list.lines().find_map(|line| {
+        let mut words = line.split_whitespace();
+        let checksum = words.next().filter(|word| word.len() == 2 * digest::SHA256_OUTPUT_LEN)?;
+        words.next().is_none_or(|file| file.rsplit(['*', '/']).next() == Some(name)).then_some(checksum)
+    })
+}
+
+/// Extracts `programs`. The archive's own paths never determine where a file is written.
+fn unpack(archive: &Path, programs: &[&str], staging: &Path) -> Result<()> {
+    let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(File::open(archive)?));
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        let path = entry.path()?.into_owned();
+        if let Some(program) = programs.iter().find(|program| path.ends_with(program))
+            && entry.header().entry_type().is_file()
+        {
+            ensure!(entry.size() <= MAX_FILE_BYTES, "{program} is larger than {MAX_FILE_BYTES} bytes");
+            io::copy(&mut entry, &mut File::create(staging.join(program))?)?;
+        }
+    }
+    match programs.iter().find(|program| !staging.join(program).exists()) {
+        Some(missing) => bail!("the archive does not contain {missing}"),
+        None => Ok(()),
+    }
+}

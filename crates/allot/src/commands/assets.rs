@@ -1,0 +1,107 @@
+//! `allot assets`: installs and lists the programs of the process runtime.
+
+use std::time::Duration;
+
+use allotment_api::controlplanes::ComponentKind;
+use allotment_api::requests::ClusterProvider;
+use allotment_core::controlplanes::Channels;
+use allotment_machinery::version::{Version, VersionRequest};
+use anyhow::{Context, Result, bail};
+use kube::Api;
+use kube::runtime::wait::await_condition;
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::assets::{self, Assets, Installer, Project, Source};
+use crate::cli::{AssetsInstall, AssetsList, Target};
+use crate::exit::Outcome;
+use crate::{client, output};
+
+/// The default ClusterProvider for nested control planes.
+const PROVIDER: &str = "nested";
+/// Time for a running platform to notice an installation. It checks every second.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Installs one release of etcd and one of Kubernetes.
+pub(crate) async fn install(target: &Target, arguments: AssetsInstall) -> Outcome {
+    let version = tokio::task::spawn_blocking(|| install_releases(arguments)).await??;
+    if timeout(PUBLISH_TIMEOUT, wait_until_offered(target, &version.to_string())).await.is_err() {
+        output::note(&format!(
+            "warning: the running platform does not offer Kubernetes {version} yet; check that it uses the same \
+             --assets directory, and that `allot cp templates` lists the installed versions"
+        ));
+    }
+    Ok(())
+}
+
+/// Prints the programs on the search path, in order of precedence.
+pub(crate) fn list(arguments: AssetsList) -> Outcome {
+    let assets = Assets::new(arguments.assets);
+    let mut rows = Vec::new();
+    for program in ComponentKind::ALL.map(ComponentKind::program) {
+        let before = rows.len();
+        for (version, path) in assets.installed(program) {
+            rows.push(vec![program.to_owned(), version.to_string(), path.display().to_string()]);
+        }
+        if rows.len() == before {
+            output::note(&format!("{program} is not installed; run `{}`", assets.install_command()));
+        }
+    }
+    let items: Vec<_> = rows.iter().map(|row| json!({"program": row[0], "version": row[1], "path": row[2]})).collect();
+    let paths = output::lines(rows.iter().map(|row| &row[2]));
+    output::object(&items, arguments.output, &paths, || output::table(&["PROGRAM", "VERSION", "PATH"], &rows))
+}
+
+/// Returns the installed Kubernetes version.
+fn install_releases(arguments: AssetsInstall) -> Result<Version> {
+    let source = match (arguments.mirror, arguments.from) {
+        (Some(url), _) => Source::Mirror(url),
+        (_, Some(dir)) => Source::Directory(dir),
+        _ if arguments.build => Source::GoModules,
+        _ => Source::Upstream,
+    };
+    let etcd = resolve(Project::Etcd, &arguments.etcd_version.unwrap_or_default(), &source)?;
+    let kubernetes = resolve(Project::Kubernetes, &arguments.version.unwrap_or_default(), &source)?;
+    let dir = arguments.assets.or_else(assets::default_dir).context("there is no home directory; pass --assets")?;
+    let installer = Installer::open(&dir)?;
+    installer.install(Project::Etcd, &etcd, &source)?;
+    installer.install(Project::Kubernetes, &kubernetes, &source)?;
+    Ok(kubernetes)
+}
+
+/// Returns the newest matching version. A full version needs no built-in template, since `--channels` can add one.
+fn resolve(project: Project, request: &VersionRequest, source: &Source) -> Result<Version> {
+    let (kind, flag) = (project.component(), project.flag());
+    let packaged: Vec<Version> = Channels::embedded().versions(kind).map(|(version, _)| version.clone()).collect();
+    let mut available = packaged.clone();
+    if let Source::Directory(dir) = source {
+        available = Assets::within(dir).installed(kind.program()).map(|(version, _)| version).collect();
+        if available.is_empty() {
+            bail!("--from: {} has no executable {} of a supported version", dir.display(), kind.program());
+        }
+    } else {
+        available.extend(request.to_string().parse().ok().filter(|version| project.supports(version)));
+    }
+    let Some(version) = available.iter().filter(|version| request.matches(version)).max() else {
+        let available: Vec<_> = available.iter().map(Version::to_string).collect();
+        bail!("{flag}: {project} {request} is not available; choose from {}", available.join(", "));
+    };
+    if !packaged.contains(version) {
+        output::note(&format!("warning: {project} {version} has no built-in template; see `allot channels export`"));
+    }
+    Ok(version.clone())
+}
+
+/// Waits until a platform on this machine offers `version`, so that the user's next command can request it.
+async fn wait_until_offered(target: &Target, version: &str) {
+    let Some(client) = client::connect_loopback(target).await else { return };
+    let is_settled = |provider: Option<&ClusterProvider>| {
+        let profiles =
+            provider.and_then(|provider| provider.status.as_ref()).into_iter().flat_map(|status| &status.profiles);
+        // Only profiles that depend on installed programs have a hint.
+        let mut affected = profiles.filter(|profile| profile.version_hint.is_some());
+        affected.all(|profile| profile.supported_versions.iter().any(|offered| offered.version == version))
+    };
+    // The installation has succeeded even if the platform is stopped or denies access.
+    let _ = await_condition(Api::all(client), PROVIDER, is_settled).await;
+}
