@@ -1,6 +1,7 @@
 //! Command-line definitions. The doc comments on commands and arguments are the help text.
 
 mod assets;
+mod backup;
 mod catalog;
 mod controlplane_flags;
 mod controlplanes;
@@ -20,6 +21,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::duration;
 
 pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates};
+pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::CpCommand;

@@ -5,6 +5,7 @@ mod assets;
 mod catalog;
 mod channels;
 mod controllers;
+mod cp;
 mod crds;
 mod credential;
 mod demo;
@@ -60,6 +61,8 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Assets(AssetsCommand::Install(arguments)) => assets::install(target, arguments).await,
         Command::Assets(AssetsCommand::List(arguments)) => assets::list(arguments),
         Command::Channels(ChannelsCommand::Export(arguments)) => channels::export(&arguments),
+        Command::Cp(CpCommand::Backup(arguments)) => Ok(cp::backup::run(target, arguments).await?),
+        Command::Cp(CpCommand::Restore(arguments)) => Ok(cp::restore::run(target, arguments).await?),
         Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),
         Command::Crds(arguments) => crds::run(arguments),
         Command::Traits(arguments) => traits::run(arguments),

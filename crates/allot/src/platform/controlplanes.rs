@@ -1,11 +1,14 @@
 //! Builds the settings of the control plane area from the command line.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_controllers::controlplanes::ControlPlaneOptions;
 
+use super::process::ProcessRuntime;
+use crate::assets::Assets;
 use crate::cli::ControlPlaneFlags;
 use crate::exit::Failure;
 
@@ -23,5 +26,7 @@ pub(super) fn options(
     options.disabled.clone_from(&flags.disabled);
     options.image_registry.clone_from(&flags.image_registry);
     options.leaf_lifetime = leaf_lifetime;
+    let assets = Arc::new(Assets::new(flags.assets.clone()));
+    options.runtimes.push(Arc::new(ProcessRuntime::new(data_dir, assets)));
     Ok(options)
 }

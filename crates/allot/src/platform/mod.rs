@@ -12,6 +12,7 @@ mod listen;
 pub(crate) mod lock_holder;
 mod metrics;
 mod outputs;
+pub(crate) mod process;
 mod programs;
 mod replica;
 mod service;

@@ -4,6 +4,7 @@
 //! against kube-apiserver (external mode), with only the permissions in `deploy/controllers/rbac.yaml`.
 //! `ALLOTMENT_KUBERNETES` is the directory with the Kubernetes binaries, which `cargo xtask assets` builds.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -148,6 +149,28 @@ impl TestEnv {
         std::fs::write(self.controller_kubeconfig(), serde_json::to_string(&kubeconfig).expect("JSON"))
             .expect("a kubeconfig");
     }
+}
+
+impl Drop for TestEnv {
+    /// Kills the control plane processes, which outlive their server.
+    fn drop(&mut self) {
+        for pid in control_plane_pids(self) {
+            let _ = Command::new("kill").args(["-KILL", &pid.to_string()]).status();
+        }
+    }
+}
+
+/// Returns the PIDs of the test's running control plane processes.
+pub(crate) fn control_plane_pids(env: &TestEnv) -> BTreeSet<u32> {
+    let entries = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let files = entries(env.data().join("control-planes")).flat_map(entries);
+    files.filter(|file| file.extension().is_some_and(|it| it == "pid")).filter_map(|file| running_pid(&file)).collect()
+}
+
+/// Reads a control plane's PID file, if its process still holds the lock.
+pub(crate) fn running_pid(path: &Path) -> Option<u32> {
+    let file = std::fs::File::open(path).ok().filter(|file| file.try_lock_shared().is_err())?;
+    std::io::read_to_string(file).ok()?.trim().parse().ok()
 }
 
 /// Returns an `allot` command that is isolated from the user's files.

@@ -58,8 +58,12 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Serves a paused logical control plane again after a restart. Other workloads outlive this process.
+    /// Serves or supervises a paused control plane again after a restart. Pods need neither.
     pub(super) async fn keep_serving(&mut self) -> Result<(), RuntimeError> {
+        if self.plane.runtime == RuntimeKind::Process {
+            // Any call makes the runtime adopt the control plane's processes.
+            bounded(self.runtime()?.observe(&self.plane, ComponentKind::ApiServer)).await?;
+        }
         if self.plane.runtime != RuntimeKind::Logical || self.ncp.metadata.deletion_timestamp.is_some() {
             return Ok(());
         }

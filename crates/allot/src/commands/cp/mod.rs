@@ -1,0 +1,4 @@
+//! The subcommands of `allot cp` that work on one control plane.
+
+pub(super) mod backup;
+pub(super) mod restore;

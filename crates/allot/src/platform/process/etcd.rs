@@ -1,0 +1,225 @@
+//! Runs a control plane's etcd: bootstrap, rolling updates, membership changes, and reports of lost or full storage.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use allotment_api::controlplanes::ComponentKind::Etcd;
+use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials};
+use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, decide_membership};
+use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadState};
+use anyhow::{Context as _, Result, ensure};
+use futures::FutureExt as _;
+use futures::future::{select_ok, try_join_all};
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::{debug, info};
+
+use super::directory::{self, MemberId};
+use super::launch::{Launch, ProcessSpec, Template};
+use super::members::Members;
+use super::ports::Ports;
+
+/// The interval between membership steps. Etcd refuses changes for about 5 s after the previous one.
+const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval between checks for lost or full storage.
+const STORAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// Etcd's default for `--quota-backend-bytes`.
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+
+/// The cached facts about one etcd cluster. They are rebuilt from etcd after a restart.
+#[derive(Default)]
+pub(super) struct EtcdCluster {
+    /// The members, if etcd has confirmed them and no change has been attempted since.
+    settled: Option<Vec<MemberId>>,
+    is_full: Arc<AtomicBool>,
+    /// The latest quota check. It runs in the background, because it may defragment the database.
+    quota_check: Option<AbortOnDropHandle<()>>,
+}
+
+impl EtcdCluster {
+    /// Takes the next step towards `replicas` members, which is at least 1.
+    pub(super) async fn ensure(
+        &mut self,
+        members: &Members,
+        template: &Template<'_>,
+        replicas: u32,
+    ) -> Result<WorkloadState> {
+        let plane = template.plane;
+        let stored = members_with_data(&members.dir)?;
+        if stored.is_empty() && !plane.initialized {
+            let id = MemberId::etcd(0);
+            let peer_args = peer_args(template.ports, [0], "new");
+            members.set_desired(id, Some(Launch { spec: template.spec(id), peer_args, needs_data: false }))?;
+        }
+        update_members(members, template, &stored)?;
+
+        let wanted: Vec<_> = (0..replicas).map(MemberId::etcd).collect();
+        if stored != wanted || self.settled.as_ref() != Some(&wanted) {
+            self.settled = None;
+            match step_membership(members, template, replicas).await {
+                Ok(is_done) => self.settled = (is_done && stored == wanted).then_some(wanted),
+                Err(error) => debug!(control_plane = %plane.key(), "etcd membership is unchanged: {error:#}"),
+            }
+        }
+        self.check_quota(members, template.ports);
+
+        let mut state = self.observe(members, plane)?;
+        if self.settled.is_none() && state.data_loss.is_none() {
+            state.recheck_after = Some(MEMBERSHIP_INTERVAL);
+            if state.readiness == Readiness::Ready {
+                let message = format!("etcd is scaling to {}", crate::output::counted(replicas as usize, "member"));
+                state.readiness = Readiness::NotReady(Problem::new(Reason::Starting, message));
+            }
+        }
+        Ok(state)
+    }
+
+    pub(super) fn observe(&self, members: &Members, plane: &ControlPlane) -> Result<WorkloadState> {
+        let mut state = members.observe(plane, Etcd);
+        state.recheck_after = Some(STORAGE_INTERVAL);
+        let stored = members_with_data(&members.dir)?;
+        let active = members.active(Etcd);
+        let expected = active.iter().filter(|(_, state)| state.desired.as_ref().is_some_and(|it| it.needs_data));
+        let lost = expected.filter(|(id, _)| !stored.contains(id)).count();
+        // Without a majority, the survivors may lack acknowledged writes and cannot replace the others.
+        if plane.initialized && lost >= stored.len() {
+            let message = format!(
+                "{} etcd members have lost their data in {}; put it back, or run `allot cp restore BACKUP`",
+                if stored.is_empty() { "all" } else { "too many" },
+                members.dir.join(directory::DATA).display(),
+            );
+            state.readiness = Readiness::NotReady(Problem::new(Reason::DataLoss, &message));
+            state.data_loss = Some(message);
+        }
+        state.quota_exceeded = self.is_full.load(Ordering::Relaxed).then(|| {
+            "etcd has used 95% or more of its quota; delete objects, or raise --quota-backend-bytes in the \
+             NestedEtcd's spec.patches"
+                .to_owned()
+        });
+        Ok(state)
+    }
+
+    fn check_quota(&mut self, members: &Members, ports: Ports) {
+        if self.quota_check.as_ref().is_some_and(|task| !task.is_finished()) {
+            return;
+        }
+        let (dir, on_change, is_full) = (members.dir.clone(), members.on_change.clone(), self.is_full.clone());
+        let active = members.active(Etcd);
+        self.quota_check = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+            let mut results = Vec::new();
+            // One member at a time, so that defragmentation never blocks a majority.
+            for (id, state) in active {
+                if let Some(spec) = state.running {
+                    results.extend(is_member_full(&dir, &spec, &ports.client_url(id.ordinal)).await.ok());
+                }
+            }
+            if let Some(full) = results.into_iter().max()
+                && is_full.swap(full, Ordering::Relaxed) != full
+            {
+                on_change();
+            }
+            sleep(STORAGE_INTERVAL / 2).await;
+        })));
+    }
+}
+
+/// Returns the API server's `--etcd-servers` flag. It always names the first member, which survives every scale-down.
+pub(super) fn servers_flag(dir: &Path, ports: Ports) -> Result<String> {
+    let others = members_with_data(dir)?.into_iter().map(|id| id.ordinal).filter(|ordinal| *ordinal != 0);
+    let urls: Vec<_> = [0].into_iter().chain(others).map(|ordinal| ports.client_url(ordinal)).collect();
+    Ok(format!("--etcd-servers={}", urls.join(",")))
+}
+
+fn members_with_data(dir: &Path) -> Result<Vec<MemberId>> {
+    MemberId::all(Etcd).filter_map(|id| id.has_data(dir).map(|has| has.then_some(id)).transpose()).collect()
+}
+
+/// Runs every member that has data. A ready member is replaced only while all others are ready.
+fn update_members(members: &Members, template: &Template<'_>, stored: &[MemberId]) -> Result<()> {
+    for &id in stored {
+        let state = members.state(id);
+        let is_needed = state.is_ready() && members.active(Etcd).iter().any(|(_, other)| !other.is_ready());
+        let spec = state.running.filter(|_| is_needed).unwrap_or_else(|| template.spec(id));
+        // Etcd ignores these flags when it has data, and cannot create a cluster from them when it has none.
+        let peer_args = peer_args(template.ports, [id.ordinal], "existing");
+        members.set_desired(id, Some(Launch { spec, peer_args, needs_data: true }))?;
+    }
+    Ok(())
+}
+
+/// Matches the processes to etcd's member list, and makes one change to the list. Returns whether none is needed.
+async fn step_membership(members: &Members, template: &Template<'_>, replicas: u32) -> Result<bool> {
+    let ports = template.ports;
+    let listed = list_members(members, template).await?;
+    for id in MemberId::all(Etcd) {
+        match listed.iter().find(|member| member.ordinal == id.ordinal) {
+            None => {
+                // The data goes first, or the next reconcile would start the member again.
+                directory::remove(&members.dir.join(id.data_dir()))?;
+                members.set_desired(id, None)?;
+                ensure!(members.state(id).is_stopped(), "{id} is stopping");
+            }
+            Some(Member { role: Role::Learner, health: Health::Unhealthy, .. }) if !id.has_data(&members.dir)? => {
+                let peer_args = peer_args(ports, listed.iter().map(|member| member.ordinal), "existing");
+                members.set_desired(id, Some(Launch { spec: template.spec(id), peer_args, needs_data: false }))?;
+            }
+            Some(_) => {}
+        }
+    }
+    let step = decide_membership(replicas, &listed);
+    if matches!(step, MembershipStep::Done | MembershipStep::WaitFor(_)) {
+        return Ok(step == MembershipStep::Done);
+    }
+    let leader = listed.iter().find(|member| member.role == Role::Leader).context("there is no leader")?;
+    let client = connect(&members.dir, &template.spec(MemberId::etcd(0)), &ports.client_url(leader.ordinal))?;
+    client.apply(step, |ordinal| ports.peer_url(ordinal)).await?;
+    info!(control_plane = %template.plane.key(), ?step, "changed the etcd membership");
+    (members.on_change)();
+    Ok(false)
+}
+
+/// Returns the member list as a quorum confirms it, with each member's health.
+async fn list_members(members: &Members, template: &Template<'_>) -> Result<Vec<Member>> {
+    let (ports, spec) = (template.ports, template.spec(MemberId::etcd(0)));
+    let client = |id: MemberId| connect(&members.dir, &spec, &ports.client_url(id.ordinal));
+    let ready = MemberId::all(Etcd).filter(|id| members.state(*id).ready).map(client).collect::<Result<Vec<_>>>()?;
+    ensure!(!ready.is_empty(), "no member is ready");
+    let listed = select_ok(ready.iter().map(|client| client.members().boxed())).await?.0;
+    try_join_all(listed.into_iter().map(|entry| async move {
+        let id = MemberId::all(Etcd).find(|id| entry.peer_urls.contains(&ports.peer_url(id.ordinal)));
+        let id = id.with_context(|| format!("the member at {:?} is unknown", entry.peer_urls))?;
+        // A learner may fail its readiness probe until it is promoted.
+        let state = members.state(id);
+        let responds = if entry.is_learner { state.running.is_some() } else { state.is_ready() };
+        let status = if responds { client(id)?.status().await.ok() } else { None };
+        anyhow::Ok(entry.observe(id.ordinal, status.as_ref(), id.has_data(&members.dir)?))
+    }))
+    .await
+}
+
+async fn is_member_full(dir: &Path, spec: &ProcessSpec, url: &str) -> Result<bool> {
+    let quota = match spec.flag("--quota-backend-bytes") {
+        None | Some("0") => DEFAULT_QUOTA_BYTES,
+        // A negative value disables the quota.
+        Some(bytes) => bytes.parse().unwrap_or(u64::MAX),
+    };
+    let client = connect(dir, spec, url)?;
+    Ok(client.check_quota(&client.status().await?, quota).await?)
+}
+
+/// Creates a client from etcd's own files, which remain when a Secret is deleted.
+fn connect(dir: &Path, spec: &ProcessSpec, url: &str) -> Result<EtcdClient> {
+    let read = |flag| anyhow::Ok(fs::read(dir.join(spec.flag(flag).with_context(|| format!("{flag} is not set"))?))?);
+    let (ca, certificate, key) = (read("--trusted-ca-file")?, read("--peer-cert-file")?, read("--peer-key-file")?);
+    Ok(EtcdClient::new(url, EtcdCredentials { ca: &ca, certificate: &certificate, key: &key })?)
+}
+
+fn peer_args(ports: Ports, ordinals: impl IntoIterator<Item = u32>, state: &str) -> Vec<String> {
+    let peer = |ordinal| format!("{}={}", MemberId::etcd(ordinal), ports.peer_url(ordinal));
+    let peers: Vec<_> = ordinals.into_iter().map(peer).collect();
+    vec![format!("--initial-cluster={}", peers.join(",")), format!("--initial-cluster-state={state}")]
+}
