@@ -2,11 +2,12 @@
 //! starts `allot up` on loopback and is its only client.
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
-//! `many`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape` or `catalog`.
+//! `many`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape` or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod catalog;
+mod process;
 mod requests;
 
 use std::path::{Path, PathBuf};
@@ -57,6 +58,7 @@ async fn main() -> Result<()> {
         "tenants" => tenants(binary).await,
         "memory" => memory(binary).await,
         "definitions" => crds(binary).await,
+        "process" => process::run(binary).await,
         "grants" => requests::grants(binary).await,
         "arrivals" => requests::arrivals(binary).await,
         "landscape" => requests::landscape(binary).await,

@@ -11,6 +11,7 @@ mod catalog_apply;
 mod children;
 mod commands;
 mod contract;
+mod controlplanes;
 mod credentials;
 mod data_dir;
 mod delegated;

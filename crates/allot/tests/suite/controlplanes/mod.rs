@@ -1,0 +1,3 @@
+//! Nested control planes.
+
+mod process;

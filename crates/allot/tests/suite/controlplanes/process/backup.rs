@@ -1,0 +1,85 @@
+//! Full and lost storage, and `allot cp backup` and `restore`.
+
+use std::os::unix::fs::MetadataExt as _;
+
+use allotment_api::controlplanes::ComponentKind::Etcd;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{DeleteParams, PostParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::json;
+
+use super::fixture::{Plane, assets, eventually, has_reason, patched, start};
+use crate::harness::{TestEnv, control_plane_pids, create, embedded_only, run, signal, wait_for_deletion};
+
+fn allot(env: &TestEnv, arguments: &[&str]) -> Result<(), String> {
+    let output = run(env, arguments);
+    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and Kubernetes"]
+async fn reports_full_and_lost_storage_and_restores_a_backup() {
+    embedded_only!("etcd's storage does not depend on the platform's API server");
+    let (env, assets) = (TestEnv::new(), assets());
+    let _server = start(&env, &assets).await;
+    let small = patched("a", Etcd, json!({"args": ["--quota-backend-bytes=8000000"]}));
+    let plane = Plane::create(&env, "a", |kind| if kind == Etcd { small.clone() } else { json!({}) }).await;
+    // This client keeps its first kubeconfig throughout.
+    let api = Api::<ConfigMap>::namespaced(plane.ready().await, "kube-system");
+    create(&api, json!({"metadata": {"name": "saved"}})).await;
+
+    let [dir, data] = [env.path().join("backup"), env.data()].map(|path| path.display().to_string());
+    let backup = || allot(&env, &["cp", "backup", "a", &dir]);
+    let restore = |flags: &[&str]| {
+        allot(&env, &[&["cp", "restore", &dir, "--data-dir", &data, "--assets", &assets], flags].concat())
+    };
+    backup().unwrap();
+    assert_eq!(std::fs::metadata(&dir).unwrap().mode() & 0o777, 0o700);
+    assert!(backup().unwrap_err().contains("already exists"));
+
+    let (pids, snapshot) = (control_plane_pids(&env), format!("{dir}/etcd.db"));
+    assert!(restore(&[]).unwrap_err().contains("--force"));
+    let intact = std::fs::read(&snapshot).unwrap();
+    std::fs::write(&snapshot, &intact[..intact.len() / 2]).unwrap();
+    assert!(restore(&["--force"]).unwrap_err().contains("damaged"));
+    std::fs::write(&snapshot, intact).unwrap();
+    assert_eq!(control_plane_pids(&env), pids);
+
+    let large = json!({"metadata": {"generateName": "large-"}, "data": {"text": "x".repeat(900_000)}});
+    let (params, large) = (PostParams::default(), serde_json::from_value(large).unwrap());
+    eventually(async || match api.create(&params, &large).await {
+        Err(error) if error.to_string().contains("space exceeded") => Ok(()),
+        other => Err(other.map(drop)),
+    })
+    .await;
+    plane.status(|status| has_reason(status, "QuotaExceeded")).await;
+    plane.update(Etcd, json!({"patches": null})).await;
+    plane.status(|status| status.is_ready() && !has_reason(status, "QuotaExceeded")).await;
+    let later = eventually(async || api.create(&params, &large).await).await;
+
+    let etcd = plane.pid(Etcd, 0);
+    std::fs::rename(plane.dir.join("data"), env.path().join("lost")).unwrap();
+    signal(etcd, "KILL");
+    plane.status(|status| has_reason(status, "DataLoss") && !status.is_ready()).await;
+    for replicas in [0, 3, 1] {
+        plane.update(Etcd, json!({"replicas": replicas})).await;
+        plane.component(Etcd, |status| replicas == 0 || has_reason(status, "DataLoss")).await;
+    }
+    assert!(!plane.dir.join("data").exists(), "etcd never starts empty");
+
+    restore(&[]).unwrap();
+    eventually(async || api.get("saved").await).await;
+    assert!(api.get_opt(&later.name_any()).await.unwrap().is_none());
+    let revision = |object: &ConfigMap| object.resource_version().unwrap().parse::<u64>().unwrap();
+    let newest = create(&api, json!({"metadata": {"name": "discarded"}})).await;
+    assert!(revision(&newest) > revision(&later));
+
+    restore(&["--force"]).unwrap();
+    assert!(eventually(async || api.get_opt("discarded").await).await.is_none());
+
+    plane.api().delete("a", &DeleteParams::default()).await.unwrap();
+    wait_for_deletion(&plane.api(), "a").await;
+    restore(&[]).unwrap();
+    eventually(async || api.get("saved").await).await;
+    assert!(revision(&create(&api, json!({"metadata": {"name": "last"}})).await) > revision(&newest));
+}

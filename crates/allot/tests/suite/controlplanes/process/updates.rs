@@ -1,0 +1,112 @@
+//! Scaling etcd and upgrading Kubernetes while a client writes.
+
+use std::net::TcpListener;
+use std::process::Command;
+
+use allotment_api::controlplanes::CommonStatus;
+use allotment_api::controlplanes::ComponentKind::{ApiServer, ControllerManager, Etcd};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, ListParams};
+use serde_json::json;
+
+use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, start};
+use crate::harness::{TestEnv, control_plane_pids, create, embedded_only, signal};
+
+/// Waits for `size` ready members, and checks with etcdctl that they form one cluster. Returns its member list.
+async fn one_cluster(plane: &Plane, size: usize) -> String {
+    let status = plane.component(Etcd, |status| status.is_ready() && status.members.len() == size).await;
+    assert_eq!(status.addresses.len(), size);
+    let mut lists = Vec::new();
+    for address in status.addresses {
+        let list = eventually(async || {
+            let output = Command::new(format!("{}/etcdctl", assets()))
+                .current_dir(plane.dir.join("volumes/etcd"))
+                .args(["--cacert=etcd/tls.crt", "--cert=etcd-peer/tls.crt", "--key=etcd-peer/tls.key"])
+                .args([&format!("--endpoints=https://127.0.0.1:{}", address.port), "member", "list"])
+                .output()?;
+            anyhow::ensure!(output.status.success(), "{output:?}");
+            Ok(String::from_utf8(output.stdout)?)
+        });
+        lists.push(list.await);
+    }
+    lists.dedup();
+    assert_eq!((lists.len(), lists[0].lines().count()), (1, size), "{lists:?}");
+    assert!(lists[0].lines().all(|member| member.ends_with("false")), "a learner remains: {lists:?}");
+    lists.remove(0)
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and Kubernetes"]
+async fn etcd_scales_and_replaces_members_without_losing_writes() {
+    embedded_only!("membership does not depend on the platform's API server");
+    let env = TestEnv::new();
+    let server = start(&env, &assets()).await;
+    let plane = Plane::create(&env, "a", |_| json!({})).await;
+    let writer = Writer::start(plane.ready().await).await;
+    let apiserver = plane.pid(ApiServer, 0);
+
+    // Taking the second member's port holds the scale-up between adding and starting it.
+    let port = plane.component(Etcd, CommonStatus::is_ready).await.addresses[0].port + 3;
+    let listener = TcpListener::bind(format!("127.0.0.1:{port}")).unwrap();
+    plane.update(Etcd, json!({"replicas": 3})).await;
+    let status = plane.component(Etcd, |status| has_reason(status, "PortInUse")).await;
+    assert!(status.common.conditions.iter().any(|it| it.message.contains(&port.to_string())), "{status:?}");
+    server.kill();
+    std::fs::remove_file(plane.dir.join("etcd-1.json")).unwrap();
+    drop(listener);
+    let _server = start(&env, &assets()).await;
+    let before = one_cluster(&plane, 3).await;
+    writer.assert_nothing_lost().await;
+
+    let pid = plane.pid(Etcd, 0);
+    std::fs::rename(plane.dir.join("data/etcd-0"), env.path().join("lost")).unwrap();
+    signal(pid, "KILL");
+    plane.component(Etcd, |status| !status.is_ready()).await;
+    assert_ne!(one_cluster(&plane, 3).await, before, "the lost member has a new ID");
+    writer.assert_nothing_lost().await;
+
+    let pids = control_plane_pids(&env);
+    plane.update(Etcd, patched("a", Etcd, json!({"args": ["--snapshot-count=5000"]}))).await;
+    one_cluster(&plane, 3).await;
+    assert!((0..3).all(|ordinal| !pids.contains(&plane.pid(Etcd, ordinal))), "the patch reaches every member");
+
+    for size in [5, 3, 1] {
+        plane.update(Etcd, json!({"replicas": size})).await;
+        one_cluster(&plane, size).await;
+        writer.assert_nothing_lost().await;
+        assert_eq!(std::fs::read_dir(plane.dir.join("data")).unwrap().count(), size);
+    }
+    assert_eq!(plane.pid(ApiServer, 0), apiserver, "scaling etcd does not restart the API server");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd, and Kubernetes 1.35 and 1.36"]
+async fn upgrade_to_the_next_minor_version_loses_no_write() {
+    embedded_only!("upgrades do not depend on the platform's API server");
+    let env = TestEnv::new();
+    let _server = start(&env, &assets()).await;
+    let plane =
+        Plane::create(&env, "a", |kind| if kind == Etcd { json!({}) } else { json!({"version": "1.35.4"}) }).await;
+    let client = plane.ready().await;
+    assert_eq!(client.apiserver_version().await.unwrap().git_version, "v1.35.4");
+    let writer = Writer::start(client.clone()).await;
+
+    plane.update(ControllerManager, json!({"version": "1.36.3"})).await;
+    let waiting = plane.component(ControllerManager, |status| has_reason(status, "WaitingForAPIServer")).await;
+    assert_eq!(waiting.common.version.as_deref(), Some("1.35.4"));
+    plane.update(ApiServer, json!({"version": "1.36.3"})).await;
+    for kind in [ApiServer, ControllerManager] {
+        plane.component(kind, |status| status.is_ready() && status.version.as_deref() == Some("1.36.3")).await;
+    }
+    writer.assert_nothing_lost().await;
+    assert_eq!(client.apiserver_version().await.unwrap().git_version, "v1.36.3");
+
+    let labels = json!({"app": "web"});
+    let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "web", "image": "web"}]}});
+    let deployment =
+        json!({"metadata": {"name": "web"}, "spec": {"selector": {"matchLabels": labels}, "template": template}});
+    create(&Api::<Deployment>::namespaced(client.clone(), "default"), deployment).await;
+    let pods = Api::<Pod>::namespaced(client, "default");
+    eventually(async || pods.list(&ListParams::default()).await.unwrap().items.pop().ok_or("no Pod")).await;
+}
