@@ -4,6 +4,7 @@ use allotment_api::names::{CLUSTERS_NAMESPACE, GROUP, PROVIDER_USER_PREFIX};
 use allotment_api::requests::{ClusterProvider, ProviderConfig, Purpose};
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
+use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
 use crate::admission::requests::RequestsAdmission;
 use crate::error::LandscapeError;
@@ -17,7 +18,7 @@ pub(crate) const AREA: Area = Area {
     ownership: Ownership::Groups,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[CLUSTERS_NAMESPACE],
-    roles: Roles::default,
+    roles,
     defaults: Some(Defaults { marker: INITIALIZED_MARKER, objects: default_objects }),
     permissions: &[(GROUP, "*")],
     admission: |context| Box::new(RequestsAdmission::new(context)),
@@ -25,6 +26,29 @@ pub(crate) const AREA: Area = Area {
     mutates_platform_writes: &["accessrequests"],
     extra_webhooks: provider_webhooks,
 };
+
+/// Returns the roles for requesters. None can write Clusters or Grants, which would bypass the scheduler.
+fn roles() -> Roles {
+    const PURPOSES_VIEW: &str = "allotment:purposes-view";
+    let visible = ["accesspolicies", "accessrequests", "clusterrequestgrants", "clusterrequests", "clusters"];
+    let read = ["get", "list", "watch"];
+    let write = ["create", "delete", "deletecollection", "patch", "update"];
+    Roles {
+        cluster_roles: vec![
+            cluster_role("allotment:requests-view", Some("view"), GROUP, &visible, &read),
+            cluster_role(
+                "allotment:requests-edit",
+                Some("edit"),
+                GROUP,
+                &["accessrequests", "clusterrequests"],
+                &write,
+            ),
+            cluster_role("allotment:requests-admin", Some("admin"), GROUP, &["accesspolicies"], &write),
+            cluster_role(PURPOSES_VIEW, None, GROUP, &["purposes"], &read),
+        ],
+        bindings: vec![bind_to_authenticated(PURPOSES_VIEW)],
+    }
+}
 
 /// Returns the `local` provider and the default Purposes.
 fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
