@@ -1,14 +1,9 @@
-# Registers an existing cluster with a kubeconfig Secret, a ClusterProvider and a ProviderConfig.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: production
-  namespace: allot-planes
-stringData:
-  # A self-contained admin kubeconfig: certificate-authority-data, and either a token or client-certificate-data with
-  # client-key-data. Exec plugins, file references and proxies are not supported.
-  kubeconfig: ""
----
+# Registers an existing cluster with a ClusterProvider and a ProviderConfig. First store its admin kubeconfig:
+#
+#   kubectl create secret generic production -n allot-planes --from-file=kubeconfig=production.kubeconfig
+#
+# The kubeconfig must be self-contained: certificate-authority-data, and either a token or client-certificate-data with
+# client-key-data. Exec plugins, file references and proxies are not supported.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: ClusterProvider
 metadata:

@@ -44,16 +44,14 @@ pub(crate) async fn kubernetes_with(env: &TestEnv, flags: Vec<String>) -> Kubern
     Kubernetes::start(&options).await.expect("Kubernetes starts")
 }
 
-/// Applies the example, with `kubeconfig` in its Secret.
+/// Stores `kubeconfig` and applies the example, which must not contain a Secret that would overwrite it.
 pub(crate) async fn apply_example(admin: &Client, kubeconfig: &str) {
+    let secret = json!({"metadata": {"name": "production"}, "stringData": {"kubeconfig": kubeconfig}});
+    create(&Api::<Secret>::namespaced(admin.clone(), "allot-planes"), secret).await;
     for document in yaml::parse_stream(EXAMPLE).expect("YAML") {
-        let mut object: Value = serde_json::from_slice(&document.value.to_vec()).expect("JSON");
+        let object: Value = serde_json::from_slice(&document.value.to_vec()).expect("JSON");
         let kind = object["kind"].as_str().expect("a kind").to_owned();
         match kind.as_str() {
-            "Secret" => {
-                object["stringData"]["kubeconfig"] = kubeconfig.into();
-                create(&Api::<Secret>::namespaced(admin.clone(), "allot-planes"), object).await;
-            }
             "ClusterProvider" => drop(create(&Api::<ClusterProvider>::all(admin.clone()), object).await),
             "ProviderConfig" => drop(create(&Api::<ExistingConfig>::all(admin.clone()), object).await),
             "Purpose" => {
