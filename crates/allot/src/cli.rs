@@ -3,10 +3,12 @@
 mod assets;
 mod backup;
 mod catalog;
+mod clusters;
 mod controlplane_flags;
 mod controlplanes;
 mod inspect;
 mod limits;
+mod local;
 #[cfg(test)]
 mod reference;
 mod requests;
@@ -23,9 +25,11 @@ use crate::duration;
 pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates};
 pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
+pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::CpCommand;
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
+pub(crate) use local::{Down, Logs, Status};
 pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
 };
@@ -33,7 +37,7 @@ pub(crate) use requests::{
 /// Kubernetes clusters on request, with least-privilege access.
 #[derive(Debug, Parser)]
 #[command(name = "allot", version, disable_help_subcommand = true)]
-#[command(after_help = "To get started, run `allot demo`, or `allot up` and then `allot request`.\n\
+#[command(after_help = "To get started, run `allot create cluster dev`.\n\
                   For exit codes, run `allot help exit-codes`.")]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -56,13 +60,31 @@ pub(crate) struct Target {
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Create a cluster and write its kubeconfig
+    #[command(subcommand)]
+    Create(Create),
+    /// List clusters
+    #[command(subcommand, alias = "list")]
+    Get(Get),
+    /// Delete a cluster
+    #[command(subcommand)]
+    Delete(Delete),
+    /// Give a colleague access to a cluster
+    #[command(subcommand)]
+    Share(Share),
     /// Run the platform on this machine
     Up(Up),
+    /// Show which platform is in use and whether it is ready
+    Status(Status),
+    /// Print the log of the platform that runs in the background
+    Logs(Logs),
+    /// Stop the platform on this machine
+    Down(Down),
     /// Run the controllers and admission webhooks against an existing Kubernetes API server
     Controllers(Controllers),
     /// Start a temporary platform, request a cluster and use it
     Demo(Demo),
-    /// Request a cluster
+    /// Request a cluster, without access to it
     Request(Request),
     /// Print a kubeconfig for an AccessRequest
     Access(Access),
@@ -113,11 +135,19 @@ pub(crate) enum Command {
 #[command(after_help = "\
 Examples:
   allot up
+  allot up --detach
   allot up --data-dir ./platform --kubeconfig platform.kubeconfig --listen 127.0.0.1:7443
   allot up --leaf-lifetime 7d --access-token-lifetime 1h
 
-Runs until you press Ctrl-C. A restart with the same data directory keeps all clusters and the address.")]
+Runs until you press Ctrl-C or run `allot down`. A restart with the same data directory keeps all clusters and the \
+address.")]
 pub(crate) struct Up {
+    /// Run in the background, and return when the platform is ready
+    #[arg(short, long)]
+    pub(crate) detach: bool,
+    /// Run as the background process of --detach
+    #[arg(long, hide = true)]
+    pub(crate) daemon: bool,
     /// Directory for the store, keys and kubeconfig [default: `allot` in the user's data directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,

@@ -2,6 +2,9 @@
 //!
 //! The platform client never uses a proxy.
 
+mod discovery;
+mod inline;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
@@ -10,6 +13,8 @@ use tower::util::MapResponseLayer;
 
 use crate::cli::Target;
 use crate::{output, paths};
+pub(crate) use discovery::{CONTEXT_PREFIX, Discovered, discover};
+pub(crate) use inline::INLINE_KUBECONFIG;
 
 /// A connection to the platform's API server.
 #[derive(Clone)]
@@ -29,7 +34,7 @@ impl Platform {
     /// Connects to the platform. Fetches the server version first, so that an unreachable server is reported once, with
     /// its address.
     pub(crate) async fn connect(target: &Target) -> anyhow::Result<Self> {
-        Platform::connect_with_warnings(target, |text| output::note(&format!("warning: {text}"))).await
+        Platform::connect_with_warnings(target, print_warning).await
     }
 
     /// Connects like [`Platform::connect`], but passes API warnings to `on_warning` instead of printing them.
@@ -37,20 +42,42 @@ impl Platform {
         target: &Target,
         on_warning: impl Fn(&str) + Clone + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
+        let platform = Platform::open(&discovery::follow(target), on_warning).await?;
+        match platform.client.apiserver_version().await {
+            // The server is reachable. The next request reports any problem with the credentials.
+            Ok(_) | Err(kube::Error::Api(_)) => Ok(platform),
+            Err(error) => {
+                let hint = "start it with `allot up`";
+                Err(unreachable(&platform.server, Some(&platform.kubeconfig), &root_cause(&error), hint))
+            }
+        }
+    }
+
+    /// Builds the client without contacting the server.
+    async fn open(target: &Target, on_warning: impl Fn(&str) + Clone + Send + Sync + 'static) -> anyhow::Result<Self> {
         let path = locate(target)?;
-        let (mut config, context) = read(&path, target.context.as_deref()).await?;
+        let (config, context) = read(&path, target.context.as_deref()).await?;
+        Platform::from_config(config, path, context, on_warning)
+    }
+
+    fn from_config(
+        mut config: kube::Config,
+        kubeconfig: PathBuf,
+        context: String,
+        on_warning: impl Fn(&str) + Clone + Send + Sync + 'static,
+    ) -> anyhow::Result<Self> {
         config.proxy_url = None;
         let namespace = config.default_namespace.clone();
         let server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
         let builder = kube::client::ClientBuilder::try_from(config).context("cannot create the API client")?;
         let warning_layer = MapResponseLayer::new(move |response| forward_warnings(response, &on_warning));
         let client = builder.with_layer(&warning_layer).build();
-        match client.apiserver_version().await {
-            // The server is reachable. The next request reports any problem with the credentials.
-            Ok(_) | Err(kube::Error::Api(_)) => Ok(Platform { client, namespace, kubeconfig: path, context, server }),
-            Err(error) => Err(unreachable(&server, Some(&path), &root_cause(&error), "start it with `allot up`")),
-        }
+        Ok(Platform { client, namespace, kubeconfig, context, server })
     }
+}
+
+fn print_warning(text: &str) {
+    output::note(&format!("warning: {text}"));
 }
 
 /// Connects to the external API server, using `--kubeconfig`, `$KUBECONFIG` or the in-cluster configuration.
@@ -83,6 +110,7 @@ pub(crate) async fn connect_external(target: &Target) -> anyhow::Result<kube::Cl
 
 /// Returns a client for the selected API server if it is on this machine. The server may not be running.
 pub(crate) async fn connect_loopback(target: &Target) -> Option<kube::Client> {
+    let target = &discovery::follow(target);
     let (mut config, _) = read(&locate(target).ok()?, target.context.as_deref()).await.ok()?;
     config.proxy_url = None;
     is_loopback(&config.cluster_url).then(|| kube::Client::try_from(config).ok())?

@@ -6,23 +6,24 @@ use std::fmt;
 pub(crate) const TABLE: &str = "\
 Exit codes:
 
-    0  Success. For `request --wait`, the cluster is ready.
-    1  Error, or --wait timed out.
+    0  Success. For `create cluster` and `request --wait`, the cluster is ready.
+    1  Error, or a wait timed out.
+       `status`: the platform is not ready.
        `catalog lint`: the files have errors.
        `catalog diff --exit-code`: the profiles differ.
-    2  `request --wait`, `access --wait`: the request was denied.
+    2  `create`, `share`, `request --wait`, `access --wait`: the request was denied.
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
    64  Usage error (`catalog lint` and `catalog diff --exit-code` use 2).
   130  Interrupted by Ctrl-C before finishing.
 
-For `up`, `controllers` and `store`:
+For `up`, `down`, `create`, `controllers` and `store`:
 
    10  The data directory is in use by another process.
    11  The data directory belongs to another program or platform.
    12  The data directory was written by a newer version.
    14  The data directory is unreadable, unwritable or damaged.
 
-For `up` and `controllers`:
+For `up`, `create` and `controllers`:
 
    13  The listen address is in use.
    15  Internal error. See the log for details. It is safe to restart.
@@ -52,6 +53,15 @@ pub(crate) enum Code {
     Usage = 64,
     /// A stop signal arrived before the command finished.
     Interrupted = 130,
+}
+
+impl Code {
+    /// Returns the code with which a server process exited.
+    pub(crate) fn of_server(status: std::process::ExitStatus) -> Self {
+        use Code::{AddressInUse, DataDirForeign, DataDirInUse, DataDirNewer, DataDirUnusable, Internal, Usage};
+        let known = [DataDirInUse, DataDirForeign, DataDirNewer, AddressInUse, DataDirUnusable, Internal, Usage];
+        known.into_iter().find(|code| status.code() == Some(*code as i32)).unwrap_or(Code::Failed)
+    }
 }
 
 /// A command's error, with its exit code.

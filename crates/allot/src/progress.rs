@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::output::note;
+use crate::output::{note, sanitize};
 
 /// The spinner's frame interval.
 const TICK_INTERVAL: Duration = Duration::from_millis(80);
@@ -37,7 +37,7 @@ impl Progress {
         }
         text.clone_into(&mut self.last);
         match &self.bar {
-            Some(bar) => bar.set_message(text.to_owned()),
+            Some(bar) => bar.set_message(sanitize(text).into_owned()),
             None => note(text),
         }
     }

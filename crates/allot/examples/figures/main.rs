@@ -2,11 +2,13 @@
 //! starts `allot up` on loopback and is its only client.
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
-//! `many`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape` or `catalog`.
+//! `create`, `many`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape`
+//! or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod catalog;
+mod create;
 mod process;
 mod requests;
 
@@ -53,6 +55,7 @@ async fn main() -> Result<()> {
     let binary = Path::new(binary);
     match name.as_str() {
         "ready" => ready(binary).await,
+        "create" => create::create(binary).await,
         "many" => many(binary).await,
         "request" => request(binary).await,
         "tenants" => tenants(binary).await,

@@ -88,7 +88,8 @@ Examples:
   kubectl --context team-a/build get namespaces
 
 The kubeconfig runs `allot credential` to fetch the current token, so it survives token renewal. That requires \
-allot and the platform's kubeconfig on the same machine. Use --static for a self-contained file.
+allot and the platform's kubeconfig on the same machine. Use --static for a self-contained file, or \
+`allot share cluster` for one that also renews.
 
 --merge adds a context, cluster and user named NAMESPACE/NAME to $KUBECONFIG or ~/.kube/config, and prints that \
 name. It keeps your other entries and asks before writing. With --yes, it replaces only entries that belong to the \

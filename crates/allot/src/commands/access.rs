@@ -3,9 +3,11 @@
 //! By default the kubeconfig uses an exec plugin, so it survives token renewal. `--static` prints the one in the
 //! Secret.
 
+use std::time::Duration;
+
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{AccessReason, Verdict};
-use allotment_api::requests::AccessRequest;
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_controllers::kubeconfig_fault;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use anyhow::{Context as _, anyhow};
@@ -13,8 +15,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use zeroize::Zeroizing;
 
-use super::merge;
 use super::wait::{self, WaitStatus};
+use super::{merge, request_status};
 use crate::cli::{Access, Target};
 use crate::client::{self, Platform};
 use crate::exit::{Code, Failure, Outcome};
@@ -30,15 +32,24 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
     let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
-    let request = if arguments.waiting.wait {
-        let waited = wait::until(requests, name, arguments.waiting.timeout, readiness).await;
-        waited.map_err(|failure| Failure {
-            error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
-            ..failure
-        })?
-    } else {
-        let read = requests.get(name).await;
-        read.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)))?
+    let hint =
+        format!("hint: to request access and get a kubeconfig, run `allot create cluster {name} -n {namespace}`");
+    let request = match requests.get(name).await {
+        Err(kube::Error::Api(status)) if status.code == 404 && arguments.waiting.wait => {
+            if Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace).get(name).await.is_ok() {
+                output::note(&hint);
+            }
+            wait_for_decision(&platform, &namespace, name, arguments.waiting.timeout).await?
+        }
+        Ok(_) if arguments.waiting.wait => {
+            wait_for_decision(&platform, &namespace, name, arguments.waiting.timeout).await?
+        }
+        Ok(request) => request,
+        Err(error) => {
+            let is_missing = matches!(&error, kube::Error::Api(status) if status.code == 404);
+            let hint = if is_missing { format!("\n{hint}") } else { String::new() };
+            return Err(anyhow!("AccessRequest {namespace}/{name}: {}{hint}", client::explain(&error)).into());
+        }
     };
     let denied = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
     let code = if denied && arguments.waiting.wait { Code::Denied } else { Code::Failed };
@@ -59,6 +70,34 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     output::data(&text)
 }
 
+/// Waits until the AccessRequest is granted or denied. Fails with [`Code::Denied`] if its ClusterRequest is denied.
+pub(super) async fn wait_for_decision(
+    platform: &Platform,
+    namespace: &str,
+    name: &str,
+    timeout: Duration,
+) -> Result<AccessRequest, Failure> {
+    let api = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace);
+    let inspect = async |access: &AccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
+    let access = wait::until_with(api, name, timeout, readiness, inspect).await.map_err(|failure| Failure {
+        error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
+        ..failure
+    })?;
+    if let Some(request) = denied_target(platform, &access).await {
+        request_status::check_not_denied(platform, &request).await?;
+    }
+    Ok(access)
+}
+
+/// Returns the ClusterRequest that the access waits for, if it is denied and the user can read it.
+async fn denied_target(platform: &Platform, access: &AccessRequest) -> Option<ClusterRequest> {
+    let is_waiting = access.status.as_ref()?.reason == AccessReason::RequestNotGranted.as_str();
+    let target = access.spec.request_ref.as_ref().filter(|_| is_waiting)?;
+    let namespace = target.namespace.clone().or_else(|| access.namespace())?;
+    let request = Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace).get(&target.name).await;
+    request.ok().filter(|request| request_status::denial(request).is_some())
+}
+
 /// Builds the kubeconfig to print or merge.
 fn kubeconfig(
     platform: &Platform,
@@ -75,19 +114,26 @@ fn kubeconfig(
         return Ok(text(secret, access_secret::KUBECONFIG)?.into());
     }
     let name = arguments.object.name.as_str();
-    let kubeconfig = Kubeconfig {
-        name: format!("{namespace}-{name}"),
+    Ok(cluster_kubeconfig(format!("{namespace}-{name}"), secret, plugin(platform, namespace, name)?)?.to_yaml())
+}
+
+/// Builds a kubeconfig for the cluster that an access Secret describes.
+pub(super) fn cluster_kubeconfig(name: String, secret: &Secret, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
+    // The server name has no key of its own.
+    let issued =
+        text(secret, access_secret::KUBECONFIG).ok().and_then(|text| kube::config::Kubeconfig::from_yaml(&text).ok());
+    Ok(Kubeconfig {
+        name,
         server: text(secret, access_secret::HOST)?,
         ca_pem: Some(text(secret, access_secret::CA_CRT)?),
-        tls_server_name: None,
+        tls_server_name: issued.and_then(|issued| issued.clusters.into_iter().next()?.cluster?.tls_server_name),
         namespace: None,
-        user: plugin(platform, namespace, name)?,
-    };
-    Ok(kubeconfig.to_yaml())
+        user,
+    })
 }
 
 /// Builds a kubeconfig user that runs `allot credential` to fetch the current token.
-fn plugin(platform: &Platform, namespace: &str, name: &str) -> anyhow::Result<KubeconfigUser> {
+pub(super) fn plugin(platform: &Platform, namespace: &str, name: &str) -> anyhow::Result<KubeconfigUser> {
     let mut args = vec!["credential".to_owned(), name.to_owned(), "-n".to_owned(), namespace.to_owned()];
     let kubeconfig = std::path::absolute(&platform.kubeconfig).unwrap_or_else(|_| platform.kubeconfig.clone());
     args.extend(["--kubeconfig".to_owned(), kubeconfig.to_string_lossy().into_owned()]);
@@ -138,6 +184,9 @@ pub(super) async fn fetch_secret(
             Some(Verdict::Denied) if status.reason == AccessReason::ExceedsCeiling.as_str() => {
                 "request fewer permissions, or ask an operator to raise the Purpose's spec.permissionCeiling; to see \
                  what it allows, run `kubectl get purposes -o yaml`"
+            }
+            Some(Verdict::Denied) if status.reason == AccessReason::Expired.as_str() => {
+                "if `allot create cluster` or `allot share cluster` issued this access, run that command again"
             }
             Some(Verdict::Denied) => {
                 "change the request, or ask an operator to allow it; it is then re-evaluated automatically"

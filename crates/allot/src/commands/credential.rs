@@ -14,12 +14,21 @@ use crate::output;
 
 /// Prints an ExecCredential with the current token.
 pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let inline = std::env::var(client::INLINE_KUBECONFIG).ok().filter(|_| target.kubeconfig.is_none());
+    let platform = match &inline {
+        Some(encoded) => Platform::from_inline(encoded).await?,
+        None => Platform::connect(target).await?,
+    };
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
     let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = requests.get(name).await;
-    let request = request.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)))?;
+    let request = request.map_err(|error| match &error {
+        kube::Error::Api(status) if inline.is_some() && matches!(status.code, 401 | 403 | 404) => {
+            anyhow!("the shared access {namespace}/{name} was revoked; ask the cluster's owner for a new kubeconfig")
+        }
+        _ => anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)),
+    })?;
     let secret = fetch_secret(&platform, &request, &namespace).await?;
     if is_oidc(&secret) {
         return Err(anyhow!(

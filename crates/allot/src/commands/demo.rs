@@ -33,9 +33,7 @@ pub(crate) async fn run(arguments: Demo) -> Outcome {
         run_supervised(&failure_signal, run_until_stopped(dir.path(), &arguments, &failure_signal, stop)).await;
     dir.close().context("cannot remove the temporary directory")?;
     if result.is_ok() {
-        note(
-            "\nCleaned up. To try it yourself:\n\n  allot up\n  allot request try -n default --purpose mcp --wait\n  allot tree",
-        );
+        note("\nCleaned up. To try it yourself:\n\n  allot create cluster dev\n  allot tree");
     }
     result
 }

@@ -1,5 +1,4 @@
-//! `allot access --merge`: adds a context to kubectl's kubeconfig. This is the only command that changes a file that
-//! the user did not name, so it asks for confirmation.
+//! Adds contexts to kubectl's kubeconfig for `--merge`, and removes them for `allot delete cluster`.
 //!
 //! # Guarantees
 //! - Other content is preserved. Comments are lost, as with `kubectl config`.
@@ -8,7 +7,7 @@
 //! - The file is replaced atomically, with mode 0600, under kubectl's lock. Symlinks are preserved.
 //! - A file owned by another user is never replaced, because that would change its owner.
 
-mod file;
+pub(super) mod file;
 
 use std::fs;
 use std::io::{self, BufRead, IsTerminal, Write as _};
@@ -40,9 +39,9 @@ pub(super) fn can_prompt() -> bool {
 
 /// The context to merge.
 pub(super) struct Entry<'a> {
-    /// The AccessRequest's `NAMESPACE/NAME`, used as the name of the context, cluster and user.
+    /// The name of the context, cluster and user. It identifies the AccessRequest.
     pub(super) name: &'a str,
-    /// The platform's URL.
+    /// The platform's URL, or another stable ID.
     pub(super) platform: &'a str,
     /// A kubeconfig with one cluster, one user and one context.
     pub(super) kubeconfig: &'a str,
@@ -50,11 +49,51 @@ pub(super) struct Entry<'a> {
 
 /// Merges the entry and prints the context name. Skips the prompt if `confirmed` is set.
 pub(super) fn run(entry: &Entry<'_>, confirmed: bool) -> Outcome {
+    apply(entry, confirmed)?;
+    output::note(&format!("use it with: kubectl --context {} …", entry.name));
+    output::data(entry.name)
+}
+
+/// Removes the entries that [`apply`] wrote for this name and platform.
+pub(super) fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
+    let is_merged = |entry: &Value| {
+        let marked = |field: &str| marker(entry)?.get(field)?.as_str();
+        (marked("accessRequest"), marked("platform")) == (Some(name), Some(platform))
+    };
+    for path in candidates()? {
+        let Some(before) = read_optional(&path)?.filter(|text| text.contains(name)) else { continue };
+        let original = parse_kubeconfig(&path, &before)?;
+        let mut content = original.clone();
+        for (list, _) in LISTS {
+            if let Some(entries) = content.get_mut(list).and_then(Value::as_array_mut) {
+                entries.retain(|entry| !is_merged(entry));
+            }
+        }
+        if content == original {
+            continue;
+        }
+        let current = original.get("current-context").and_then(Value::as_str).unwrap_or_default();
+        if find(&original, "contexts", current).is_some_and(is_merged) {
+            content.insert("current-context", "");
+        }
+        let metadata = fs::metadata(&path)?;
+        if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.permissions().readonly() {
+            bail!("{} is read-only or belongs to another user", path.display());
+        }
+        if !file::replace(&path, Some(&before), &yaml::to_string(&Value::from(content)))? {
+            bail!("another process modified {}; run this command again", path.display());
+        }
+    }
+    Ok(())
+}
+
+/// Merges the entry. Skips the prompt if `confirmed` is set.
+pub(super) fn apply(entry: &Entry<'_>, confirmed: bool) -> Outcome {
     let files = candidates()?;
     for _ in 0..MAX_ATTEMPTS {
         let plan = Plan::new(entry, &files)?;
         if try_apply(entry, confirmed, &plan)? {
-            return output::data(entry.name);
+            return Ok(());
         }
         output::note(&format!("{} was modified by another process; retrying", plan.path.display()));
     }
@@ -84,11 +123,7 @@ fn try_apply(entry: &Entry<'_>, confirmed: bool, plan: &Plan) -> anyhow::Result<
     } else if !confirm(&description)? {
         bail!("canceled; {path} was not changed");
     }
-    let written = plan.write()?;
-    if written {
-        output::note(&format!("use it with: kubectl --context {} …", entry.name));
-    }
-    Ok(written)
+    plan.write()
 }
 
 /// Returns the files that kubectl reads: those in `$KUBECONFIG`, or `~/.kube/config`.
@@ -171,7 +206,7 @@ impl Plan {
         if before.as_deref().is_some_and(is_written_by_up) {
             bail!(
                 "{} is the platform's kubeconfig, which `allot up` overwrites; merge into another file: \
-                 KUBECONFIG=$HOME/.kube/config allot access … --merge --kubeconfig {}",
+                 KUBECONFIG=$HOME/.kube/config allot … --merge --kubeconfig {}",
                 path.display(),
                 path.display()
             );

@@ -4,6 +4,7 @@ mod access;
 mod assets;
 mod catalog;
 mod channels;
+mod clusters;
 mod controllers;
 mod cp;
 mod crds;
@@ -14,12 +15,14 @@ mod explain;
 mod files;
 mod help;
 mod listing;
+mod local;
 mod manifests;
 mod merge;
 mod profiles;
 mod provider_guard;
 mod request;
 mod request_spec;
+mod request_status;
 mod simulate;
 mod store;
 mod top;
@@ -30,14 +33,23 @@ mod version;
 mod versions;
 mod wait;
 
-use crate::cli::{AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Explain, Store};
+use crate::cli::{
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Share, Store,
+};
 use crate::exit::Outcome;
 
 /// Runs the selected command.
 pub(crate) async fn run(cli: Cli) -> Outcome {
     let target = &cli.target;
     match cli.command {
+        Command::Create(Create::Cluster(arguments)) => clusters::create::run(target, arguments).await,
+        Command::Get(Get::Clusters(arguments)) => clusters::get::run(target, arguments).await,
+        Command::Delete(Delete::Cluster(arguments)) => clusters::delete::run(target, arguments).await,
+        Command::Share(Share::Cluster(arguments)) => clusters::share::run(target, arguments).await,
         Command::Up(arguments) => up::run(target, arguments).await,
+        Command::Status(arguments) => local::status(target, arguments).await,
+        Command::Logs(arguments) => local::logs(target, arguments).await,
+        Command::Down(arguments) => local::down(target, arguments).await,
         Command::Controllers(arguments) => controllers::run(target, arguments).await,
         Command::Demo(arguments) => demo::run(arguments).await,
         Command::Request(arguments) => request::run(target, arguments).await,

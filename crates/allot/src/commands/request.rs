@@ -1,17 +1,15 @@
 //! `allot request`: creates a ClusterRequest and optionally waits for the cluster.
 
-use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::ClusterRequest;
 use allotment_controllers::framework::is_conflict;
 use anyhow::anyhow;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 
-use super::request_spec;
-use super::wait::{self, WaitStatus};
+use super::{request_spec, request_status};
 use crate::cli::{Request, Target};
 use crate::client::{self, Platform};
-use crate::exit::{Code, Failure, Outcome};
+use crate::exit::Outcome;
 use crate::output;
 
 /// Creates the request. Succeeds if a request with the same name and spec already exists.
@@ -28,11 +26,7 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
             let existing =
                 read.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", client::explain(&error)))?;
             if existing.spec != desired.spec {
-                return Err(anyhow!(
-                    "ClusterRequest {namespace}/{name} already exists with a different spec; choose another \
-                     name, or delete it with `kubectl delete clusterrequest {name} -n {namespace}`"
-                )
-                .into());
+                return Err(anyhow!(request_status::conflict(&namespace, name)).into());
             }
             existing
         }
@@ -42,36 +36,19 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
         Ok(created) => created,
     };
     let latest = if arguments.waiting.wait {
-        let waited = wait::until(api, name, arguments.waiting.timeout, readiness).await;
-        waited.map_err(|failure| Failure {
-            error: failure.error.context(format!("ClusterRequest {namespace}/{name}")),
-            ..failure
-        })?
+        request_status::wait(&platform, &namespace, name, arguments.waiting.timeout, |_| false).await?
     } else {
         created
     };
     let id = format!("clusterrequest.cluster.openmcp.cloud/{name}");
     output::object(&latest, arguments.output, &id, || summary(&latest, &namespace))?;
-    let status = latest.status.clone().unwrap_or_default();
-    if arguments.waiting.wait && status.status == Some(Verdict::Denied) {
-        output::note(&format!("hint: for details, run `allot explain request {name} -n {namespace}`"));
-        let message = format!("ClusterRequest {namespace}/{name} is Denied: {}: {}", status.reason, status.message);
-        return Err(Failure::new(Code::Denied, message));
+    if arguments.waiting.wait {
+        request_status::check_not_denied(&platform, &latest).await?;
+    } else if latest.status.is_none() && arguments.output.is_none() {
+        output::note(&format!("hint: to see its status and prefix, run `allot get clusters -n {namespace}`"));
     }
+    request_status::notes(&platform, &latest).await.iter().for_each(|line| output::note(line));
     Ok(())
-}
-
-fn readiness(request: &ClusterRequest) -> WaitStatus {
-    let status = request.status.clone().unwrap_or_default();
-    if status.observed_generation != request.metadata.generation {
-        return WaitStatus::Pending("waiting for a decision".to_owned());
-    }
-    match status.status {
-        Some(Verdict::Denied) => WaitStatus::Done,
-        Some(Verdict::Granted) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
-        Some(verdict) => WaitStatus::Pending(format!("{verdict}: {}: {}", status.reason, status.message)),
-        None => WaitStatus::Pending("waiting for a decision".to_owned()),
-    }
 }
 
 fn summary(request: &ClusterRequest, namespace: &str) -> String {

@@ -8,6 +8,8 @@ mod storage;
 mod table;
 mod watch;
 
+pub(super) use rows::age;
+
 use anyhow::anyhow;
 use k8s_openapi::jiff::Timestamp;
 

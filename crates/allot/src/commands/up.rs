@@ -10,7 +10,7 @@ use crate::cli::{Lifetimes, Target, Up};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::note;
 use crate::paths;
-use crate::platform::{Options, Platform, check_output_path, run_supervised, write_private};
+use crate::platform::{Daemon, Options, Platform, check_output_path, run_supervised, write_private};
 
 const MAX_TOKEN_LIFETIME_SECS: u64 = 24 * 3600;
 /// The shortest token lifetime that leaves time for renewal.
@@ -33,6 +33,13 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         Some(dir) => dir,
         None => paths::default_data_dir().ok_or_else(|| anyhow!("cannot find your home directory; pass --data-dir"))?,
     };
+    let daemon = Daemon::new(Some(&data_dir))?;
+    if arguments.daemon {
+        // Leave the terminal's session, so that closing the terminal does not stop the platform.
+        rustix::process::setsid()?;
+    } else if arguments.detach {
+        return super::local::detach(&daemon).await;
+    }
     let stop = stop_signal()?;
     let options = Options {
         data_dir,
@@ -47,9 +54,9 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         environment: arguments.environment,
     };
     let failure_signal = FailureSignal::default();
-    let result =
-        run_supervised(&failure_signal, serve(options, &failure_signal, stop, arguments.pid_file.as_ref(), started))
-            .await;
+    let serving =
+        serve(options, &failure_signal, stop, &daemon, arguments.daemon, arguments.pid_file.as_ref(), started);
+    let result = run_supervised(&failure_signal, serving).await;
     if let Some(path) = &arguments.pid_file {
         remove_own_pid_file(path);
     }
@@ -60,6 +67,8 @@ async fn serve(
     options: Options,
     failure_signal: &FailureSignal,
     stop: impl Future<Output = ()>,
+    daemon: &Daemon,
+    in_background: bool,
     pid_file: Option<&PathBuf>,
     started: tokio::time::Instant,
 ) -> Outcome {
@@ -76,11 +85,19 @@ async fn serve(
             return Err(anyhow!("cannot write --pid-file {}: {error}", path.display()).into());
         }
     }
-    announce(&platform, started.elapsed());
+    if in_background {
+        tracing::info!(url = platform.url(), pid = std::process::id(), "platform is ready");
+    } else {
+        announce(&platform, started.elapsed());
+    }
+    if let Err(error) = daemon.mark_ready() {
+        tracing::warn!(%error, "failed to lock server.lock, `allot down` cannot find this process");
+    }
     tokio::select! {
         biased;
         _ = failure_signal.triggered() => {}
         () = stop => note("stopping"),
+        () = daemon.rotate_logs(), if in_background => {}
     }
     platform.stop().await;
     Ok(())
@@ -116,11 +133,11 @@ fn announce(platform: &Platform, elapsed: std::time::Duration) {
     note("  provider     local: logical clusters, served at the same address");
     note(&format!("  kubeconfig   {kubeconfig}"));
     note(&format!("ready in {}; press Ctrl-C to stop", crate::duration::human(elapsed)));
-    note(&format!("\n  export KUBECONFIG={kubeconfig}\n  allot request try -n default --purpose mcp --wait\n"));
+    note(&format!("\n  export KUBECONFIG={kubeconfig}\n  allot create cluster dev\n"));
 }
 
 /// Quotes a path for the shell if necessary.
-fn shell_quote(path: &Path) -> String {
+pub(super) fn shell_quote(path: &Path) -> String {
     let text = path.to_string_lossy();
     let plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+@".contains(c));
     if plain { text.into_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }

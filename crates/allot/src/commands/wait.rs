@@ -8,10 +8,15 @@ use futures::StreamExt;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 use crate::client;
 use crate::exit::Failure;
 use crate::progress::Progress;
+
+/// The interval between status updates. A shorter wait prints nothing.
+const STATUS_INTERVAL: Duration = Duration::from_millis(300);
+const UNREACHABLE: &str = "cannot reach the server; retrying";
 
 /// The result of checking an object.
 pub(crate) enum WaitStatus {
@@ -25,7 +30,22 @@ pub(crate) async fn until<K>(
     api: Api<K>,
     name: &str,
     timeout: Duration,
+    check: impl FnMut(&K) -> WaitStatus,
+) -> Result<K, Failure>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    until_with(api, name, timeout, check, async |_: &K| None).await
+}
+
+/// Waits like [`until`]. While the object is pending, `inspect` periodically reads related objects, and its result
+/// overrides that of `check`.
+pub(crate) async fn until_with<K>(
+    api: Api<K>,
+    name: &str,
+    timeout: Duration,
     mut check: impl FnMut(&K) -> WaitStatus,
+    inspect: impl AsyncFn(&K) -> Option<WaitStatus>,
 ) -> Result<K, Failure>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -40,25 +60,37 @@ where
         }
         let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
         let mut events = std::pin::pin!(watcher(api, config).default_backoff().applied_objects());
-        while let Some(event) = events.next().await {
-            let object = match event {
-                Ok(object) => object,
-                Err(error) if is_permanent(&error) => return Err(user_error(error)),
+        let mut pending: Option<(K, String)> = None;
+        let mut next_update = Instant::now() + STATUS_INTERVAL;
+        loop {
+            match tokio::time::timeout_at(next_update, events.next()).await {
+                Ok(Some(Ok(object))) => match check(&object) {
+                    WaitStatus::Done => return Ok(Some(object)),
+                    WaitStatus::Pending(text) => {
+                        last.clone_from(&text);
+                        pending = Some((object, text));
+                    }
+                },
+                Ok(Some(Err(error))) if is_permanent(&error) => return Err(user_error(error)),
                 // The server may be restarting. The watcher retries with backoff.
+                Ok(Some(Err(_))) => match &mut pending {
+                    Some((_, text)) => UNREACHABLE.clone_into(text),
+                    None => progress.set_status(UNREACHABLE),
+                },
+                Ok(None) => return Ok(None),
                 Err(_) => {
-                    progress.set_status("cannot reach the server; retrying");
-                    continue;
-                }
-            };
-            match check(&object) {
-                WaitStatus::Done => return Ok(Some(object)),
-                WaitStatus::Pending(text) => {
-                    progress.set_status(&text);
-                    last = text;
+                    if let Some((object, text)) = &pending {
+                        last = match inspect(object).await {
+                            Some(WaitStatus::Done) => return Ok(Some(object.clone())),
+                            Some(WaitStatus::Pending(detail)) => detail,
+                            None => text.clone(),
+                        };
+                        progress.set_status(&last);
+                    }
+                    next_update = Instant::now() + STATUS_INTERVAL;
                 }
             }
         }
-        Ok(None)
     };
     let found = tokio::time::timeout(timeout, watching).await;
     progress.end();

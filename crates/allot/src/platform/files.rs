@@ -5,6 +5,7 @@
 //! - `providers/`: the working directories of provider processes.
 //! - `address`: the last listen address.
 //! - `kubeconfig`: the admin kubeconfig, in embedded mode only.
+//! - `server.lock`, `server.log`: the lock of a ready `allot up`, and its log if it runs in the background.
 //! - `platform`: the identity of the external API server. In external mode, the store holds only logical clusters.
 
 use std::fs;
@@ -264,7 +265,7 @@ impl DataDir {
     }
 }
 
-fn unusable(verb: &str, path: &Path, error: &io::Error) -> Failure {
+pub(super) fn unusable(verb: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::new(Code::DataDirUnusable, format!("cannot {verb} {}: {error}", path.display()))
 }
 

@@ -5,6 +5,7 @@
 mod certificates;
 mod children;
 mod controlplanes;
+mod daemon;
 mod env;
 mod fatal;
 mod files;
@@ -41,6 +42,7 @@ use crate::exit::{Code, Failure};
 use certificates::Issuer;
 use children::{Children, ChildrenConfig};
 pub(crate) use children::{PROVIDER_STOP_TIMEOUT, try_lock};
+pub(crate) use daemon::{Daemon, Start};
 pub(crate) use env::system_env;
 pub(crate) use fatal::run_supervised;
 pub(crate) use files::{DataDir, private_temp_dir, write_private};
@@ -48,7 +50,7 @@ pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
 
 /// The platform's cluster name in kubeconfigs.
-const CLUSTER_NAME: &str = "allotment";
+pub(crate) const CLUSTER_NAME: &str = "allotment";
 
 /// The options for starting a [`Platform`].
 #[derive(Clone, Debug)]

@@ -36,7 +36,7 @@ fn resolve_symlinks(path: &Path) -> PathBuf {
 }
 
 /// Reads a file, or returns `None` if it does not exist.
-pub(super) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
+pub(crate) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -49,7 +49,7 @@ pub(super) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
 ///
 /// # Errors
 /// Fails if the file is locked, unreadable or unwritable.
-pub(super) fn replace(given_path: &Path, before: Option<&str>, text: &str) -> anyhow::Result<bool> {
+pub(crate) fn replace(given_path: &Path, before: Option<&str>, text: &str) -> anyhow::Result<bool> {
     let path = resolve_symlinks(given_path);
     // kubectl locks the path that it was given, so lock both the symlink and its target.
     let mut locks = Vec::new();

@@ -334,7 +334,7 @@ fn abbreviate(names: &[String]) -> String {
 }
 
 /// Formats an age in a single unit, such as `90s` or `4d`.
-fn age(since: Option<Timestamp>, now: Timestamp) -> String {
+pub(crate) fn age(since: Option<Timestamp>, now: Timestamp) -> String {
     let Some(since) = since else { return "-".to_owned() };
     let secs = now.as_second().saturating_sub(since.as_second()).max(0);
     match secs {

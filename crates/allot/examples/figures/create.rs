@@ -1,0 +1,58 @@
+//! The time from starting `allot create cluster` to the first successful call with its kubeconfig. This includes
+//! the credential plugin, which kube-rs runs three times for each new client.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use kube::config::Kubeconfig;
+use tempfile::{TempDir, tempdir};
+
+use super::{STARTS, client, http_get, report};
+
+const CLUSTERS_PER_START: usize = 5;
+
+pub(super) async fn create(binary: &Path) -> Result<()> {
+    let (mut cold, mut warm) = (Vec::new(), Vec::new());
+    for _ in 0..STARTS {
+        let home = Home { binary, dir: tempdir()? };
+        cold.push(home.first_call("first").await?);
+        for number in 0..CLUSTERS_PER_START {
+            warm.push(home.first_call(&format!("next-{number}")).await?);
+        }
+    }
+    report("create cluster to first call, nothing running", &mut cold);
+    report("create cluster to first call, platform running", &mut warm);
+    Ok(())
+}
+
+/// An empty home directory. Dropping it stops its platform.
+struct Home<'a> {
+    binary: &'a Path,
+    dir: TempDir,
+}
+
+impl Home<'_> {
+    fn allot(&self, arguments: &[&str]) -> Result<()> {
+        let mut command = Command::new(self.binary);
+        command.env("HOME", self.dir.path()).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
+        let output = command.args(arguments).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    }
+
+    async fn first_call(&self, name: &str) -> Result<Duration> {
+        let started = Instant::now();
+        self.allot(&["create", "cluster", name])?;
+        let kubeconfig = Kubeconfig::read_from(self.dir.path().join(format!(".kube/allot/{name}.kubeconfig")))?;
+        client(kubeconfig).await?.request_text(http_get("/api/v1/namespaces")?).await?;
+        Ok(started.elapsed())
+    }
+}
+
+impl Drop for Home<'_> {
+    fn drop(&mut self) {
+        let _ = self.allot(&["down"]);
+    }
+}

@@ -1,0 +1,185 @@
+//! Arguments of `create cluster`, `get clusters`, `delete cluster` and `share cluster`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+
+use super::{Format, ObjectArgs, SpecArgs, namespace, object_name};
+use crate::duration;
+
+/// `allot create`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Create {
+    /// Request a cluster and access to it, and write a kubeconfig
+    Cluster(CreateCluster),
+}
+
+/// `allot get`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Get {
+    /// List the requested clusters
+    #[command(alias = "cluster")]
+    Clusters(GetClusters),
+}
+
+/// `allot delete`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Delete {
+    /// Revoke access to a cluster, release it and remove its kubeconfig
+    #[command(alias = "clusters")]
+    Cluster(DeleteCluster),
+}
+
+/// `allot share`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Share {
+    /// Write a kubeconfig that you can hand to a colleague
+    Cluster(ShareCluster),
+}
+
+/// `allot create cluster`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot create cluster dev
+  allot create cluster dev --merge
+  allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
+  allot create cluster shop -n team-a --purpose workload --prefix shop- --role edit --ttl 8h
+
+By default, you get a dedicated cluster (Purpose `mcp`) with full access. It runs no Pods. If no platform is \
+configured, a local one starts in the background. Running the command again keeps the cluster, and keeps its role \
+and TTL unless you pass new ones.
+
+Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
+pub(crate) struct CreateCluster {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    #[command(flatten)]
+    pub(crate) spec_args: SpecArgs,
+    /// Your role. On a shared cluster, it applies in the namespace `PREFIX-default` [default: cluster-admin]
+    #[arg(long, value_name = "ROLE", value_enum)]
+    pub(crate) role: Option<Role>,
+    /// Revoke the access after this time. The cluster is kept [default: never]
+    #[arg(long, value_name = "DURATION", value_parser = ttl, allow_hyphen_values = true)]
+    pub(crate) ttl: Option<Duration>,
+    /// File to write the kubeconfig to, or `-` for stdout [default: NAME.kubeconfig under ~/.kube/allot]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) write_kubeconfig: Option<PathBuf>,
+    /// Add the context `allot:NAMESPACE/NAME` to $KUBECONFIG or ~/.kube/config
+    #[arg(long)]
+    pub(crate) merge: bool,
+    /// Embed the current token, for clients that cannot run allot. The kubeconfig expires with that token
+    #[arg(long = "static")]
+    pub(crate) static_token: bool,
+    /// Accepted as in `allot request`. This command always waits
+    #[arg(long = "wait", hide = true)]
+    _wait: bool,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// `allot get clusters`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot get clusters
+  allot get clusters -A -o wide")]
+pub(crate) struct GetClusters {
+    /// Show only this cluster
+    #[arg(value_name = "NAME", value_parser = object_name)]
+    pub(crate) name: Option<String>,
+    /// Namespace to list [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    /// List all namespaces
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    pub(crate) all_namespaces: bool,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// `allot delete cluster`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot delete cluster dev
+  allot delete cluster shop web -n team-a
+
+Deletes a dedicated cluster and its data, unless its Purpose retains clusters. A shared cluster keeps running. It is \
+not an error if the cluster does not exist.")]
+pub(crate) struct DeleteCluster {
+    /// Names of the clusters
+    #[arg(value_name = "NAME", value_parser = object_name, required = true)]
+    pub(crate) names: Vec<String>,
+    /// Namespace of the clusters [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}
+
+/// `allot share cluster`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot share cluster dev --with alice --role edit --ttl 30d
+  allot share cluster dev --with alice --revoke
+
+The kubeconfig renews its token with a credential that can fetch only that token. Your colleague needs allot in \
+$PATH, and network access to the platform and the cluster. You need the `admin` role in the namespace.")]
+pub(crate) struct ShareCluster {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// Name under which to record the access. Anyone who has the file can use it
+    #[arg(long = "with", value_name = "PERSON", value_parser = namespace)]
+    pub(crate) person: String,
+    /// Your colleague's role [default: view]
+    #[arg(long, value_name = "ROLE", value_enum)]
+    pub(crate) role: Option<Role>,
+    /// Revoke the access after this time [default: never]
+    #[arg(long, value_name = "DURATION", value_parser = ttl, allow_hyphen_values = true)]
+    pub(crate) ttl: Option<Duration>,
+    /// File to write the kubeconfig to, or `-` for stdout [default: NAME.PERSON.kubeconfig]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) write_kubeconfig: Option<PathBuf>,
+    /// Revoke the access now
+    #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig"])]
+    pub(crate) revoke: bool,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}
+
+/// One of the default user-facing roles of Kubernetes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Role {
+    View,
+    Edit,
+    Admin,
+    ClusterAdmin,
+}
+
+impl Role {
+    /// Returns the name of the ClusterRole.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Role::View => "view",
+            Role::Edit => "edit",
+            Role::Admin => "admin",
+            Role::ClusterAdmin => "cluster-admin",
+        }
+    }
+}
+
+fn ttl(text: &str) -> Result<Duration, String> {
+    let ttl = duration::parse(text)?;
+    let allowed = Duration::from_secs(1)..=Duration::from_secs(3650 * 24 * 3600);
+    allowed.contains(&ttl).then_some(ttl).ok_or_else(|| "must be between 1s and 3650d".to_owned())
+}

@@ -1,0 +1,125 @@
+//! Finds the platform when the user's current context may be a granted or an unrelated cluster.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use allotment_api::names::API_VERSION;
+use anyhow::{anyhow, bail};
+use kube::config::Kubeconfig;
+
+use super::{Platform, explain, locate, print_warning, root_cause};
+use crate::cli::Target;
+use crate::output::note;
+use crate::platform::Daemon;
+
+/// The prefix of the kubeconfig entries that `allot create cluster` and `allot share cluster` write.
+pub(crate) const CONTEXT_PREFIX: &str = "allot:";
+/// The time that a server has to respond if the user selected it.
+const SELECTED_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that the current context of `~/.kube/config` has to respond. It is often a cluster that no longer exists.
+const DEFAULT_CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The platform that a command should use.
+pub(crate) enum Discovered {
+    /// A configured server that serves the Allotment API.
+    Configured(Platform),
+    /// The platform in the default data directory, which may be stopped or not exist yet.
+    Local(Daemon),
+}
+
+/// Finds the platform. Other servers receive only one discovery request.
+pub(crate) async fn discover(target: &Target) -> anyhow::Result<Discovered> {
+    let target = &follow(target);
+    let is_explicit = target.kubeconfig.is_some() || target.context.is_some();
+    let from_env = std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty());
+    let local = || Daemon::new(None).map(Discovered::Local);
+    let path = match locate(target) {
+        Ok(path) if is_explicit || !has_no_context(&path) => path,
+        Err(error) if is_explicit => return Err(error),
+        Ok(_) | Err(_) => {
+            if from_env {
+                note("KUBECONFIG selects no cluster; using the local platform.");
+            }
+            return local();
+        }
+    };
+    if is_local(&path, target.context.as_deref()) {
+        return local();
+    }
+    let timeout = if is_explicit || from_env { SELECTED_TIMEOUT } else { DEFAULT_CONTEXT_TIMEOUT };
+    let context = target.context.as_ref().map_or("the current context".to_owned(), |name| format!("context {name:?}"));
+    let source = format!("{context} of {}", path.display());
+    match probe(target, timeout).await {
+        Ok(Some(platform)) => return Ok(Discovered::Configured(platform)),
+        Ok(None) if is_explicit => {
+            bail!("{source} is not an Allotment platform; omit --kubeconfig and --context to use the local platform")
+        }
+        Ok(None) => note(&format!("Using the local platform, because {source} is not an Allotment platform.")),
+        // The server may be a platform that is down. Falling back would act on the wrong clusters.
+        Err(error) if is_explicit || from_env => {
+            bail!(
+                "cannot use {source}: {error}\nhint: to use the local platform, unset KUBECONFIG and omit --kubeconfig"
+            )
+        }
+        Err(error) => note(&format!("Using the local platform, because {source} is unavailable: {error}")),
+    }
+    local()
+}
+
+impl Discovered {
+    /// Connects to the platform. Fails if it is local and not running.
+    pub(crate) async fn connect(self) -> anyhow::Result<Platform> {
+        match self {
+            Discovered::Configured(platform) => Ok(platform),
+            Discovered::Local(daemon) if !daemon.kubeconfig().exists() => {
+                bail!("no platform found; run `allot create cluster NAME` to start one, or pass --kubeconfig")
+            }
+            Discovered::Local(daemon) if !daemon.is_in_use() => {
+                bail!("the local platform is stopped; start it with `allot up --detach`")
+            }
+            Discovered::Local(daemon) => {
+                Platform::open(&Target { kubeconfig: Some(daemon.kubeconfig()), context: None }, print_warning).await
+            }
+        }
+    }
+}
+
+/// Returns the platform that granted the current context, if `allot create cluster` wrote that context. This keeps
+/// `allot` working after `export KUBECONFIG=…`. Otherwise, and if flags select a server, returns `target`.
+pub(super) fn follow(target: &Target) -> Target {
+    let is_implicit = target.kubeconfig.is_none() && target.context.is_none();
+    let path = locate(target).ok().filter(|_| is_implicit);
+    path.and_then(|path| granting_platform(&Kubeconfig::read_from(path).ok()?)).unwrap_or_else(|| target.clone())
+}
+
+fn granting_platform(kubeconfig: &Kubeconfig) -> Option<Target> {
+    let name = kubeconfig.current_context.as_ref().filter(|name| name.starts_with(CONTEXT_PREFIX))?;
+    let user = kubeconfig.auth_infos.iter().find(|user| user.name == *name)?;
+    let arguments = user.auth_info.as_ref()?.exec.as_ref()?.args.as_ref()?;
+    let value = |flag: &str| arguments.iter().skip_while(|argument| *argument != flag).nth(1).cloned();
+    Some(Target { kubeconfig: Some(PathBuf::from(value("--kubeconfig")?)), context: value("--context") })
+}
+
+fn is_local(path: &Path, context: Option<&str>) -> bool {
+    context.is_none_or(|name| name == crate::platform::CLUSTER_NAME)
+        && Daemon::new(None).is_ok_and(|daemon| daemon.kubeconfig() == path)
+}
+
+fn has_no_context(path: &Path) -> bool {
+    Kubeconfig::read_from(path).is_ok_and(|kubeconfig| kubeconfig.current_context.unwrap_or_default().is_empty())
+}
+
+/// Returns a connection to the server, or `None` if it does not serve the Allotment API.
+async fn probe(target: &Target, timeout: Duration) -> anyhow::Result<Option<Platform>> {
+    let platform = Platform::open(target, print_warning).await?;
+    let server = &platform.server;
+    let response = tokio::time::timeout(timeout, platform.client.list_api_group_resources(API_VERSION)).await;
+    match response.map_err(|_| anyhow!("{server} did not respond within {}s", timeout.as_secs()))? {
+        Ok(list) => {
+            Ok(list.resources.iter().any(|resource| resource.name == "clusterrequestgrants").then_some(platform))
+        }
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        Err(error @ kube::Error::Api(_)) => bail!(explain(&error)),
+        Err(error) => bail!("cannot reach {server}: {}", root_cause(&error)),
+    }
+}

@@ -1,0 +1,186 @@
+//! `allot create cluster`: requests a cluster and access, and writes a kubeconfig. Every step is idempotent, so running
+//! the command again resumes it.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use allotment_api::names::access_secret;
+use allotment_api::reasons::{ConditionType, RequestReadyReason};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
+use allotment_core::conditions;
+use allotment_pki::KubeconfigUser;
+use anyhow::{anyhow, bail};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::api::{DeleteParams, ObjectMeta, Preconditions};
+use kube::{Api, ResourceExt};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::kubeconfig_file::{self, is_stdout};
+use super::role_access::{Granted, RoleAccess};
+use super::scope::{Scope, post_params};
+use crate::cli::{CreateCluster, Role, Target};
+use crate::client::{self, Discovered};
+use crate::commands::up::shell_quote;
+use crate::commands::{access, local, merge, request_spec, request_status};
+use crate::exit::{Code, Failure, Outcome};
+use crate::output::{self, note};
+
+const DEFAULT_PURPOSE: &str = "mcp";
+/// The label on the requests that this command creates.
+const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "allot");
+/// The time that the scheduler has to revise a denial, as it does when a provider has only just started.
+const DENIAL_GRACE: Duration = Duration::from_secs(1);
+
+/// Creates the cluster, or refreshes the kubeconfig of an existing one.
+pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
+    let started = Instant::now();
+    if let Some(path) = &arguments.write_kubeconfig {
+        if is_stdout(path) && arguments.output.is_some() {
+            return Err(Failure::new(Code::Usage, "--output and `--write-kubeconfig -` both use stdout; omit one"));
+        }
+        kubeconfig_file::check(path)?;
+    }
+    let discovered = client::discover(target).await?;
+    if let Discovered::Local(daemon) = &discovered {
+        local::ensure_running(daemon).await?;
+    }
+    let scope = Scope::new(discovered.connect().await?, arguments.object.namespace.as_deref(), arguments.timeout);
+    let name = arguments.object.name.as_str();
+    let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args)).await?;
+    let request = wait_until_ready(&scope, name).await?;
+    let desired = RoleAccess {
+        name,
+        request: &request,
+        role: arguments.role,
+        default_role: Role::ClusterAdmin,
+        ttl: arguments.ttl,
+    };
+    let (granted, notes) = tokio::join!(desired.ensure(&scope), request_status::notes(&scope.platform, &request));
+    let granted = granted?;
+    let path = write_kubeconfig(&scope, &arguments, &granted)?;
+
+    let details = granted.describe();
+    note(&match is_new {
+        true => format!("Created cluster {name} in {} ({details}).", crate::duration::human(started.elapsed())),
+        false => format!("Cluster {name} already exists and is ready ({details})."),
+    });
+    notes.iter().for_each(|line| note(line));
+    suggest_next(path.as_deref(), &scope.context_name(name), &granted);
+    if arguments.output.is_none() {
+        return Ok(());
+    }
+    let result = json!({
+        "name": name, "namespace": scope.namespace, "role": granted.role(), "prefix": granted.grant.spec.prefix,
+        "server": access::text(&granted.secret, access_secret::HOST)?, "context": scope.context_name(name),
+        "kubeconfig": path.as_deref().map(Path::to_string_lossy),
+    });
+    output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
+}
+
+/// Creates the ClusterRequest, or checks that the existing one matches the flags. Returns whether it is new.
+async fn ensure_request(scope: &Scope, name: &str, flags: ClusterRequestSpec) -> anyhow::Result<bool> {
+    let has_flags = flags != ClusterRequestSpec::default();
+    let mut desired = ClusterRequest::new(name, flags);
+    if desired.spec.purposes.is_empty() {
+        desired.spec.purposes.push(DEFAULT_PURPOSE.to_owned());
+    }
+    desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
+    match scope.get::<ClusterRequest>(name).await? {
+        None => ensure_namespace(scope).await,
+        Some(existing) if existing.metadata.deletion_timestamp.is_some() => scope.wait_for_deletion(&existing).await?,
+        Some(existing) if existing.spec != desired.spec && is_failed_attempt(&existing) => {
+            // The precondition protects a request that was granted in the meantime.
+            let unchanged = Preconditions { uid: existing.uid(), resource_version: existing.resource_version() };
+            let deleted =
+                scope.api::<ClusterRequest>().delete(name, &DeleteParams::default().preconditions(unchanged)).await;
+            deleted.map_err(|error| scope.error::<ClusterRequest>(name, &error))?;
+            scope.wait_for_deletion(&existing).await?;
+        }
+        Some(existing) if existing.spec != desired.spec && has_flags => {
+            bail!(request_status::conflict(&scope.namespace, name))
+        }
+        Some(_) => return Ok(false),
+    }
+    if scope.ensure(&desired).await?.spec != desired.spec {
+        bail!(request_status::conflict(&scope.namespace, name));
+    }
+    Ok(true)
+}
+
+/// Returns whether an earlier run of this command was denied. Such a request has no cluster, so it can be replaced.
+fn is_failed_attempt(request: &ClusterRequest) -> bool {
+    request_status::denial(request).is_some() && request.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1)
+}
+
+/// Creates a missing namespace if the user may. Otherwise, creating the request reports the problem.
+async fn ensure_namespace(scope: &Scope) {
+    let api = Api::<Namespace>::all(scope.platform.client.clone());
+    if scope.namespace == "default" || !matches!(api.get_opt(&scope.namespace).await, Ok(None)) {
+        return;
+    }
+    let metadata = ObjectMeta { name: Some(scope.namespace.clone()), ..ObjectMeta::default() };
+    if api.create(&post_params(), &Namespace { metadata, ..Namespace::default() }).await.is_ok() {
+        note(&format!("Created namespace {} on the platform.", scope.namespace));
+    }
+}
+
+async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
+    let delete = format!("`allot delete cluster {}`", scope.arguments(name));
+    let wait = async || {
+        let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
+        waited.map_err(|failure| {
+            anyhow!("{:#}\nhint: run this command again to keep waiting, or {delete} to cancel", failure.error)
+        })
+    };
+    let mut request = wait().await?;
+    if request_status::denial(&request).is_some() && scope.remaining() > 2 * DENIAL_GRACE {
+        tokio::time::sleep(DENIAL_GRACE).await;
+        request = wait().await?;
+    }
+    if is_lost(&request) {
+        return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
+    }
+    request_status::check_not_denied(&scope.platform, &request).await?;
+    Ok(request)
+}
+
+fn is_lost(request: &ClusterRequest) -> bool {
+    let ready = request.status.as_ref().and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
+    let reason = ready.and_then(|ready| RequestReadyReason::from_text(&ready.reason));
+    matches!(reason, Some(RequestReadyReason::ClusterLost | RequestReadyReason::ClusterDeleting))
+}
+
+/// Writes or merges the kubeconfig. Returns the file, unless it was only merged.
+fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted) -> Result<Option<PathBuf>, Failure> {
+    let name = arguments.object.name.as_str();
+    let user = match arguments.static_token {
+        true => KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into()),
+        false => access::plugin(&scope.platform, &scope.namespace, name)?,
+    };
+    let text = granted.kubeconfig(scope, user)?.to_yaml();
+    let path = match &arguments.write_kubeconfig {
+        Some(path) if is_stdout(path) => Some(path.clone()),
+        Some(path) => Some(std::path::absolute(path)?),
+        None if arguments.merge => None,
+        None => Some(kubeconfig_file::default_path(scope, name)?),
+    };
+    if let Some(path) = &path {
+        kubeconfig_file::write(path, &text)?;
+    }
+    if arguments.merge {
+        let platform = kubeconfig_file::platform_id(&scope.platform);
+        merge::apply(&merge::Entry { name: &scope.context_name(name), platform, kubeconfig: &text }, true)?;
+    }
+    Ok(path)
+}
+
+fn suggest_next(path: Option<&Path>, context: &str, granted: &Granted) {
+    let select = match path {
+        Some(path) if is_stdout(path) => return,
+        Some(path) => format!("export KUBECONFIG={}", shell_quote(path)),
+        None => format!("kubectl config use-context {context}"),
+    };
+    let resource = if granted.namespace().is_some() { "configmaps" } else { "namespaces" };
+    note(&format!("\n  {select}\n  kubectl get {resource}"));
+}

@@ -1,0 +1,182 @@
+//! `allot get clusters`: lists ClusterRequests with their Clusters and access.
+
+use std::collections::BTreeMap;
+
+use allotment_api::reasons::{ConditionType, Verdict};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
+use allotment_core::conditions;
+use anyhow::anyhow;
+use jiff::Timestamp;
+use kube::ResourceExt;
+use serde::Serialize;
+
+use super::role_access::refers_to;
+use super::roles;
+use super::scope::Object;
+use crate::cli::{Format, GetClusters, Target};
+use crate::client::{self, Platform};
+use crate::commands::listing::{self, ListError};
+use crate::commands::top::age;
+use crate::exit::Outcome;
+use crate::output::{self, note};
+
+/// Objects by `NAMESPACE/NAME`.
+type Index<K> = BTreeMap<String, K>;
+
+/// One cluster in the output.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row {
+    name: String,
+    namespace: String,
+    status: String,
+    message: String,
+    purposes: Vec<String>,
+    version: Option<String>,
+    /// The role of the AccessRequest with the same name, or the reason why it is not granted.
+    access: Option<String>,
+    /// The names passed to `allot share cluster --with` whose access is granted.
+    shared_with: Vec<String>,
+    prefix: Option<String>,
+    cluster: Option<String>,
+    created: Option<Timestamp>,
+}
+
+/// The objects that add details to a row.
+struct Related {
+    grants: Index<ClusterRequestGrant>,
+    clusters: Index<Cluster>,
+    access: Index<AccessRequest>,
+}
+
+/// Prints the clusters.
+pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
+    let platform = client::discover(target).await?.connect().await?;
+    let namespace = (!arguments.all_namespaces).then(|| arguments.namespace.as_deref().unwrap_or(&platform.namespace));
+    let mut requests = listing::all::<ClusterRequest>(&platform, namespace).await?;
+    let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
+    if let Some(name) = &arguments.name {
+        requests.retain(|request| request.name_any() == *name);
+        if requests.is_empty() {
+            return Err(
+                anyhow!("cluster {name} does not exist{location}; run `allot get clusters -A` to list all").into()
+            );
+        }
+    }
+    let related = Related::fetch(&platform, namespace).await?;
+    let rows: Vec<Row> = requests.iter().map(|request| related.row(request)).collect();
+    match arguments.output {
+        Some(Format::Json) => output::data(&output::json(&rows)?),
+        Some(Format::Yaml) => output::data(&output::yaml(&rows)?),
+        _ if rows.is_empty() => {
+            note(&format!("No clusters found{location}. To create one, run `allot create cluster NAME`."));
+            Ok(())
+        }
+        Some(Format::Name) => output::data(&output::lines(rows.iter().map(|row| &row.name))),
+        Some(Format::Wide) | None => output::data(&table(&rows, arguments.all_namespaces, arguments.output.is_some())),
+    }
+}
+
+impl Related {
+    async fn fetch(platform: &Platform, namespace: Option<&str>) -> Result<Self, ListError> {
+        let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
+        let mut namespaces: Vec<Option<&str>> =
+            grants.values().map(|grant| namespace.and(Some(grant.spec.cluster_ref.namespace.as_str()))).collect();
+        namespaces.sort_unstable();
+        namespaces.dedup();
+        let mut clusters = Index::new();
+        for namespace in namespaces {
+            clusters.extend(index::<Cluster>(platform, namespace).await?);
+        }
+        Ok(Related { grants, clusters, access: index(platform, namespace).await? })
+    }
+
+    fn row(&self, request: &ClusterRequest) -> Row {
+        let key = key(request);
+        let grant = self.grants.get(&key).map(|grant| &grant.spec);
+        let prefix = grant.map(|grant| grant.prefix.clone()).unwrap_or_default();
+        let cluster = grant.map(|grant| format!("{}/{}", grant.cluster_ref.namespace, grant.cluster_ref.name));
+        let version = cluster.as_ref().and_then(|key| self.clusters.get(key)?.status.as_ref()?.kubernetes.clone());
+        let is_granted =
+            |access: &AccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
+        let access = self.access.get(&key).filter(|access| refers_to(access, request)).and_then(|access| {
+            match is_granted(access) {
+                true => Some(roles::name_of(&access.spec.permissions, &prefix).to_owned()),
+                false => access.status.as_ref().map(|status| status.reason.clone()),
+            }
+        });
+        let start = format!("{key}.");
+        let shares =
+            self.access.range(start.clone()..).map_while(|(key, access)| Some((key.strip_prefix(&start)?, access)));
+        let shares = shares.filter(|(_, access)| refers_to(access, request) && is_granted(access));
+        Row {
+            name: request.name_any(),
+            namespace: request.namespace().unwrap_or_default(),
+            status: status(request).to_owned(),
+            message: request.status.as_ref().map(|status| status.message.clone()).unwrap_or_default(),
+            purposes: request.spec.purposes.clone(),
+            version: version.and_then(|kubernetes| kubernetes.version),
+            access,
+            shared_with: shares.map(|(person, _)| person.to_owned()).collect(),
+            prefix: (!prefix.is_empty()).then_some(prefix),
+            cluster,
+            created: request.creation_timestamp().map(|time| time.0),
+        }
+    }
+}
+
+/// Lists the objects of a kind. The result is empty if the user may not list them.
+async fn index<K: Object>(platform: &Platform, namespace: Option<&str>) -> Result<Index<K>, ListError> {
+    match listing::all::<K>(platform, namespace).await {
+        Err(ListError::Forbidden(_)) => Ok(Index::new()),
+        listed => Ok(listed?.into_iter().map(|object| (key(&object), object)).collect()),
+    }
+}
+
+fn key(object: &impl Object) -> String {
+    format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
+}
+
+fn status(request: &ClusterRequest) -> &str {
+    let status = request.status.as_ref();
+    match status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready)) {
+        _ if request.metadata.deletion_timestamp.is_some() => "Deleting",
+        Some(ready) => ready.reason.trim_start_matches("Cluster"),
+        None => status.and_then(|status| status.status).unwrap_or(Verdict::Pending).as_str(),
+    }
+}
+
+fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {
+    let heading = [
+        "NAMESPACE",
+        "NAME",
+        "STATUS",
+        "PURPOSE",
+        "VERSION",
+        "ACCESS",
+        "PREFIX",
+        "AGE",
+        "SHARED-WITH",
+        "CLUSTER",
+        "MESSAGE",
+    ];
+    let columns = usize::from(!with_namespace)..heading.len() - if wide { 0 } else { 3 };
+    let now = Timestamp::now();
+    let cells = |row: &Row| {
+        let cells = [
+            row.namespace.clone(),
+            row.name.clone(),
+            row.status.clone(),
+            row.purposes.join(","),
+            row.version.clone().unwrap_or_default(),
+            row.access.clone().unwrap_or_default(),
+            row.prefix.clone().unwrap_or_default(),
+            age(row.created, now),
+            row.shared_with.join(","),
+            row.cluster.clone().unwrap_or_default(),
+            row.message.clone(),
+        ];
+        cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell })[columns.clone()].to_vec()
+    };
+    output::table(&heading[columns.clone()], &rows.iter().map(cells).collect::<Vec<_>>())
+}

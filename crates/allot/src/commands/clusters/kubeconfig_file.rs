@@ -1,0 +1,90 @@
+//! Writes and removes the kubeconfig file of one cluster. A file with any other content is never touched.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use kube::config::Kubeconfig;
+
+use super::scope::Scope;
+use crate::client::{CONTEXT_PREFIX, Platform};
+use crate::commands::merge::file::{read_optional, replace};
+use crate::exit::Outcome;
+use crate::output;
+use crate::platform::Daemon;
+
+/// The ID of the default local platform. Its URL changes when its data directory is recreated.
+const LOCAL: &str = "local";
+
+/// Returns `~/.kube/allot/[SERVER/][NAMESPACE/]NAME.kubeconfig`, omitting the local platform and namespace `default`.
+pub(super) fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf> {
+    let home = std::env::home_dir().context("cannot find your home directory; pass --write-kubeconfig")?;
+    let mut path = home.join(".kube/allot");
+    let platform = platform_id(&scope.platform);
+    if platform != LOCAL {
+        // The underscore after the scheme distinguishes this directory from a namespace.
+        path.push(platform.replace("://", "_").replace(['/', ':'], "_"));
+    }
+    if scope.namespace != "default" {
+        path.push(&scope.namespace);
+    }
+    Ok(path.join(format!("{name}.kubeconfig")))
+}
+
+/// Identifies a platform in paths and in merged contexts.
+pub(super) fn platform_id(platform: &Platform) -> &str {
+    let is_local = Daemon::new(None).is_ok_and(|daemon| daemon.url().as_ref() == Some(&platform.server));
+    if is_local { LOCAL } else { &platform.server }
+}
+
+pub(super) fn is_stdout(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// Checks that the file may be overwritten, and returns its content.
+pub(super) fn check(path: &Path) -> anyhow::Result<Option<String>> {
+    if is_stdout(path) {
+        return Ok(None);
+    }
+    if path.exists() && !path.is_file() {
+        bail!("{} is not a regular file; pass a file to --write-kubeconfig, or `-` for stdout", path.display());
+    }
+    let content = read_optional(path)?;
+    if !content.as_deref().is_none_or(is_replaceable) {
+        bail!(
+            "refusing to overwrite {}, which has other content; pass another file to --write-kubeconfig",
+            path.display()
+        );
+    }
+    Ok(content)
+}
+
+/// Writes the file atomically with mode 0600.
+pub(super) fn write(path: &Path, text: &str) -> Outcome {
+    if is_stdout(path) {
+        return output::data(text);
+    }
+    let before = check(path)?;
+    if before.as_deref() == Some(text)
+        || replace(path, before.as_deref(), text)?
+        || check(path)?.as_deref() == Some(text)
+    {
+        return Ok(());
+    }
+    Err(anyhow::anyhow!("another process modified {}; run this command again", path.display()).into())
+}
+
+/// Removes the file, unless the user has added entries to it.
+pub(super) fn remove(path: &Path) -> anyhow::Result<()> {
+    if read_optional(path)?.as_deref().is_some_and(is_replaceable) {
+        std::fs::remove_file(path).with_context(|| format!("cannot remove {}", path.display()))?;
+    }
+    Ok(())
+}
+
+fn is_replaceable(text: &str) -> bool {
+    text.trim().is_empty()
+        || Kubeconfig::from_yaml(text).is_ok_and(|file| {
+            matches!((&file.clusters[..], &file.contexts[..], &file.auth_infos[..]),
+                ([_], [context], [_]) if context.name.starts_with(CONTEXT_PREFIX))
+        })
+}

@@ -1,0 +1,148 @@
+//! Ensures an AccessRequest with a named role, owned by its ClusterRequest.
+
+use std::time::Duration;
+
+use allotment_api::reasons::{AccessReason, Verdict};
+use allotment_api::requests::{
+    AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
+};
+use allotment_pki::{Kubeconfig, KubeconfigUser};
+use anyhow::bail;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Resource, ResourceExt};
+use serde_json::json;
+
+use super::roles;
+use super::scope::Scope;
+use crate::cli::Role;
+use crate::commands::access;
+use crate::exit::{Code, Failure};
+
+/// The requested access. An unset role or TTL keeps its current value, so that repeating a command never widens it.
+pub(super) struct RoleAccess<'a> {
+    pub(super) name: &'a str,
+    pub(super) request: &'a ClusterRequest,
+    pub(super) role: Option<Role>,
+    pub(super) default_role: Role,
+    pub(super) ttl: Option<Duration>,
+}
+
+/// Access that is ready to use.
+pub(super) struct Granted {
+    pub(super) access: AccessRequest,
+    pub(super) grant: ClusterRequestGrant,
+    pub(super) secret: Secret,
+}
+
+impl RoleAccess<'_> {
+    /// Creates or updates the AccessRequest, and waits for its credentials.
+    pub(super) async fn ensure(&self, scope: &Scope) -> Result<Granted, Failure> {
+        let grant = scope.grant(self.request).await?;
+        self.apply(scope, self.desired(scope, &grant).await).await?;
+        let access = access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
+        if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
+            let message = format!(
+                "AccessRequest {}/{} is Denied: {}: {}\nhint: to change it, run this command again with --role or --ttl",
+                scope.namespace, self.name, status.reason, status.message
+            );
+            return Err(Failure::new(Code::Denied, message));
+        }
+        let secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+        Ok(Granted { access, grant, secret })
+    }
+
+    async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {
+        let role = self.role.unwrap_or(self.default_role);
+        let spec = AccessRequestSpec {
+            request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
+            permissions: roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await),
+            ttl: self.ttl.map(go_duration),
+            ..AccessRequestSpec::default()
+        };
+        let mut access = AccessRequest::new(self.name, spec);
+        access.owner_references_mut().extend(self.request.owner_ref(&()));
+        access
+    }
+
+    async fn apply(&self, scope: &Scope, mut desired: AccessRequest) -> anyhow::Result<()> {
+        let existing = scope.ensure(&desired).await?;
+        if !refers_to(&existing, self.request) || existing.spec.type_ == Some(AccessType::Oidc) {
+            bail!(
+                "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
+                scope.namespace,
+                self.name
+            );
+        }
+        // The garbage collector may not have removed the access to an earlier cluster with this name yet.
+        let is_orphan = existing.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()))
+            && !is_owned_by(&existing, self.request);
+        let is_obsolete = is_orphan || existing.metadata.deletion_timestamp.is_some();
+        let spec = &mut desired.spec;
+        if !is_obsolete {
+            if self.role.is_none() {
+                spec.permissions.clone_from(&existing.spec.permissions);
+            }
+            spec.ttl = spec.ttl.take().or_else(|| existing.spec.ttl.clone());
+        }
+        let is_expired = existing.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str());
+        // A TTL counts from the first grant, so a new TTL needs a new AccessRequest.
+        if is_obsolete || is_expired || spec.ttl != existing.spec.ttl {
+            scope.delete(&existing).await?;
+            scope.ensure(&desired).await?;
+        } else if spec.permissions != existing.spec.permissions {
+            let patch = Patch::Merge(json!({"spec": {"permissions": spec.permissions}}));
+            let patched = scope.api::<AccessRequest>().patch(self.name, &PatchParams::default(), &patch).await;
+            patched.map_err(|error| scope.error::<AccessRequest>(self.name, &error))?;
+        }
+        Ok(())
+    }
+}
+
+impl Granted {
+    pub(super) fn role(&self) -> &'static str {
+        roles::name_of(&self.access.spec.permissions, &self.grant.spec.prefix)
+    }
+
+    /// Describes the access, such as `role edit in namespace shop-default, TTL 8h`.
+    pub(super) fn describe(&self) -> String {
+        let namespace = self.namespace().map(|name| format!(" in namespace {name}")).unwrap_or_default();
+        let ttl = self.access.spec.ttl.as_ref().map(|ttl| format!(", TTL {ttl}")).unwrap_or_default();
+        format!("role {}{namespace}{ttl}", self.role())
+    }
+
+    /// Returns the namespace in the target cluster, unless the access is only cluster-wide.
+    pub(super) fn namespace(&self) -> Option<String> {
+        self.access.spec.permissions.iter().find_map(|permission| permission.namespace.clone())
+    }
+
+    pub(super) fn kubeconfig(&self, scope: &Scope, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
+        let name = scope.context_name(&self.access.name_any());
+        Ok(Kubeconfig { namespace: self.namespace(), ..access::cluster_kubeconfig(name, &self.secret, user)? })
+    }
+}
+
+pub(super) fn is_owned_by(access: &AccessRequest, request: &ClusterRequest) -> bool {
+    access.owner_references().iter().any(|owner| Some(&owner.uid) == request.metadata.uid.as_ref())
+}
+
+pub(super) fn refers_to(access: &AccessRequest, request: &ClusterRequest) -> bool {
+    access.spec.request_ref.as_ref().is_some_and(|target| {
+        target.name == request.name_any() && (target.namespace.is_none() || target.namespace == request.namespace())
+    })
+}
+
+/// Returns whether a Purpose limits permissions. Even a ceiling that allows all resources rarely lists URLs.
+async fn has_ceiling(scope: &Scope, grant: &ClusterRequestGrant) -> bool {
+    let api = Api::<Purpose>::all(scope.platform.client.clone());
+    let purposes = futures::future::join_all(grant.spec.resolved.purposes.iter().map(|name| api.get(name))).await;
+    purposes.iter().flatten().any(|purpose| purpose.spec.permission_ceiling.is_some())
+}
+
+fn go_duration(duration: Duration) -> String {
+    match duration.as_secs() {
+        secs if secs.is_multiple_of(3600) => format!("{}h", secs / 3600),
+        secs if secs.is_multiple_of(60) => format!("{}m", secs / 60),
+        secs => format!("{secs}s"),
+    }
+}

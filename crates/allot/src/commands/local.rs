@@ -1,0 +1,197 @@
+//! `allot up --detach`, `allot status`, `allot logs` and `allot down`.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use serde::Serialize;
+
+use super::up::shell_quote;
+use crate::cli::{Down, ExplainFormat, Logs, Status, Target};
+use crate::client::{self, Discovered, Platform};
+use crate::exit::{Code, Failure, Outcome};
+use crate::output::{self, note};
+use crate::paths;
+use crate::platform::{Daemon, Start};
+
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Runs the current `allot up` command again in the background.
+pub(super) async fn detach(daemon: &Daemon) -> Outcome {
+    let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let has_settings = arguments
+        .iter()
+        .map(|argument| argument.to_string_lossy())
+        .any(|argument| argument.starts_with("--") && argument != "--detach" && !argument.starts_with("--data-dir"));
+    let start = daemon.start(arguments).await?;
+    let (url, flag) = (daemon.url().unwrap_or_default(), data_dir_flag(daemon));
+    match start {
+        Start::AlreadyRunning if has_settings => {
+            let message = format!("the platform is already running; to apply flags, run `allot down{flag}` first");
+            return Err(Failure::new(Code::DataDirInUse, message));
+        }
+        Start::AlreadyRunning => note(&format!("The platform is already running at {url}.")),
+        Start::Started => note(&format!("Started the platform at {url}. To stop it, run `allot down{flag}`.\n")),
+    }
+    if !flag.is_empty() {
+        note(&format!("  export KUBECONFIG={}", shell_quote(&daemon.kubeconfig())));
+    }
+    if start == Start::Started {
+        note("  allot create cluster dev");
+    }
+    Ok(())
+}
+
+/// Starts the default platform unless it is running.
+pub(super) async fn ensure_running(daemon: &Daemon) -> Outcome {
+    let mut arguments = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
+    let is_new = daemon.url().is_none();
+    if is_new {
+        // The default port may belong to another user or CI job.
+        arguments.push("--listen=127.0.0.1:0".into());
+    }
+    match daemon.start(arguments).await {
+        Ok(Start::Started) => {
+            let action =
+                if is_new { "Started a local platform" } else { "Restarted the local platform with default flags" };
+            note(&format!("{action} in the background. To stop it, run `allot down`."));
+            Ok(())
+        }
+        Ok(Start::AlreadyRunning) => Ok(()),
+        // An older server does not report that it is ready.
+        Err(failure) if failure.code == Code::DataDirInUse && daemon.kubeconfig().exists() => Ok(()),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Stops the platform.
+pub(super) async fn down(target: &Target, arguments: Down) -> Outcome {
+    let daemon = select(target, arguments.data_dir)?;
+    let stopped = daemon.stop(arguments.timeout).await?;
+    let (dir, flag) = (daemon.data_dir().display(), data_dir_flag(&daemon));
+    note(&match stopped {
+        true => format!("Stopped the platform and kept its data. To start it again, run `allot up --detach{flag}`."),
+        false => format!("No platform is running in {dir}."),
+    });
+    Ok(())
+}
+
+/// Prints the log of a detached platform.
+pub(super) async fn logs(target: &Target, arguments: Logs) -> Outcome {
+    let daemon = select(target, arguments.data_dir)?;
+    let path = daemon.log();
+    let mut file = File::open(&path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => {
+            anyhow!("{} does not exist; only a platform in the background writes it", path.display())
+        }
+        _ => anyhow!("cannot read {}: {error}", path.display()),
+    })?;
+    let (mut tail, mut pending) = (arguments.tail, Vec::new());
+    loop {
+        // Check first, so that the last read includes everything that the server wrote.
+        let is_last = !arguments.follow || !daemon.is_in_use();
+        if file.metadata()?.len() < file.stream_position()? {
+            // The log was rotated.
+            file.rewind()?;
+        }
+        file.read_to_end(&mut pending)?;
+        let end = pending.iter().rposition(|byte| is_last || *byte == b'\n').map_or(0, |index| index + 1);
+        let lines: Vec<String> = String::from_utf8_lossy(&pending[..end]).lines().map(str::to_owned).collect();
+        pending.drain(..end);
+        let lines = &lines[tail.take().map_or(0, |count| lines.len().saturating_sub(count))..];
+        if !lines.is_empty() {
+            output::data(&(output::lines(lines) + "\n"))?;
+        }
+        if is_last || !output::is_stdout_open() {
+            return Ok(());
+        }
+        tokio::time::sleep(FOLLOW_INTERVAL).await;
+    }
+}
+
+/// The output of `allot status`.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Report {
+    /// `Ready`, `NotReady` or `Stopped`.
+    status: &'static str,
+    message: Option<String>,
+    server: Option<String>,
+    kubeconfig: Option<PathBuf>,
+    data_dir: Option<PathBuf>,
+    pid: Option<i32>,
+}
+
+/// Shows the platform's location and health.
+pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
+    let discovered = match &arguments.data_dir {
+        Some(dir) => Discovered::Local(Daemon::new(Some(dir))?),
+        None => client::discover(target).await?,
+    };
+    let mut report = Report { status: "Stopped", ..Report::default() };
+    if let Discovered::Local(daemon) = &discovered {
+        (report.data_dir, report.pid) = (Some(daemon.data_dir().to_owned()), daemon.pid());
+        let hint = || format!("start the platform with `allot up --detach{}`", data_dir_flag(daemon));
+        report.message = (!daemon.is_in_use()).then(hint);
+    }
+    if report.message.is_none() {
+        let platform = discovered.connect().await?;
+        report.message = health_problem(&platform).await?;
+        report.status = if report.message.is_none() { "Ready" } else { "NotReady" };
+        (report.server, report.kubeconfig) = (Some(platform.server), Some(platform.kubeconfig));
+    }
+    output::data(&match arguments.output {
+        ExplainFormat::Json => output::json(&report)?,
+        ExplainFormat::Yaml => output::yaml(&report)?,
+        ExplainFormat::Text => report.to_text(),
+    })?;
+    report.message.map_or(Ok(()), |_| Err(Failure::silent(Code::Failed)))
+}
+
+impl Report {
+    fn to_text(&self) -> String {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let message = self.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
+        let fields = [
+            ("status", Some(format!("{}{message}", self.status))),
+            ("server", self.server.clone()),
+            ("kubeconfig", path(&self.kubeconfig)),
+            ("data", path(&self.data_dir)),
+            ("pid", self.pid.map(|pid| pid.to_string())),
+        ];
+        let lines = fields.into_iter().filter_map(|(name, value)| Some(format!("{name:<12}{}", value?)));
+        output::lines(&lines.collect::<Vec<_>>())
+    }
+}
+
+/// Returns why the server is not ready, omitting the checks that pass.
+async fn health_problem(platform: &Platform) -> anyhow::Result<Option<String>> {
+    let request = http::Request::get("/readyz").body(Vec::new())?;
+    Ok(match tokio::time::timeout(HEALTH_TIMEOUT, platform.client.request_text(request)).await {
+        Ok(Ok(_)) => None,
+        Ok(Err(error)) => {
+            Some(client::explain(&error).lines().filter(|line| !line.starts_with("[+]")).collect::<Vec<_>>().join("; "))
+        }
+        Err(_) => Some("the server does not respond".to_owned()),
+    })
+}
+
+/// Selects a platform by its data directory. Ignoring `--kubeconfig` could stop a platform that the user did not mean.
+fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure> {
+    if data_dir.is_none() && (target.kubeconfig.is_some() || target.context.is_some()) {
+        return Err(Failure::new(Code::Usage, "this command does not use a kubeconfig; pass --data-dir instead"));
+    }
+    Ok(Daemon::new(data_dir.as_deref())?)
+}
+
+/// Returns the flag that selects the platform in a suggested command. The default platform needs none.
+fn data_dir_flag(daemon: &Daemon) -> String {
+    match paths::default_data_dir().as_deref() == Some(daemon.data_dir()) {
+        true => String::new(),
+        false => format!(" --data-dir {}", shell_quote(daemon.data_dir())),
+    }
+}

@@ -1,0 +1,221 @@
+//! Starts, finds and stops the `allot up` process of a data directory.
+//!
+//! A ready server holds a POSIX lock on `server.lock`. The kernel reports the holder's PID, so there is no PID file
+//! that could name an unrelated process after a crash. Commands that start or stop the server lock the directory itself.
+
+use std::ffi::OsString;
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::process::{FlockType, Pid, Signal, fcntl_getlk, kill_process};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::files::{DataDir, create_private_dir, unusable};
+use super::lock_holder;
+use crate::exit::{Code, Failure};
+use crate::paths;
+
+const READY_LOCK: &str = "server.lock";
+const LOG: &str = "server.log";
+const ROTATED_LOG: &str = "server.log.1";
+const MAX_LOG_BYTES: u64 = 10 << 20;
+const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The server of a data directory, which may not be running.
+#[derive(Clone, Debug)]
+pub(crate) struct Daemon {
+    root: PathBuf,
+}
+
+/// The result of [`Daemon::start`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    Started,
+    AlreadyRunning,
+}
+
+impl Daemon {
+    /// Selects the given or the default data directory.
+    pub(crate) fn new(data_dir: Option<&Path>) -> anyhow::Result<Self> {
+        let root = data_dir.map(Path::to_owned).or_else(paths::default_data_dir);
+        let root = root.context("cannot find your home directory; set HOME or pass --data-dir")?;
+        Ok(Daemon { root: std::path::absolute(root).context("cannot resolve the data directory")? })
+    }
+
+    pub(crate) fn data_dir(&self) -> &Path {
+        &self.root
+    }
+
+    pub(crate) fn kubeconfig(&self) -> PathBuf {
+        paths::kubeconfig(&self.root)
+    }
+
+    pub(crate) fn log(&self) -> PathBuf {
+        self.root.join(LOG)
+    }
+
+    /// Returns the server's URL, if it has ever started.
+    pub(crate) fn url(&self) -> Option<String> {
+        let address = DataDir::inspect(&self.root).ok()?.address().ok()??;
+        Some(format!("https://{address}"))
+    }
+
+    /// Returns the PID of the server if it has finished starting.
+    ///
+    /// The server itself must not call this: closing the file would release its lock.
+    pub(crate) fn pid(&self) -> Option<i32> {
+        let file = File::open(self.root.join(READY_LOCK)).ok()?;
+        Some(fcntl_getlk(&file, &FlockType::WriteLock.into()).ok()??.pid?.as_raw_pid())
+    }
+
+    /// Returns whether any process uses the store. It can be a server that is starting or has an older version.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.pid().is_some() || self.locked_store().is_some()
+    }
+
+    /// Runs `allot` with `arguments` in the background unless a server is running, and waits until it is ready.
+    pub(crate) async fn start(&self, arguments: Vec<OsString>) -> Result<Start, Failure> {
+        create_private_dir(&self.root).map_err(|error| unusable("create", &self.root, &error))?;
+        let _lock = self.lock().await?;
+        if self.pid().is_some() {
+            return Ok(Start::AlreadyRunning);
+        }
+        // Create the store's directory first. With only a log in it, the data directory would count as foreign.
+        DataDir::inspect(&self.root)?.create()?;
+        let log = open_append(&self.log()).map_err(|error| unusable("write", &self.log(), &error))?;
+        let offset = log.metadata()?.len();
+        let mut command = Command::new(std::env::current_exe().context("cannot find the allot executable")?);
+        command.args(arguments).arg("--daemon").stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        let mut child = command.spawn().context("cannot start the platform")?;
+        let started = Instant::now();
+        while self.pid().is_none() {
+            if let Some(status) = child.try_wait()? {
+                return Err(self.startup_failure(status, offset));
+            }
+            if started.elapsed() > START_TIMEOUT {
+                let (pid, log) = (child.id(), self.log());
+                return Err(anyhow!("the platform (pid {pid}) is still starting; see {}", log.display()).into());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(Start::Started)
+    }
+
+    /// Sends SIGTERM to the server and waits for it to exit. Returns `false` if it was not running.
+    pub(crate) async fn stop(&self, timeout: Duration) -> Result<bool, Failure> {
+        if !self.root.exists() {
+            return Ok(false);
+        }
+        let _lock = self.lock().await?;
+        let Some(process) = self.pid().and_then(Pid::from_raw) else {
+            let Some(store) = self.locked_store() else { return Ok(false) };
+            let message = format!("{} is in use by {}", self.root.display(), lock_holder::describe(&store));
+            return Err(Failure::new(Code::DataDirInUse, message));
+        };
+        let pid = process.as_raw_pid();
+        kill_process(process, Signal::TERM).with_context(|| format!("cannot stop the platform (pid {pid})"))?;
+        let started = Instant::now();
+        while self.pid() == Some(pid) {
+            if started.elapsed() > timeout {
+                let fix = format!("try again, or run `kill -9 {pid}`, which loses no acknowledged write");
+                return Err(anyhow!("the platform (pid {pid}) has not stopped yet; {fix}").into());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(true)
+    }
+
+    /// Marks the current process as the ready server until it exits.
+    pub(crate) fn mark_ready(&self) -> io::Result<()> {
+        let file = open_append(&self.root.join(READY_LOCK))?;
+        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)?;
+        std::mem::forget(file);
+        Ok(())
+    }
+
+    /// Limits the size of the log. Never returns.
+    pub(crate) async fn rotate_logs(&self) {
+        loop {
+            sleep(LOG_CHECK_INTERVAL).await;
+            if let Err(error) = self.rotate_log(MAX_LOG_BYTES) {
+                warn!(%error, "failed to rotate the log");
+            }
+        }
+    }
+
+    /// Copies and truncates the log instead of renaming it, because it is open as stderr.
+    fn rotate_log(&self, max_bytes: u64) -> io::Result<()> {
+        if !fs::metadata(self.log()).is_ok_and(|log| log.len() > max_bytes) {
+            return Ok(());
+        }
+        let copied = fs::copy(self.log(), self.root.join(ROTATED_LOG));
+        open_append(&self.log())?.set_len(0)?;
+        copied.map(drop)
+    }
+
+    fn locked_store(&self) -> Option<PathBuf> {
+        let store = DataDir::inspect(&self.root).ok()?.store();
+        lock_holder::pid(&store).map(|_| store)
+    }
+
+    /// Waits until no other command is starting or stopping the server.
+    async fn lock(&self) -> Result<File, Failure> {
+        let dir = File::open(&self.root).map_err(|error| unusable("read", &self.root, &error))?;
+        let started = Instant::now();
+        loop {
+            match dir.try_lock() {
+                Ok(()) => return Ok(dir),
+                Err(TryLockError::WouldBlock) if started.elapsed() < START_TIMEOUT => sleep(POLL_INTERVAL).await,
+                Err(TryLockError::WouldBlock) => {
+                    let message = "another allot command is still starting or stopping the platform; try again later";
+                    return Err(Failure::new(Code::DataDirInUse, message));
+                }
+                Err(TryLockError::Error(error)) => return Err(unusable("lock", &self.root, &error)),
+            }
+        }
+    }
+
+    /// Reports the exit code of a server that failed to start, and what it logged after `offset`.
+    fn startup_failure(&self, status: ExitStatus, offset: u64) -> Failure {
+        let log = fs::read(self.log()).unwrap_or_default();
+        let output = usize::try_from(offset).ok().and_then(|offset| log.get(offset..)).unwrap_or_default();
+        let cause = match String::from_utf8_lossy(output).trim().trim_start_matches("error: ") {
+            "" => status.to_string(),
+            text => text.to_owned(),
+        };
+        Failure::new(Code::of_server(status), format!("cannot start the platform: {cause}"))
+    }
+}
+
+fn open_append(path: &Path) -> io::Result<File> {
+    OpenOptions::new().create(true).append(true).mode(0o600).open(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn writer_continues_in_the_rotated_log() {
+        let temp = tempfile::tempdir().unwrap();
+        let daemon = Daemon::new(Some(temp.path())).unwrap();
+        let mut log = open_append(&daemon.log()).unwrap();
+        for line in ["one\n", "two\n", "three\n"] {
+            log.write_all(line.as_bytes()).unwrap();
+            daemon.rotate_log(6).unwrap();
+        }
+        assert_eq!(fs::read_to_string(temp.path().join(ROTATED_LOG)).unwrap(), "one\ntwo\n");
+        assert_eq!(fs::read_to_string(daemon.log()).unwrap(), "three\n");
+    }
+}

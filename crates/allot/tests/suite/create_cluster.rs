@@ -1,0 +1,155 @@
+//! `allot create`, `get`, `share` and `delete cluster`, as an administrator and as a requester.
+
+use std::path::Path;
+use std::process::Command;
+
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::rbac::v1::RoleBinding;
+use kube::api::{DeleteParams, ListParams};
+use kube::config::Kubeconfig;
+use kube::{Api, Client};
+use serde_json::json;
+
+use crate::harness::{
+    Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, retry_forbidden,
+    wait_for,
+};
+
+/// Runs a command line, checks its exit code and that it prints `expect`, and returns its stdout.
+#[track_caller]
+pub(crate) fn check_command(command: &mut Command, line: &str, code: i32, expect: &str) -> String {
+    let output = command.args(line.split(' ')).output().expect("the command runs");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text = format!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.code() == Some(code) && text.contains(expect), "{line}: {}: {text}", output.status);
+    stdout
+}
+
+#[track_caller]
+fn check_as(env: &TestEnv, kubeconfig: &Path, line: &str, code: i32, expect: &str) -> String {
+    check_command(allot(env).current_dir(env.path()).env("KUBECONFIG", kubeconfig), line, code, expect)
+}
+
+/// Returns the status codes for listing ConfigMaps, Secrets and RoleBindings, which tell the roles apart.
+async fn can_list(client: &Client) -> [u16; 3] {
+    let all = ListParams::default();
+    [
+        code(Api::<ConfigMap>::default_namespaced(client.clone()).list(&all).await),
+        code(Api::<Secret>::default_namespaced(client.clone()).list(&all).await),
+        code(Api::<RoleBinding>::default_namespaced(client.clone()).list(&all).await),
+    ]
+}
+
+#[tokio::test]
+async fn administrator_creates_changes_and_deletes_clusters() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let check = |line: &str, code, expect: &str| check_as(&env, &env.kubeconfig(), line, code, expect);
+    let connect = async |flags: &str, expect: &str| {
+        client_from(&check(&format!("create cluster {flags} --write-kubeconfig -"), 0, expect)).await
+    };
+
+    check("create cluster dev -p typo", 2, "mcp, onboarding");
+    let dev = connect("dev", "runs no Pods").await;
+    assert_eq!(can_list(&dev).await, [200; 3]);
+    for (role, expect) in [("admin", [200; 3]), ("edit", [200, 200, 403]), ("view", [200, 403, 403])] {
+        assert_eq!(can_list(&connect(&format!("dev --role {role}"), "already exists").await).await, expect, "{role}");
+    }
+    connect("dev", "role view").await;
+    check("create cluster dev -p workload", 1, "allot delete cluster dev -n default");
+    check("get clusters dev", 0, "view");
+
+    let access = Api::<AccessRequest>::default_namespaced(admin.clone());
+    let expire = kube::api::Patch::Merge(json!({"spec": {"ttl": "1s"}}));
+    access.patch("dev", &Default::default(), &expire).await.expect("the write succeeds");
+    wait_for(&access, "dev", |access| access.status.as_ref().is_some_and(|status| status.reason == "Expired")).await;
+    let dev = connect("dev --ttl 1d", "role view, TTL 24h").await;
+    assert_eq!(can_list(&dev).await, [200, 403, 403]);
+    check("delete cluster dev", 0, "Deleted cluster dev");
+    assert!(!can_list(&dev).await.contains(&200));
+    assert!(Api::<Cluster>::all(admin).list(&ListParams::default()).await.expect("a list").items.is_empty());
+    check("delete cluster dev", 0, "does not exist");
+
+    check("request shop -p workload --prefix shop- --wait", 0, "the prefix \"shop-\"");
+    check("request second -p workload --prefix shop- --wait", 0, "warning: prefix \"shop-\" belongs to another");
+    check("access shop", 1, "allot create cluster shop");
+    assert_eq!(can_list(&connect("shop", "in namespace shop-default").await).await, [200; 3]);
+    connect("capped -p workload --dedicated", "role cluster-admin").await;
+
+    check("request denied -p typo", 0, "");
+    let rules = json!([{"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]}]);
+    let spec = json!({"requestRef": {"name": "denied"}, "permissions": rules});
+    create(&access, json!({"metadata": {"name": "denied"}, "spec": spec})).await;
+    check("access denied --wait --timeout 1m", 2, "UnknownPurpose");
+}
+
+#[tokio::test]
+async fn requester_shares_a_renewing_kubeconfig() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    // Each user is named after the role that it has in the namespace.
+    for role in ["view", "edit", "admin"] {
+        let binding = json!({"metadata": {"name": role}, "subjects": [{"kind": "User", "name": role}],
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role}});
+        create(&Api::<RoleBinding>::namespaced(admin.clone(), "team"), binding).await;
+        let mut kubeconfig = Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig");
+        kubeconfig.auth_infos[0].auth_info.as_mut().expect("a user").impersonate = Some(role.to_owned());
+        kubeconfig.contexts[0].context.as_mut().expect("a context").namespace = Some("team".to_owned());
+        std::fs::write(env.path().join(role), serde_json::to_string(&kubeconfig).expect("JSON")).expect("a file");
+    }
+    let requests = Api::<ClusterRequest>::default_namespaced(client(&env.path().join("admin")).await);
+    let (delete, all) = (DeleteParams::default(), ListParams::default());
+    retry_forbidden(|| requests.list(&all)).await;
+    retry_forbidden(|| requests.delete_collection(&delete, &all)).await;
+    let check = |user: &str, line: &str, code, expect: &str| check_as(&env, &env.path().join(user), line, code, expect);
+
+    check("view", "create cluster dev", 1, "forbidden");
+    check("edit", "create cluster dev -n default", 1, "forbidden");
+    check("edit", "create cluster dev -p typo", 2, "mcp, onboarding");
+    check("edit", "create cluster dev", 0, "runs no Pods");
+    check("edit", "create cluster shop -p workload", 0, "This cluster is shared");
+    check("edit", "share cluster dev --with alice", 1, "needs the `admin` role");
+    let shared = check("admin", "share cluster dev --with alice --write-kubeconfig -", 0, "role view");
+    check("view", "get clusters -o wide", 0, "alice");
+
+    // Run the plugin as kubectl would, in a home directory with no other credentials.
+    let file = Kubeconfig::from_yaml(&shared).expect("a kubeconfig");
+    let exec = file.auth_infos[0].auth_info.clone().and_then(|user| user.exec).expect("a plugin");
+    let (variable, line) = (exec.env.expect("a variable").remove(0), exec.args.expect("arguments").join(" "));
+    let elsewhere = TestEnv::new();
+    let plugin =
+        |code, expect| check_command(allot(&elsewhere).env(&variable["name"], &variable["value"]), &line, code, expect);
+    let token = || {
+        let credential: serde_json::Value = serde_json::from_str(&plugin(0, "")).expect("JSON");
+        credential["status"]["token"].as_str().expect("a token").to_owned()
+    };
+    let embedded = String::from_utf8(STANDARD.decode(&variable["value"]).expect("base64")).expect("text");
+    let on_platform = client_from(&embedded).await;
+    let access = Api::<AccessRequest>::namespaced(on_platform.clone(), "team");
+    let own = retry_forbidden(|| access.get("dev.alice")).await;
+    assert_eq!(code(access.get("dev").await), 403);
+    assert_eq!(code(Api::<Secret>::namespaced(on_platform, "team").list(&all).await), 403);
+
+    // Deleting the Secret makes the controller issue a new token.
+    let first = token();
+    let secrets = Api::<Secret>::namespaced(admin, "team");
+    let secret = own.status.and_then(|status| status.access).expect("access").secret_ref.name;
+    let uid = secrets.get(&secret).await.expect("the Secret").metadata.uid;
+    secrets.delete(&secret, &delete).await.expect("the write succeeds");
+    wait_for(&secrets, &secret, |secret| secret.metadata.uid != uid && secret.data.is_some()).await;
+    let renewed = token();
+    assert!(renewed != first, "the plugin returned the old token");
+    let alice = client_with_token(&shared, &renewed).await;
+    assert_eq!(can_list(&alice).await, [200, 403, 403]);
+
+    check("admin", "share cluster dev --with alice --revoke", 0, "Revoked");
+    assert_eq!(can_list(&alice).await, [401; 3]);
+    plugin(1, "was revoked");
+    check("edit", "delete cluster dev shop", 0, "idle for 5m");
+}

@@ -1,0 +1,107 @@
+//! The platform that runs in the background: how commands start, find and stop it.
+
+use std::process::Stdio;
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use serde_json::{Value, json};
+
+use crate::create_cluster::check_command;
+use crate::harness::{TestEnv, allot, client, create, embedded_only, signal};
+
+/// A home directory without a configured platform. Dropping it stops the local one.
+struct Home(TestEnv);
+
+impl Home {
+    fn check(&self, line: &str, code: i32, expect: &str) -> String {
+        check_command(allot(&self.0).current_dir(self.0.path()), line, code, expect)
+    }
+
+    fn check_with(&self, kubeconfig: &str, line: &str, code: i32, expect: &str) -> String {
+        check_command(allot(&self.0).current_dir(self.0.path()).env("KUBECONFIG", kubeconfig), line, code, expect)
+    }
+
+    fn read(&self, path: &str) -> String {
+        std::fs::read_to_string(self.0.path().join(path)).expect("the file exists")
+    }
+}
+
+impl Drop for Home {
+    fn drop(&mut self) {
+        let _ = allot(&self.0).arg("down").output();
+    }
+}
+
+#[tokio::test]
+async fn concurrent_commands_share_one_platform_that_survives_a_crash() {
+    embedded_only!("starts its own platform");
+    let home = Home(TestEnv::new());
+    home.check("status", 1, "Stopped");
+    home.check("down", 0, "No platform is running");
+    home.check("get clusters", 1, "allot create cluster");
+    let start = |name| allot(&home.0).args(["create", "cluster", name]).stderr(Stdio::piped()).spawn().expect("allot");
+    let outputs = ["a", "b", "b"].map(start).map(|child| child.wait_with_output().expect("its output"));
+    let text: String = outputs.iter().map(|output| String::from_utf8_lossy(&output.stderr)).collect();
+    assert!(outputs.iter().all(|output| output.status.success()), "{text}");
+    assert_eq!(text.matches("Started a local platform").count(), 1, "{text}");
+    assert_eq!(home.check("get clusters -o name", 0, ""), "a\nb\n");
+
+    let path = home.0.path().join(".kube/allot/a.kubeconfig");
+    assert!(text.contains(&format!("export KUBECONFIG={}", path.display())), "{text}");
+    let config_maps = async || Api::<ConfigMap>::default_namespaced(client(&path).await);
+    create(&config_maps().await, json!({"metadata": {"name": "kept"}})).await;
+    home.check_with(".kube/allot/a.kubeconfig", "tree", 0, "ClusterRequest default/b");
+    home.check("up -d", 0, "already running");
+    home.check("up -d --environment other", 10, "allot down");
+
+    let status: Value = serde_json::from_str(&home.check("status -o json", 0, "Ready")).expect("JSON");
+    signal(serde_json::from_value(status["pid"].clone()).expect("a PID"), "KILL");
+    // This returns when the process is gone.
+    home.check("logs --follow", 0, "platform is ready");
+    home.check("get clusters", 1, "allot up --detach");
+    home.check_with(".kube/allot/a.kubeconfig", "create cluster a", 0, "Restarted");
+    config_maps().await.get("kept").await.expect("the data survives");
+    home.check("delete cluster a", 0, "Deleted cluster a");
+    assert!(!path.exists());
+    home.check_with(".kube/allot/a.kubeconfig", "get clusters", 0, "cluster-admin");
+    home.check("down", 0, "Stopped");
+    home.check("store check", 0, "No damage");
+    assert_eq!(home.check("logs --tail 1", 0, "").lines().count(), 1);
+}
+
+#[test]
+fn unrelated_clusters_and_files_are_left_alone() {
+    embedded_only!("starts its own platform");
+    // A cluster of another platform stands in for an unrelated one.
+    let other = Home(TestEnv::new());
+    let production = other.check("create cluster prod --static --write-kubeconfig -", 0, "").replace("allot:", "");
+    let home = Home(TestEnv::new());
+    std::fs::create_dir(home.0.path().join(".kube")).expect("a directory");
+    std::fs::write(home.0.path().join(".kube/config"), &production).expect("a kubeconfig");
+
+    home.check("create cluster a --kubeconfig .kube/config", 1, "not an Allotment platform");
+    home.check("create cluster a --write-kubeconfig .kube/config", 1, "refusing to overwrite");
+    home.check("create cluster a -n team", 0, "Using the local platform");
+    home.check_with(".kube/config", "create cluster b", 0, "Using the local platform");
+    assert_eq!(home.read(".kube/config"), production);
+
+    home.check("create cluster b --merge", 0, "use-context allot:default/b");
+    assert!(home.read(".kube/config").contains("name: allot:default/b"));
+    home.check("delete cluster b", 0, "Deleted");
+    let config = home.read(".kube/config");
+    assert!(!config.contains("allot:") && config.contains("current-context: default/prod"), "{config}");
+
+    other.check("down", 0, "Stopped");
+    home.check_with(".kube/config", "delete cluster a -n team", 1, "cannot reach");
+}
+
+#[test]
+fn detached_start_reports_the_servers_error() {
+    embedded_only!("starts its own platform");
+    let home = Home(TestEnv::new());
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    home.check(&format!("up -d --listen {}", taken.local_addr().expect("an address")), 13, "already in use");
+    home.check("up -d --listen 127.0.0.1:0 --data-dir .", 11, "not an Allotment data directory");
+    home.check("up -d --listen 127.0.0.1:0 --kubeconfig admin", 0, "Started");
+    home.check("status --kubeconfig admin", 0, "Ready");
+}
