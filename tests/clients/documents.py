@@ -22,7 +22,10 @@ for folder in ("examples", "deploy"):
 (here / "platform.kubeconfig").symlink_to(os.environ["KUBECONFIG"])
 env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(here / "platform.kubeconfig")}
 
-DOCUMENTS = {"README.md": 12, "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25}
+DOCUMENTS = {"README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/tasks/use-manifests.md": 12,
+             "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25}
+# These documents start their own platform, each in an empty home directory.
+STANDALONE = {"README.md", "docs/tasks/create-a-cluster.md"}
 # What has to run already where a document begins.
 BEFORE = {}
 if sys.argv[2:] == ["beside"]:
@@ -39,6 +42,19 @@ if sys.argv[2:] == ["beside"]:
     """
 
 
+def run_standalone(document):
+    shared = dict(env)
+    home = here / f"home-{pathlib.Path(document).stem}"
+    home.mkdir()
+    env.update(HOME=str(home), XDG_DATA_HOME="", KUBECONFIG="")
+    try:
+        return run(document)
+    finally:
+        subprocess.run(["allot", "down"], env=env, capture_output=True, timeout=120)
+        env.clear()
+        env.update(shared)
+
+
 def run(document):
     """Runs one document; how many commands that were."""
     ran = 0
@@ -52,6 +68,9 @@ def run_block(document, block):
     for step in re.split(r"^\$ ", block, flags=re.M)[1:]:
         command, *shown = step.rstrip("\n").split("\n")
         if command.startswith("export "):
+            if document in STANDALONE:
+                name, value = command.removeprefix("export ").split("=", 1)
+                env[name] = value.replace("~", env["HOME"])
             continue
         done = subprocess.run(["bash", "-c", command], env=env, capture_output=True, text=True, timeout=60)
         printed = (done.stdout + done.stderr).splitlines()
@@ -73,7 +92,7 @@ try:
     for document, least in DOCUMENTS.items():
         if document in BEFORE:
             subprocess.run(["bash", "-c", BEFORE[document]], env=env, check=True, timeout=60)
-        ran = run(document)
+        ran = run_standalone(document) if document in STANDALONE else run(document)
         assert ran >= least, f"{document}: only {ran} commands were found"
         print(f"{document}: all checks passed ({ran} commands)")
 finally:
