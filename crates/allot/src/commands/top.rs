@@ -27,7 +27,7 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
         return watch::run(&platform, &arguments, interval).await;
     }
     let mut snapshot = Snapshot::read(&platform, arguments.namespace.as_deref()).await?;
-    if snapshot.is_all_forbidden() {
+    if snapshot.is_all_forbidden(&arguments) {
         // Print valid JSON for scripts, but still fail so that an empty result does not look healthy.
         if arguments.output == TopFormat::Json {
             output::data(&render(&snapshot, &arguments, system_env().now())?)?;

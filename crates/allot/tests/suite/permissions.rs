@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::ServiceAccount;
-use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, Role, RoleBinding};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::config::Kubeconfig;
 use kube::{Api, Client};
@@ -60,6 +60,9 @@ async fn commands_show_visible_objects_and_report_forbidden_ones() {
     let top = run_restricted(&["top", "-n", "team"]);
     check(&top, 0, &["not shown: cannot list clusters", "1 granted, 0 pending", "- Clusters: no permission to list"]);
     check(&run_restricted(&["top"]), 1, &["cannot list", "-n names another"]);
+    check(&run_restricted(&["top", "purposes"]), 0, &["workload"]);
+    let bindings = Api::<ClusterRoleBinding>::all(admin.clone());
+    bindings.delete("allotment:purposes-view", &Default::default()).await.expect("the write succeeds");
     let report = run_restricted(&["top", "-o", "json"]);
     assert_eq!(report.status.code(), Some(1), "an empty result must not look healthy");
     let report: Value = serde_json::from_slice(&report.stdout).expect("JSON");

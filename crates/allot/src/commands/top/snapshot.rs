@@ -12,6 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 
+use crate::cli::{Section, Top};
 use crate::client::Platform;
 use crate::commands::listing::{self, ListError, ListItem, ListScope};
 
@@ -105,9 +106,10 @@ pub(super) struct Requests {
 }
 
 impl Snapshot {
-    /// Returns whether every section is forbidden.
-    pub(super) fn is_all_forbidden(&self) -> bool {
-        let none = self.clusters.is_none() && self.purposes.is_none() && self.requests.is_none();
+    /// Returns whether every section is forbidden. All users can read Purposes, so they count only if selected.
+    pub(super) fn is_all_forbidden(&self, arguments: &Top) -> bool {
+        let shows_purposes = self.purposes.is_some() && arguments.section == Some(Section::Purposes);
+        let none = self.clusters.is_none() && !shows_purposes && self.requests.is_none();
         none && self.providers.is_none() && !self.omissions.is_empty()
     }
 
