@@ -50,7 +50,7 @@ Examples:
   allot down
   allot down --data-dir ./platform
 
-Keeps all clusters and their data. It is not an error if the platform is not running.")]
+Also stops control plane processes. Keeps all data. It is not an error if the platform is not running.")]
 pub(crate) struct Down {
     /// Data directory of the platform [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]

@@ -110,12 +110,18 @@ impl Daemon {
         Ok(Start::Started)
     }
 
-    /// Sends SIGTERM to the server and waits for it to exit. Returns `false` if it was not running.
+    /// Stops the server, then its control plane processes. Returns `false` if none of them was running.
     pub(crate) async fn stop(&self, timeout: Duration) -> Result<bool, Failure> {
         if !self.root.exists() {
             return Ok(false);
         }
         let _lock = self.lock().await?;
+        let was_running = self.stop_server(timeout).await?;
+        let control_planes = super::process::stop_all(&self.root).await?;
+        Ok(was_running || control_planes > 0)
+    }
+
+    async fn stop_server(&self, timeout: Duration) -> Result<bool, Failure> {
         let Some(process) = self.pid().and_then(Pid::from_raw) else {
             let Some(store) = self.locked_store() else { return Ok(false) };
             let message = format!("{} is in use by {}", self.root.display(), lock_holder::describe(&store));
