@@ -61,13 +61,16 @@ pub(crate) struct Target {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Create a cluster and write its kubeconfig
-    #[command(subcommand)]
+    #[command(subcommand, override_usage = "allot create cluster [OPTIONS] <NAME>")]
     Create(Create),
     /// List clusters
-    #[command(subcommand, alias = "list")]
-    Get(Get),
-    /// Delete a cluster
     #[command(subcommand)]
+    Get(Get),
+    /// Short for `allot get clusters`
+    #[command(hide = true)]
+    List(GetClusters),
+    /// Delete a cluster
+    #[command(subcommand, override_usage = "allot delete cluster [OPTIONS] <NAME>...")]
     Delete(Delete),
     /// Give a colleague access to a cluster
     #[command(subcommand)]

@@ -84,7 +84,7 @@ pub(super) async fn wait_for_decision(
         ..failure
     })?;
     if let Some(request) = denied_target(platform, &access).await {
-        request_status::check_not_denied(platform, &request).await?;
+        request_status::check_not_denied(&request)?;
     }
     Ok(access)
 }

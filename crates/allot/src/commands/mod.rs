@@ -43,7 +43,9 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
     let target = &cli.target;
     match cli.command {
         Command::Create(Create::Cluster(arguments)) => clusters::create::run(target, arguments).await,
-        Command::Get(Get::Clusters(arguments)) => clusters::get::run(target, arguments).await,
+        Command::Get(Get::Clusters(arguments)) | Command::List(arguments) => {
+            clusters::get::run(target, arguments).await
+        }
         Command::Delete(Delete::Cluster(arguments)) => clusters::delete::run(target, arguments).await,
         Command::Share(Share::Cluster(arguments)) => clusters::share::run(target, arguments).await,
         Command::Up(arguments) => up::run(target, arguments).await,

@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use allotment_api::reasons::{ConditionType, RequestReason, Verdict};
-use allotment_api::requests::{
-    Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, Purpose,
-};
+use allotment_api::reasons::{ConditionType, Verdict};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
 use allotment_core::conditions;
 use kube::{Api, ResourceExt};
 
-use super::listing;
 use super::wait::{self, WaitStatus};
 use crate::client::Platform;
 use crate::exit::{Code, Failure, Outcome};
@@ -47,17 +44,10 @@ pub(super) fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> 
 }
 
 /// Fails with [`Code::Denied`] and the reason if the request is denied.
-pub(super) async fn check_not_denied(platform: &Platform, request: &ClusterRequest) -> Outcome {
+pub(super) fn check_not_denied(request: &ClusterRequest) -> Outcome {
     let Some(status) = denial(request) else { return Ok(()) };
     let (namespace, name) = (request.namespace().unwrap_or_default(), request.name_any());
-    let mut hint = format!("for details, run `allot explain request {name} -n {namespace}`");
-    if status.reason == RequestReason::UnknownPurpose.as_str()
-        && let Ok(purposes) = listing::all::<Purpose>(platform, None).await
-        && !purposes.is_empty()
-    {
-        let names: Vec<String> = purposes.iter().map(ResourceExt::name_any).collect();
-        hint = format!("the values for --purpose are {}", names.join(", "));
-    }
+    let hint = format!("for details, run `allot explain request {name} -n {namespace}`");
     let message =
         format!("ClusterRequest {namespace}/{name} is Denied: {}: {}\nhint: {hint}", status.reason, status.message);
     Err(Failure::new(Code::Denied, message))

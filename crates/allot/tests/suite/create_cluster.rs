@@ -53,7 +53,7 @@ async fn administrator_creates_changes_and_deletes_clusters() {
         client_from(&check(&format!("create cluster {flags} --write-kubeconfig -"), 0, expect)).await
     };
 
-    check("create cluster dev -p typo", 2, "mcp, onboarding");
+    check("create cluster dev -p typo", 2, "available Purposes");
     let dev = connect("dev", "runs no Pods").await;
     assert_eq!(can_list(&dev).await, [200; 3]);
     for (role, expect) in [("admin", [200; 3]), ("edit", [200, 200, 403]), ("view", [200, 403, 403])] {
@@ -111,7 +111,7 @@ async fn requester_shares_a_renewing_kubeconfig() {
 
     check("view", "create cluster dev", 1, "forbidden");
     check("edit", "create cluster dev -n default", 1, "forbidden");
-    check("edit", "create cluster dev -p typo", 2, "mcp, onboarding");
+    check("edit", "create cluster dev -p typo", 2, "available Purposes");
     check("edit", "create cluster dev", 0, "runs no Pods");
     check("edit", "create cluster shop -p workload", 0, "This cluster is shared");
     check("edit", "share cluster dev --with alice", 1, "needs the `admin` role");

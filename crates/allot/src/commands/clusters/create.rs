@@ -141,7 +141,7 @@ async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, F
     if is_lost(&request) {
         return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
     }
-    request_status::check_not_denied(&scope.platform, &request).await?;
+    request_status::check_not_denied(&request)?;
     Ok(request)
 }
 
