@@ -2,13 +2,14 @@
 //! starts `allot up` on loopback and is its only client.
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
-//! `create`, `many`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape`
+//! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape`
 //! or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod catalog;
 mod create;
+mod pods;
 mod process;
 mod requests;
 
@@ -59,6 +60,7 @@ async fn main() -> Result<()> {
         "many" => many(binary).await,
         "request" => request(binary).await,
         "tenants" => tenants(binary).await,
+        "pods" => pods::run(binary).await,
         "memory" => memory(binary).await,
         "definitions" => crds(binary).await,
         "process" => process::run(binary).await,

@@ -1,9 +1,12 @@
 //! The control plane flags that `allot up` and `allot controllers` share.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
+use allotment_core::controlplanes::kubernetes::ServiceType;
+use allotment_machinery::names::dns1123_subdomain;
 use clap::Args;
 
 const HEADING: &str = "Nested control planes";
@@ -28,6 +31,18 @@ pub(crate) struct ControlPlaneFlags {
     /// Registry that replaces registry.k8s.io in the images of control planes
     #[arg(long, value_name = "REGISTRY", help_heading = HEADING)]
     pub(crate) image_registry: Option<String>,
+    /// Service type for API servers on the kubernetes runtime: ClusterIP, NodePort or LoadBalancer
+    #[arg(long, value_name = "TYPE", default_value = "ClusterIP", help_heading = HEADING)]
+    pub(crate) controlplane_service_type: ServiceType,
+    /// DNS name or IP of the hosting cluster's nodes, for the kubeconfigs of API servers with a NodePort Service
+    #[arg(long, value_name = "HOST", value_parser = host, help_heading = HEADING)]
+    #[arg(required_if_eq("controlplane_service_type", "NodePort"))]
+    pub(crate) controlplane_node_address: Option<String>,
+}
+
+fn host(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.parse::<IpAddr>().is_ok() || dns1123_subdomain(text).is_empty();
+    is_valid.then(|| text.to_owned()).ok_or("must be a lowercase DNS name or an IP, without a scheme or port")
 }
 
 /// Parses a list like that of kube-controller-manager's `--controllers`, and returns the kinds that it leaves out.

@@ -25,6 +25,8 @@ pub(super) fn options(
     }
     options.disabled.clone_from(&flags.disabled);
     options.image_registry.clone_from(&flags.image_registry);
+    options.exposure.service_type = flags.controlplane_service_type;
+    options.exposure.node_address.clone_from(&flags.controlplane_node_address);
     options.leaf_lifetime = leaf_lifetime;
     let assets = Arc::new(Assets::new(flags.assets.clone()));
     options.runtimes.push(Arc::new(ProcessRuntime::new(data_dir, assets)));

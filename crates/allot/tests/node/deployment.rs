@@ -9,7 +9,7 @@ const POD_STATE: &str = "get pods -o jsonpath={..containerStatuses[0].ready},{..
 fn replaced_pod_serves_the_same_clusters() {
     let Some((system, team)) = Kubectl::node("allot-system").zip(Kubectl::node("team-a")) else { return };
     team.run("apply -f examples/access.yaml");
-    let granted = team.connect("access build --wait");
+    let granted = Kubectl::connect(&team.allot("access build --wait"));
     granted.wait_for("create configmap kept -o name", "configmap/kept");
 
     system.run("delete pods --all --timeout=5m");

@@ -15,7 +15,7 @@ const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
 
 /// A namespace of the test node, or a cluster that it hosts.
 pub(crate) struct Kubectl {
-    namespace: &'static str,
+    pub(crate) namespace: &'static str,
     kubeconfig: Option<NamedTempFile>,
 }
 
@@ -31,11 +31,15 @@ impl Kubectl {
         Some(Kubectl { namespace, kubeconfig: None })
     }
 
-    /// Connects with the kubeconfig that an `allot` command prints.
-    pub(crate) fn connect(&self, arguments: &str) -> Self {
-        let text = output(Command::new(ALLOT).args(arguments.split(' ')).args(["-n", self.namespace]), "");
+    /// Runs `allot` with space-separated arguments.
+    pub(crate) fn allot(&self, arguments: &str) -> String {
+        output(Command::new(ALLOT).args(arguments.split(' ')).args(["-n", self.namespace]), "").expect(arguments)
+    }
+
+    /// Connects with the text of a kubeconfig.
+    pub(crate) fn connect(kubeconfig: &str) -> Self {
         let mut file = NamedTempFile::new().expect("a temporary file");
-        file.write_all(text.expect("allot prints a kubeconfig").as_bytes()).expect("the write succeeds");
+        file.write_all(kubeconfig.as_bytes()).expect("the write succeeds");
         Kubectl { namespace: "default", kubeconfig: Some(file) }
     }
 

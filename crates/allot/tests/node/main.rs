@@ -2,5 +2,6 @@
 //!
 //! The tests run one at a time and share the Deployment from `deploy/controllers`.
 
+mod control_planes;
 mod deployment;
 mod harness;

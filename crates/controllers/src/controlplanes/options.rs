@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
 use allotment_core::controlplanes::Channels;
+use allotment_core::controlplanes::kubernetes::Exposure;
 
 use super::Runtime;
 
@@ -25,6 +26,8 @@ pub struct ControlPlaneOptions {
     pub leaf_lifetime: Duration,
     /// A registry that replaces the one in the templates' images.
     pub image_registry: Option<String>,
+    /// How the kubernetes runtime exposes API servers.
+    pub exposure: Exposure,
     /// The runtimes that need more than an API client. The kubernetes runtime is built in.
     pub runtimes: Vec<Arc<dyn Runtime>>,
 }
@@ -38,6 +41,7 @@ impl ControlPlaneOptions {
             disabled: BTreeSet::new(),
             leaf_lifetime: DEFAULT_LEAF_LIFETIME,
             image_registry: None,
+            exposure: Exposure::default(),
             runtimes: Vec::new(),
         }
     }

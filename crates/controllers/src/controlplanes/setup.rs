@@ -13,6 +13,7 @@ use super::orphans::OrphanController;
 use super::writes::Writes;
 use super::{ControlPlaneOptions, Notifier};
 use crate::framework::{Executor, Registry, WatchOptions};
+use crate::runtimes::kubernetes::KubernetesRuntime;
 
 const FIELD_MANAGER: &str = "allot-control-planes";
 
@@ -30,7 +31,9 @@ pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, k
     registry.watch_with(&cache, WatchOptions::default().labels(owned), |slice: EndpointSlice| slice);
 
     let notifier = Notifier(cache.queues.control_planes.clone());
-    let options = options.clone();
+    let mut options = options.clone();
+    let kubernetes = KubernetesRuntime::register(registry, notifier.clone(), &options);
+    options.runtimes.push(kubernetes);
     for runtime in &options.runtimes {
         let (runtime, notifier) = (runtime.clone(), notifier.clone());
         registry.task(async move { runtime.run(notifier).await });

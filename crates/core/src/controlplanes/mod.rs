@@ -2,6 +2,7 @@
 
 pub mod endpoint;
 mod identity;
+pub mod kubernetes;
 mod logical;
 pub mod membership;
 pub mod order;

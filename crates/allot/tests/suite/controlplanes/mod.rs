@@ -1,3 +1,4 @@
 //! Nested control planes.
 
+mod kubernetes;
 mod process;
