@@ -10,7 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 
 use super::order::Dependency;
-use super::update::{UpdatePlan, has_started, reached_version};
+use super::ownership::is_paused;
+use super::update::{UpdatePlan, applied_spec, has_started, reached_version};
 use super::{ControlPlane, Problem, Readiness, WorkloadState};
 use crate::conditions::{self, DesiredCondition};
 
@@ -118,7 +119,8 @@ impl ComponentReport {
 
     /// Returns the most useful reason why the component is not ready: what a user must fix comes first.
     fn not_ready(&self) -> Option<Problem> {
-        let is_asleep = self.component.spec.replicas() == 0;
+        let paused_spec = is_paused(&self.component.metadata).then(|| applied_spec(&self.component)).flatten();
+        let is_asleep = paused_spec.as_ref().unwrap_or(&self.component.spec).replicas() == 0;
         let sleeping = || Problem::new(Reason::Sleeping, "spec.replicas is 0; set it to 1 to wake the component");
         if self.is_external {
             let waiting = Problem::new(Reason::Starting, "waiting for its external controller to set status.ready");

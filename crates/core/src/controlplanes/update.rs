@@ -113,7 +113,7 @@ fn remembered_key(kind: ComponentKind) -> String {
     format!("{}-{}", names::REACHED_VERSION, kind.suffix())
 }
 
-fn applied_spec(component: &Component) -> Option<ComponentSpec> {
+pub(super) fn applied_spec(component: &Component) -> Option<ComponentSpec> {
     serde_json::from_str(annotation(&component.metadata, names::APPLIED_SPEC)?).ok()
 }
 
