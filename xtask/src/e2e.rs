@@ -25,6 +25,7 @@ pub(crate) fn run_suite(mode: Mode) -> Result<()> {
     let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&inherited)))?;
 
     let mut command = cargo();
+    command.envs(assets.kubectl.last().map(|(_, path)| ("KUBECTL", path)));
     command.env("PATH", path).env("ALLOTMENT_KUBERNETES", assets::kubernetes()?);
     command.args(["test", "--locked", "--no-fail-fast", "-p", "allot", "--bin", "allot", "--test", "suite"]);
     // A starting kube-apiserver uses most of a core.

@@ -1,4 +1,6 @@
 //! Nested control planes.
 
+mod external;
 mod kubernetes;
+mod lifecycle;
 mod process;
