@@ -12,6 +12,7 @@ mod create;
 mod pods;
 mod process;
 mod requests;
+mod steady;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -66,6 +67,7 @@ async fn main() -> Result<()> {
         "process" => process::run(binary).await,
         "grants" => requests::grants(binary).await,
         "arrivals" => requests::arrivals(binary).await,
+        "steady" => steady::run(binary).await,
         "landscape" => requests::landscape(binary).await,
         "catalog" => catalog::catalog(binary).await,
         other => bail!("unknown benchmark {other}"),

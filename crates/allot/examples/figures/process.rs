@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use anyhow::{Context, Result, ensure};
 use kube::api::{Api, ApiResource, DynamicObject, PostParams};
 use kube::core::GroupVersionKind;
@@ -29,7 +29,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         let data = dir.path().join("data");
         let (server, client) = start_platform(binary, dir.path()).await?;
         let started = Instant::now();
-        let uid = timeout(READY_TIMEOUT, request(client)).await;
+        let uid = timeout(READY_TIMEOUT, request(client, "real", RuntimeKind::Process)).await;
         managed.push(started.elapsed());
         drop(server);
         let down = Command::new(binary).args(["down", "--data-dir"]).arg(&data).output()?;
@@ -44,19 +44,19 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
 }
 
 /// Creates a control plane, waits until it is ready, and returns its UID.
-async fn request(client: Client) -> Result<String> {
-    let (params, metadata, mut spec) = (PostParams::default(), json!({"name": "real"}), json!({}));
+pub(crate) async fn request(client: Client, name: &str, runtime: RuntimeKind) -> Result<String> {
+    let (params, metadata, mut spec) = (PostParams::default(), json!({"name": name}), json!({}));
     for kind in ComponentKind::ALL {
         let gvk = GroupVersionKind::gvk(names::GROUP, "v1alpha4", kind.kind());
         let resource = ApiResource::from_gvk_with_plural(&gvk, kind.plural());
-        let component = DynamicObject::new("real", &resource).data(json!({"spec": {}}));
+        let component = DynamicObject::new(name, &resource).data(json!({"spec": {}}));
         Api::namespaced_with(client.clone(), NAMESPACE, &resource).create(&params, &component).await?;
         spec[kind.field()] = metadata.clone();
     }
     let api = Api::<NestedControlPlane>::namespaced(client, NAMESPACE);
-    let ncp = json!({"metadata": {"name": "real", "annotations": {names::RUNTIME: "process"}}, "spec": spec});
+    let ncp = json!({"metadata": {"name": name, "annotations": {names::RUNTIME: runtime}}, "spec": spec});
     let uid = api.create(&params, &from_value(ncp)?).await?.uid().context("no UID")?;
-    await_condition(api, "real", |ncp: Option<&NestedControlPlane>| ncp.is_some_and(|ncp| ncp.is_ready())).await?;
+    await_condition(api, name, |ncp: Option<&NestedControlPlane>| ncp.is_some_and(|ncp| ncp.is_ready())).await?;
     Ok(uid)
 }
 
