@@ -20,6 +20,12 @@ pub const CLUSTER_NAME: &str = "controlplane.allotment.dev/cluster-name";
 pub const DEFAULT_ENDPOINT: &str = "controlplane.allotment.dev/default-endpoint";
 /// Control plane annotation that requests a rotation: `leaves`, `ca` or `sa`.
 pub const ROTATE: &str = "controlplane.allotment.dev/rotate";
+/// Annotation that identifies a rotation request, on the control plane and on each Secret that it has reached.
+pub const ROTATION_ID: &str = "controlplane.allotment.dev/rotation-id";
+/// Secret annotation with the time of its last rotation step.
+pub const PHASE_STARTED: &str = "controlplane.allotment.dev/phase-started";
+/// Prefix of the control plane annotations with the hashes of the public keys in each CA or service account Secret.
+pub const TRUSTED_KEYS_PREFIX: &str = "controlplane.allotment.dev/trusted-keys-";
 /// Component annotation with the version that was last passed to the runtime.
 pub const RESOLVED_VERSION: &str = "controlplane.allotment.dev/resolved-version";
 /// Component annotation with the version with which the component was last ready.

@@ -1,39 +1,68 @@
-//! Issues the missing CAs, keys, leaf certificates and kubeconfigs of a control plane. It does no I/O.
+//! Plans the CAs, keys, leaf certificates and kubeconfigs of a control plane. It does no I/O.
+//!
+//! The stages are authorities, leaves and rotation. A plan ends with the first stage that has something to write, so
+//! nothing is signed by a CA that is not stored, and a rotation advances only when all leaves match its current phase.
+
+mod authority;
+mod leaf;
+mod secret;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::time::Duration;
 
-use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
-use allotment_core::controlplanes::{ControlPlane, FIRST_SERVICE_IP, Network, Problem, SecretKind, Secrets};
-use allotment_pki::{CertificateAuthority, KeySource, Kubeconfig, KubeconfigUser, Leaf, LeafUsage, PkiError};
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
+use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, SecretKind, Secrets};
+use allotment_pki::{KeySource, PkiError, sha256};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
-use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::ObjectMeta;
+use kube::ResourceExt;
 
-use crate::contract::records;
+use crate::contract::records::entry;
 use crate::framework::Env;
-
-const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
+use authority::{AUTHORITIES, Authority, create_authority};
+use leaf::DesiredLeaf;
 
 pub(crate) struct CertificateInput<'a> {
     pub(crate) plane: &'a ControlPlane,
     pub(crate) ncp: &'a NestedControlPlane,
+    /// The components that Allotment runs.
     pub(crate) managed: &'a BTreeSet<ComponentKind>,
     pub(crate) secrets: &'a Secrets,
     pub(crate) network: &'a Network,
+    /// The revision that each running component has loaded, if it is known.
     pub(crate) loaded: &'a BTreeMap<ComponentKind, Option<String>>,
     pub(crate) leaf_lifetime: Duration,
 }
 
+/// The next writes. Once there are none, the other fields describe the result.
 #[derive(Default)]
 pub(crate) struct CertificatePlan {
+    /// Secrets to create or update. They do not depend on each other.
     pub(crate) writes: Vec<Secret>,
+    /// Changes to the control plane's annotations, to apply if there are no `writes`.
     pub(crate) annotations: BTreeMap<String, Option<String>>,
+    /// For each managed component, a hash of what it reads only at startup.
     pub(crate) revisions: BTreeMap<ComponentKind, Result<String, Problem>>,
     pub(crate) problem: Option<Problem>,
     pub(crate) ca_missing: Option<String>,
+    /// Whether a rotation waits for components to load their revisions.
+    pub(crate) awaits_workloads: bool,
     pub(crate) requeue_at: Option<Timestamp>,
+}
+
+struct Planner<'a> {
+    input: &'a CertificateInput<'a>,
+    keys: &'a dyn KeySource,
+    now: i64,
+    /// The authorities that exist and are valid.
+    authorities: BTreeMap<SecretKind, Authority<'a>>,
+    /// The problems that make Secrets unusable.
+    faults: BTreeMap<SecretKind, Problem>,
+    plan: CertificatePlan,
 }
 
 pub(crate) fn plan_certificates(
@@ -41,90 +70,241 @@ pub(crate) fn plan_certificates(
     keys: &dyn KeySource,
     env: &Env,
 ) -> Result<CertificatePlan, PkiError> {
-    let (plane, now, mut plan) = (input.plane, env.now().as_second(), CertificatePlan::default());
-    for kind in SecretKind::ALL {
-        if input.secrets.contains_key(&kind) || !input.managed.contains(&kind.component()) {
-            continue;
-        }
-        let (key, mut data) = (keys.generate()?, BTreeMap::new());
-        data.insert("tls.key", key.to_pem().to_string());
-        let certificate: String = match leaf(input, kind) {
-            None if plane.initialized => continue,
-            None if kind == SecretKind::ServiceAccount => key.public_key().to_pem(),
-            None => CertificateAuthority::new(kind.suffix(), key, now, CA_LIFETIME_SECS)?.certificate().to_pem(),
-            Some((SecretKind::EtcdCa, _)) if plane.runtime == RuntimeKind::Logical => continue,
-            Some((issuer, leaf)) => {
-                let entry = |name| records::entry(input.secrets.get(&issuer)?, name);
-                let Some((ca_pem, ca_key)) = entry("tls.crt").zip(entry("tls.key")) else { continue };
-                let pair = CertificateAuthority::from_pem(ca_pem, ca_key)?.issue(&leaf, key, now)?;
-                let (certificate, network) = (pair.certificate().to_pem(), input.network);
-                if matches!(kind, SecretKind::Kubeconfig | SecretKind::ControllerManager) {
-                    let kubeconfig = Kubeconfig {
-                        name: plane.cluster_name.clone(),
-                        server: if kind == SecretKind::Kubeconfig {
-                            network.endpoint.url()
-                        } else {
-                            network.internal_url.clone()
-                        },
-                        ca_pem: Some(ca_pem.to_owned()),
-                        tls_server_name: network.tls_server_name.clone(),
-                        namespace: None,
-                        user: KubeconfigUser::ClientCertificate(pair),
-                    };
-                    data.insert("value", kubeconfig.to_yaml().to_string());
-                }
-                certificate
-            }
-        };
-        data.insert("tls.crt", certificate);
-        data.retain(|name, _| kind != SecretKind::Kubeconfig || *name == "value");
-        let metadata = ObjectMeta {
-            name: Some(plane.secret_name(kind)),
-            namespace: Some(plane.namespace.clone()),
-            labels: Some([(names::CLUSTER_NAME_LABEL.to_owned(), plane.cluster_name.clone())].into()),
-            owner_references: Some(vec![plane.owner_reference()]),
-            ..ObjectMeta::default()
-        };
-        let data =
-            Some(data.into_iter().map(|(name, text)| (name.to_owned(), ByteString(text.into_bytes()))).collect());
-        plan.writes.push(Secret { metadata, data, type_: Some(names::SECRET_TYPE.to_owned()), ..Secret::default() });
+    let (authorities, faults, plan) = Default::default();
+    let mut planner = Planner { input, keys, now: env.now().as_second(), authorities, faults, plan };
+    planner.accept_request();
+    planner.plan_authorities()?;
+    if planner.plan.is_settled() {
+        planner.plan_leaves()?;
     }
-    plan.revisions = input.managed.iter().map(|kind| (*kind, Ok("initial".to_owned()))).collect();
-    Ok(plan)
+    if planner.plan.is_settled() {
+        planner.plan_revisions();
+        planner.plan_rotation()?;
+    }
+    Ok(planner.plan)
 }
 
-/// Returns the issuer and the parameters of a leaf certificate.
-fn leaf(input: &CertificateInput<'_>, kind: SecretKind) -> Option<(SecretKind, Leaf)> {
-    use LeafUsage::{Client, Peer, Server};
-    use SecretKind as K;
-    let (issuer, common_name, usage) = match kind {
-        K::Ca | K::ProxyCa | K::EtcdCa | K::ServiceAccount => return None,
-        K::Kubeconfig => (K::Ca, "kubernetes-admin", Client),
-        K::ApiServer => (K::Ca, "kube-apiserver", Server),
-        K::KubeletClient => (K::Ca, "kube-apiserver-kubelet-client", Client),
-        K::ProxyClient => (K::ProxyCa, "front-proxy-client", Client),
-        K::ControllerManager => (K::Ca, "system:kube-controller-manager", Client),
-        K::EtcdClient => (K::EtcdCa, "kube-apiserver-etcd-client", Client),
-        K::EtcdServer | K::EtcdPeer => (K::EtcdCa, "etcd", Peer),
-    };
-    let (plane, network) = (input.plane, input.network);
-    let mut names = Vec::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-    let service = plane.workload_name(kind.component());
-    names.extend([format!("{service}.{}.svc", plane.namespace), service]);
-    match usage {
-        Client => names.clear(),
-        Peer => names.extend((0..5).map(|ordinal| plane.etcd_member_host(ordinal))),
-        Server => {
-            names.extend([plane.server_name(), network.endpoint.host.clone(), FIRST_SERVICE_IP.to_owned()]);
-            names.extend(network.extra_sans.iter().cloned());
+impl CertificatePlan {
+    fn is_settled(&self) -> bool {
+        self.writes.is_empty() && self.annotations.is_empty()
+    }
+
+    fn wake_at(&mut self, unix_time: i64) {
+        self.requeue_at = self.requeue_at.into_iter().chain(Timestamp::from_second(unix_time)).min();
+    }
+}
+
+impl<'a> Planner<'a> {
+    /// Gives a rotation request an ID. Each Secret records the ID, so that it is rotated exactly once.
+    fn accept_request(&mut self) {
+        let (target, id) = (self.annotation(names::ROTATE), self.annotation(names::ROTATION_ID));
+        if target != id.and_then(|id| id.rsplit_once('@')).map(|(target, _)| target) {
+            let id = target.map(|target| format!("{target}@{}", self.input.ncp.resource_version().unwrap_or_default()));
+            self.plan.annotations.insert(names::ROTATION_ID.to_owned(), id);
         }
     }
-    let leaf = Leaf {
-        common_name: common_name.to_owned(),
-        organization: (kind == K::Kubeconfig).then(|| "system:masters".to_owned()),
-        usage,
-        names: names.iter().map(|name| name.as_str().into()).collect(),
-        lifetime_secs: input.leaf_lifetime.as_secs().try_into().unwrap_or(i64::MAX),
-    };
-    Some((issuer, leaf))
+
+    fn plan_authorities(&mut self) -> Result<(), PkiError> {
+        let (input, mut missing) = (self.input, Vec::new());
+        for kind in AUTHORITIES {
+            let name = input.plane.secret_name(kind);
+            match input.secrets.get(&kind) {
+                Some(secret) => self.load_authority(kind, secret),
+                None if !self.is_needed(kind) => {
+                    let reason = if kind == SecretKind::EtcdCa {
+                        Reason::WaitingForEtcdClientCert
+                    } else {
+                        Reason::WaitingForAPIServer
+                    };
+                    let message =
+                        format!("waiting for the controller of the {} to supply Secret {name}", kind.component());
+                    // An external API server need not have a front proxy.
+                    self.faults.extend((kind != SecretKind::ProxyCa).then(|| (kind, Problem::new(reason, message))));
+                }
+                None if input.plane.initialized => missing.push(name),
+                None => {
+                    let secret = create_authority(self, kind)?;
+                    self.plan.writes.push(secret);
+                }
+            }
+        }
+        self.plan.ca_missing = (!missing.is_empty()).then(|| {
+            format!(
+                "Secret {} was deleted; restore it before a certificate expires or a component restarts",
+                missing.join(", ")
+            )
+        });
+        Ok(())
+    }
+
+    fn load_authority(&mut self, kind: SecretKind, secret: &'a Secret) {
+        let authority = match Authority::load(kind, secret, self.now) {
+            Ok(authority) => authority,
+            Err(fault) => return self.reject(kind, fault),
+        };
+        let (key, ids) = (trusted_keys_annotation(kind), authority.key_ids());
+        let recorded = self.annotation(&key);
+        let is_unrelated = recorded.is_some_and(|recorded| !ids.iter().any(|id| recorded.contains(id.as_str())));
+        if is_unrelated && self.input.plane.initialized && self.is_needed(kind) && self.is_supplied(kind) {
+            return self
+                .reject(kind, format!("it has none of the keys in use (to accept that, remove the annotation {key})"));
+        }
+        if recorded != Some(ids.join(",").as_str()) {
+            self.plan.annotations.insert(key, Some(ids.join(",")));
+        }
+        self.authorities.insert(kind, authority);
+    }
+
+    fn plan_leaves(&mut self) -> Result<(), PkiError> {
+        let mut unissued = BTreeMap::<SecretKind, Vec<SecretKind>>::new();
+        for leaf in self.leaves() {
+            if self.is_needed(leaf.kind) && !self.faults.contains_key(&leaf.issuer) && !self.plan_leaf(&leaf)? {
+                unissued.entry(leaf.issuer).or_default().push(leaf.kind);
+            }
+        }
+        for (issuer, leaves) in unissued {
+            let name = |kind: &SecretKind| self.input.plane.secret_name(*kind);
+            let (reason, cause) = match self.authorities.get(&issuer) {
+                None => (Reason::CAMissing, "was deleted; restore it"),
+                Some(_) if issuer == SecretKind::EtcdCa && !self.is_needed(issuer) => {
+                    (Reason::WaitingForEtcdClientCert, "has no tls.key; add it")
+                }
+                Some(_) => (Reason::CAKeyMissing, "has no tls.key; add it"),
+            };
+            let list = leaves.iter().map(name).collect::<Vec<_>>().join(", ");
+            let problem = Problem::new(reason, format!("Secret {} {cause}, or supply {list}", name(&issuer)));
+            self.faults.extend(leaves.into_iter().map(|kind| (kind, problem.clone())));
+        }
+        Ok(())
+    }
+
+    /// Returns false if the leaf must be issued, but there is no key to sign it.
+    fn plan_leaf(&mut self, leaf: &DesiredLeaf<'_>) -> Result<bool, PkiError> {
+        let (existing, authority) = (self.input.secrets.get(&leaf.kind), self.authorities.get(&leaf.issuer));
+        let (bundle, is_supplied) = (authority.map(|authority| &authority.bundle), self.is_supplied(leaf.kind));
+        let signer = authority.and_then(|authority| authority.signer.as_ref()).filter(|_| !is_supplied);
+        let Some((signer, bundle)) = signer.zip(bundle) else {
+            match existing.map(|secret| leaf.validate(secret, bundle, self.now)) {
+                Some(Ok(Some(expiry))) => self.plan.wake_at(expiry + 1),
+                Some(Ok(None)) => {}
+                Some(Err(fault)) if is_supplied => self.reject(leaf.kind, fault),
+                Some(Err(_)) | None => return Ok(false),
+            }
+            return Ok(true);
+        };
+        let request = self.pending_request(leaf.kind);
+        match existing.and_then(|secret| leaf.renewal(secret, signer, bundle, self.now)) {
+            Some(renewal) if renewal > self.now && request.is_none() => self.plan.wake_at(renewal),
+            _ => {
+                let pair = signer.issue(&leaf.parameters, self.keys.generate()?, self.now)?;
+                // A supplied CA can have constraints. Storing a certificate that violates them would never converge.
+                match leaf.verify(&pair, &signer.bundle(), self.now) {
+                    Ok(()) => self.plan.writes.push(leaf.render(&pair, bundle, request)),
+                    Err(fault) => self.reject(leaf.issuer, format!("it cannot issue usable certificates: {fault}")),
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn plan_revisions(&mut self) {
+        self.plan.revisions = self.input.managed.iter().map(|kind| (*kind, self.revision(*kind))).collect();
+        let is_waiting = |reason| matches!(reason, Reason::WaitingForEtcdClientCert | Reason::WaitingForAPIServer);
+        self.plan.problem = self.faults.values().find(|fault| !is_waiting(fault.reason)).cloned();
+    }
+
+    /// Hashes the recorded keys instead of the Secrets, so that deleting a CA restarts nothing.
+    fn revision(&self, component: ComponentKind) -> Result<String, Problem> {
+        let trusted: &[SecretKind] = match component {
+            ComponentKind::Etcd => &[SecretKind::EtcdCa],
+            ComponentKind::ApiServer => &AUTHORITIES,
+            ComponentKind::ControllerManager => &[SecretKind::Ca, SecretKind::ServiceAccount],
+        };
+        if let Some((_, fault)) =
+            self.faults.iter().find(|(kind, _)| trusted.contains(kind) || kind.component() == component)
+        {
+            return Err(fault.clone());
+        }
+        let mut parts: Vec<_> =
+            trusted.iter().filter_map(|kind| self.annotation(&trusted_keys_annotation(*kind))).collect();
+        if component == ComponentKind::ControllerManager {
+            let credentials = self.input.secrets.get(&SecretKind::ControllerManager);
+            parts.extend(credentials.and_then(|credentials| entry(credentials, secret::KUBECONFIG)));
+        }
+        Ok(URL_SAFE_NO_PAD.encode(&sha256(parts.join("\n").as_bytes())[..12]))
+    }
+
+    fn plan_rotation(&mut self) -> Result<(), PkiError> {
+        let is_loaded = self.plan.problem.is_none()
+            && self.plan.ca_missing.is_none()
+            && self
+                .input
+                .loaded
+                .iter()
+                .all(|(kind, loaded)| loaded.clone().map(Ok).as_ref() == self.plan.revisions.get(kind));
+        let mut is_done = true;
+        for (&kind, authority) in &self.authorities {
+            // A supplied leaf would stop working without the CA that signed it.
+            if self.is_supplied(kind) || self.leaves().any(|leaf| leaf.issuer == kind && self.is_supplied(leaf.kind)) {
+                continue;
+            }
+            let request = self.pending_request(kind).filter(|_| !authority.is_rotating());
+            is_done &= request.is_none() && !authority.is_rotating();
+            match request.map(|_| self.now).or_else(|| authority.next_step_at()) {
+                Some(time) if time > self.now => self.plan.wake_at(time),
+                Some(_) if is_loaded => {
+                    let secret = authority.advance(self, request)?;
+                    self.plan.writes.push(secret);
+                }
+                Some(_) => self.plan.awaits_workloads = true,
+                None => {}
+            }
+        }
+        if is_done && self.annotation(names::ROTATE).is_some() {
+            self.plan.awaits_workloads = !is_loaded;
+            if is_loaded {
+                self.plan.annotations.extend([names::ROTATE, names::ROTATION_ID].map(|key| (key.to_owned(), None)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the ID of the requested rotation, if it covers the Secret and has not reached it yet.
+    fn pending_request(&self, kind: SecretKind) -> Option<&'a str> {
+        let target = match kind {
+            SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa => "ca",
+            SecretKind::ServiceAccount => "sa",
+            _ => "leaves",
+        };
+        let seen = self.input.secrets.get(&kind).and_then(|secret| secret.annotations().get(names::ROTATION_ID));
+        let id = self.annotation(names::ROTATION_ID).filter(|id| seen.is_none_or(|seen| seen != id));
+        id.filter(|_| self.annotation(names::ROTATE) == Some(target))
+    }
+
+    fn reject(&mut self, kind: SecretKind, fault: impl Display) {
+        let message = format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name(kind));
+        self.faults.insert(kind, Problem::new(Reason::CAInvalid, message));
+    }
+
+    fn leaves(&self) -> impl Iterator<Item = DesiredLeaf<'a>> + use<'a> {
+        let input = self.input;
+        SecretKind::ALL.into_iter().filter_map(move |kind| DesiredLeaf::new(input, kind))
+    }
+
+    /// Returns whether the Secret belongs to a component that Allotment runs.
+    fn is_needed(&self, kind: SecretKind) -> bool {
+        self.input.managed.contains(&kind.component())
+    }
+
+    fn is_supplied(&self, kind: SecretKind) -> bool {
+        self.input.secrets.get(&kind).is_some_and(|secret| !self.input.plane.owns(&secret.metadata))
+    }
+
+    fn annotation(&self, key: &str) -> Option<&'a str> {
+        self.input.ncp.annotations().get(key).map(String::as_str)
+    }
+}
+
+fn trusted_keys_annotation(kind: SecretKind) -> String {
+    format!("{}{}", names::TRUSTED_KEYS_PREFIX, kind.suffix())
 }

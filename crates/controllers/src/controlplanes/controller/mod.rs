@@ -111,10 +111,12 @@ impl<'a> Pass<'a> {
         self.finalize_components().await?;
         self.plan_updates();
         let network = self.ensure_network().await?;
-        let revisions = self.ensure_certificates(&network, &self.unknown_revisions()).await?;
-        self.ensure_workloads(&revisions).await?;
+        let certificates = self.ensure_certificates(&network, &self.unknown_revisions()).await?;
+        self.ensure_workloads(&certificates.revisions).await?;
         // A rotation moves to its next phase once the workloads have loaded the current Secrets.
-        self.ensure_certificates(&network, &self.loaded_revisions()).await?;
+        if certificates.awaits_workloads {
+            self.ensure_certificates(&network, &self.loaded_revisions()).await?;
+        }
         Ok(())
     }
 

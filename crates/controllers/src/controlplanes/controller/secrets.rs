@@ -11,11 +11,11 @@ use kube::{Api, ResourceExt};
 
 use super::{POLL_INTERVAL, Pass};
 use crate::controlplanes::RuntimeError;
-use crate::controlplanes::certificates::{CertificateInput, plan_certificates};
+use crate::controlplanes::certificates::{CertificateInput, CertificatePlan, plan_certificates};
 use crate::framework::{ObjectKey, with_timeout};
 
-/// Maximum batches of writes in one pass. A whole CA rotation of a sleeping control plane needs about half as many.
-const MAX_CERTIFICATE_STEPS: usize = 32;
+/// Maximum batches of writes in one pass. A first start or a rotation step needs fewer than ten.
+const MAX_CERTIFICATE_STEPS: usize = 16;
 
 /// The revision of the Secrets that each component should load, or the reason why they are unusable.
 pub(super) type Revisions = BTreeMap<ComponentKind, Result<String, Problem>>;
@@ -51,7 +51,7 @@ impl Pass<'_> {
         &mut self,
         network: &Network,
         loaded: &LoadedRevisions,
-    ) -> Result<Revisions, RuntimeError> {
+    ) -> Result<CertificatePlan, RuntimeError> {
         let controller = self.controller;
         let managed: BTreeSet<_> = self
             .report
@@ -70,7 +70,7 @@ impl Pass<'_> {
                 loaded,
                 leaf_lifetime: controller.options.leaf_lifetime,
             };
-            let plan =
+            let mut plan =
                 plan_certificates(&input, controller.keys.as_ref(), &controller.env).map_err(RuntimeError::other)?;
             if !plan.writes.is_empty() {
                 self.write_secrets(plan.writes).await?;
@@ -86,9 +86,9 @@ impl Pass<'_> {
             if plan.problem.is_some() || plan.ca_missing.is_some() || plan.revisions.values().any(Result::is_err) {
                 self.requeue_after(POLL_INTERVAL);
             }
-            self.report.problem = self.report.problem.take().or(plan.problem);
-            self.report.ca_missing = plan.ca_missing;
-            return Ok(plan.revisions);
+            self.report.problem = self.report.problem.take().or(plan.problem.take());
+            self.report.ca_missing = plan.ca_missing.take();
+            return Ok(plan);
         }
         Err(RuntimeError::other("the Secrets are not converging; check whether a webhook modifies them"))
     }

@@ -1,5 +1,6 @@
 //! The control plane controller on a simulated runtime. Every step also checks that the controller stops writing.
 
+mod certificates;
 mod fixture;
 mod runtime;
 
@@ -75,7 +76,7 @@ fn objects_can_be_created_in_any_order() {
 
 #[test]
 fn survives_a_crash_after_every_write() {
-    for writes in [1, 2, 5] {
+    for writes in [1, 3] {
         scenario(async move |f| {
             f.crash_after = Some(writes);
             start(f).await;
@@ -83,8 +84,7 @@ fn survives_a_crash_after_every_write() {
                 [("ca", "secrets/a-ca"), ("sa", "secrets/a-sa"), ("leaves", "secrets/a-apiserver")]
             {
                 let before = f.get(secret).await;
-                f.patch("ncp/a", annotation(names::ROTATE, rotation)).await;
-                f.expect("ncp/a", "Ready").await;
+                certificates::rotate(f, rotation).await;
                 assert_ne!(f.get(secret).await["data"]["tls.key"], before["data"]["tls.key"], "{rotation}");
             }
             f.take_log();

@@ -23,6 +23,8 @@ pub(super) struct Machine {
     pub(super) running: BTreeMap<String, Running>,
     /// The UIDs of the control planes that have data.
     pub(super) data: BTreeSet<String>,
+    /// Whether workloads ignore changes, as during a stuck rollout.
+    pub(super) is_frozen: bool,
     /// Every start and stop, such as `start a-etcd`.
     pub(super) log: Vec<String>,
 }
@@ -41,7 +43,12 @@ impl SimulatedRuntime {
 
     fn start(&self, &DesiredWorkload { plane, workload, secrets_revision, .. }: &DesiredWorkload<'_>) {
         let (mut machine, name) = (self.machine(), plane.workload_name(workload.kind));
-        if machine.running.get(&name).is_some_and(|old| old.workload == *workload && old.revision == secrets_revision) {
+        if machine.is_frozen
+            || machine
+                .running
+                .get(&name)
+                .is_some_and(|old| old.workload == *workload && old.revision == secrets_revision)
+        {
             return;
         }
         for earlier in ComponentKind::ALL.into_iter().filter(|kind| *kind < workload.kind && !plane.initialized) {

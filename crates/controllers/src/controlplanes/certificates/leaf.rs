@@ -1,0 +1,168 @@
+//! The leaf certificates and kubeconfigs: what each must contain, and when it must be issued again.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+
+use allotment_api::controlplanes::RuntimeKind;
+use allotment_core::controlplanes::{FIRST_SERVICE_IP, SecretKind};
+use allotment_pki::{
+    CaBundle, CertificateAuthority, CertificatePair, ChainError, Kubeconfig, KubeconfigUser, Leaf, LeafUsage,
+    SubjectName,
+};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::core::v1::Secret;
+
+use super::CertificateInput;
+use super::secret::{CERTIFICATE, KEY, KUBECONFIG, render_secret};
+use crate::contract::records::entry;
+
+/// Etcd's certificates name all possible members, so that scaling needs no new ones.
+const MAX_ETCD_MEMBERS: usize = 5;
+
+/// The desired state of one leaf Secret.
+pub(super) struct DesiredLeaf<'a> {
+    input: &'a CertificateInput<'a>,
+    pub(super) kind: SecretKind,
+    pub(super) issuer: SecretKind,
+    pub(super) parameters: Leaf,
+}
+
+impl<'a> DesiredLeaf<'a> {
+    /// Returns `None` if `kind` is not a leaf, or the control plane's runtime does not use it.
+    pub(super) fn new(input: &'a CertificateInput<'a>, kind: SecretKind) -> Option<Self> {
+        use LeafUsage::{Client, Peer, Server};
+        use SecretKind as K;
+        let (issuer, common_name, usage) = match kind {
+            K::Ca | K::ProxyCa | K::EtcdCa | K::ServiceAccount => return None,
+            K::Kubeconfig => (K::Ca, "kubernetes-admin", Client),
+            K::ApiServer => (K::Ca, "kube-apiserver", Server),
+            K::KubeletClient => (K::Ca, "kube-apiserver-kubelet-client", Client),
+            K::ProxyClient => (K::ProxyCa, "front-proxy-client", Client),
+            K::ControllerManager => (K::Ca, "system:kube-controller-manager", Client),
+            _ if input.plane.runtime == RuntimeKind::Logical => return None,
+            K::EtcdClient => (K::EtcdCa, "kube-apiserver-etcd-client", Client),
+            // Etcd's JSON gateway connects to etcd with the serving certificate.
+            K::EtcdServer => (K::EtcdCa, "etcd-server", Peer),
+            K::EtcdPeer => (K::EtcdCa, "etcd-peer", Peer),
+        };
+        let parameters = Leaf {
+            common_name: common_name.to_owned(),
+            organization: matches!(kind, K::Kubeconfig | K::KubeletClient).then(|| "system:masters".to_owned()),
+            usage,
+            names: if usage == Client { Vec::new() } else { server_names(input, kind).into_iter().collect() },
+            lifetime_secs: input.leaf_lifetime.as_secs().try_into().unwrap_or(i64::MAX),
+        };
+        Some(DesiredLeaf { input, kind, issuer, parameters })
+    }
+
+    /// Returns the Secret for `pair`. A kubeconfig in it trusts `bundle`.
+    pub(super) fn render(&self, pair: &CertificatePair, bundle: &CaBundle, rotation: Option<&str>) -> Secret {
+        let network = self.input.network;
+        let server = match self.kind {
+            SecretKind::Kubeconfig => Some(network.endpoint.url()),
+            SecretKind::ControllerManager => Some(network.internal_url.clone()),
+            _ => None,
+        };
+        let kubeconfig = server.map(|server| Kubeconfig {
+            name: self.input.plane.cluster_name.clone(),
+            server,
+            ca_pem: Some(bundle.to_pem()),
+            tls_server_name: network.tls_server_name.clone(),
+            namespace: None,
+            user: KubeconfigUser::ClientCertificate(pair.clone()),
+        });
+        let (text, certificate, key) =
+            (kubeconfig.as_ref().map(Kubeconfig::to_yaml), pair.certificate_pem(), pair.key_pem());
+        let mut data: Vec<_> = text.iter().map(|text| (KUBECONFIG, text.as_str())).collect();
+        if self.kind != SecretKind::Kubeconfig {
+            data.extend([(CERTIFICATE, certificate.as_str()), (KEY, key.as_str())]);
+        }
+        render_secret(self.input, self.kind, &data, rotation)
+    }
+
+    /// Returns the Unix time at which to renew a managed Secret, or `None` if its content is wrong.
+    pub(super) fn renewal(
+        &self,
+        secret: &Secret,
+        signer: &CertificateAuthority,
+        bundle: &CaBundle,
+        now: i64,
+    ) -> Option<i64> {
+        let pair = self.parse(secret).ok()?;
+        self.verify(&pair, &signer.bundle(), now).ok()?;
+        let certificate = pair.certificate();
+        let ips = certificate.ip_addresses().iter().copied().map(SubjectName::Ip);
+        let names: BTreeSet<_> = certificate.dns_names().iter().cloned().map(SubjectName::Dns).chain(ips).collect();
+        let is_current = names.iter().eq(&self.parameters.names)
+            && certificate.common_name() == self.parameters.common_name
+            && self.render(&pair, bundle, None).data == secret.data;
+        let expiry = certificate.not_after();
+        // A new certificate could not outlive its CA either.
+        let is_final = expiry >= signer.certificate().not_after();
+        is_current.then(|| if is_final { expiry + 1 } else { expiry - self.parameters.lifetime_secs / 3 })
+    }
+
+    /// Checks that a Secret that cannot be reissued is usable. Returns its expiry, if it has one.
+    pub(super) fn validate(
+        &self,
+        secret: &Secret,
+        bundle: Option<&CaBundle>,
+        now: i64,
+    ) -> Result<Option<i64>, Box<dyn Error>> {
+        if matches!(self.kind, SecretKind::Kubeconfig | SecretKind::ControllerManager) {
+            entry(secret, KUBECONFIG).ok_or("it has no kubeconfig in the key value")?;
+        }
+        // A supplied kubeconfig may use any kind of credentials.
+        if self.kind == SecretKind::Kubeconfig {
+            return Ok(None);
+        }
+        let pair = self.parse(secret)?;
+        match bundle {
+            Some(bundle) => self.verify(&pair, bundle, now)?,
+            None if pair.certificate().is_valid_at(now) => {}
+            None => return Err(ChainError::OutsideValidity.into()),
+        }
+        Ok(Some(pair.certificate().not_after()))
+    }
+
+    pub(super) fn verify(&self, pair: &CertificatePair, bundle: &CaBundle, now: i64) -> Result<(), ChainError> {
+        let chain: Vec<_> = pair.chain().iter().map(|certificate| certificate.der().into()).collect();
+        match self.parameters.usage {
+            LeafUsage::Client => bundle.verify_client(&chain, now),
+            LeafUsage::Server => bundle.verify_server(&chain, now),
+            LeafUsage::Peer => bundle.verify_server(&chain, now).and_then(|()| bundle.verify_client(&chain, now)),
+        }
+    }
+
+    fn parse(&self, secret: &Secret) -> Result<CertificatePair, Box<dyn Error>> {
+        let text = |key| entry(secret, key).unwrap_or_default();
+        if self.kind != SecretKind::Kubeconfig {
+            return Ok(CertificatePair::from_pem(text(CERTIFICATE), text(KEY))?);
+        }
+        let kubeconfig = serde_json::to_value(kube::config::Kubeconfig::from_yaml(text(KUBECONFIG))?)?;
+        let field = |name: &str| -> Result<String, Box<dyn Error>> {
+            Ok(String::from_utf8(STANDARD.decode(kubeconfig["users"][0]["user"][name].as_str().unwrap_or_default())?)?)
+        };
+        Ok(CertificatePair::from_pem(&field("client-certificate-data")?, &field("client-key-data")?)?)
+    }
+}
+
+fn server_names(
+    &CertificateInput { plane, network, .. }: &CertificateInput<'_>,
+    kind: SecretKind,
+) -> BTreeSet<SubjectName> {
+    let service = |name: &str, namespace: &str| {
+        let qualified = ["", ".svc", ".svc.cluster.local"].map(|suffix| format!("{name}.{namespace}{suffix}"));
+        qualified.into_iter().chain([name.to_owned()])
+    };
+    let mut names = Vec::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+    names.extend(service(&plane.workload_name(kind.component()), &plane.namespace));
+    if kind == SecretKind::ApiServer {
+        names.extend(service("kubernetes", "default").chain(network.extra_sans.iter().cloned()));
+        names.extend([plane.server_name(), network.endpoint.host.clone(), FIRST_SERVICE_IP.to_owned()]);
+    } else {
+        names.extend((0..MAX_ETCD_MEMBERS).map(|ordinal| plane.etcd_member_host(ordinal)));
+    }
+    names.iter().map(|name| name.to_ascii_lowercase().as_str().into()).collect()
+}
