@@ -167,6 +167,17 @@ spec:
                 - Pack
                 nullable: true
                 type: string
+              tenantMaxBytes:
+                description: Maximum total size of the objects in a dedicated `local` Cluster, or for each tenant of a shared one, such as `1Gi`. Defaults to `--tenant-max-bytes`. If a Cluster has several Purposes, the lowest value applies.
+                maxLength: 64
+                nullable: true
+                x-kubernetes-int-or-string: true
+              tenantMaxObjects:
+                description: Maximum number of objects in a dedicated `local` Cluster, or for each tenant of a shared one. Defaults to `--tenant-max-objects`. If a Cluster has several Purposes, the lowest value applies.
+                format: int64
+                minimum: 1.0
+                nullable: true
+                type: integer
               traits:
                 description: Required or preferred traits. Expressions are not allowed.
                 items:
