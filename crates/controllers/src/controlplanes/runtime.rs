@@ -43,6 +43,10 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     /// Stops and removes a workload, but keeps its data.
     async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError>;
 
+    /// Stops the control planes with this key whose UID is not `live_uid`, but keeps their data. They were deleted
+    /// without their finalizer.
+    async fn stop_orphans(&self, _key: &ObjectKey, _live_uid: Option<&str>) {}
+
     /// Removes everything that is left of a control plane, including its data.
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;
 }

@@ -66,7 +66,11 @@ impl Reconcile for ControlPlaneController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let Some(ncp) = self.cache.read().control_planes.get(key).cloned() else { return Ok(Next::Change) };
+        let ncp = self.cache.read().control_planes.get(key).cloned();
+        for runtime in &self.options.runtimes {
+            runtime.stop_orphans(key, ncp.as_ref().and_then(|ncp| ncp.metadata.uid.as_deref())).await;
+        }
+        let Some(ncp) = ncp else { return Ok(Next::Change) };
         let cluster = find_cluster(&self.client, &ncp).await?;
         let mut pass = Pass::new(self, Arc::unwrap_or_clone(ncp), cluster);
         pass.run().await?;

@@ -145,6 +145,8 @@ impl Runtime for NestedLogicalRuntime {
     }
 
     async fn run(&self, notifier: Notifier) {
+        // A control plane may have been deleted while the controllers were stopped.
+        self.lock().values().for_each(|applied| notifier.notify(&applied.key));
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
             if self.lock().is_empty() {
@@ -233,6 +235,15 @@ impl Runtime for NestedLogicalRuntime {
             self.stop(plane, kind).await;
         }
         Ok(Progress::Done)
+    }
+
+    async fn stop_orphans(&self, key: &ObjectKey, live_uid: Option<&str>) {
+        let is_orphan = |uid: &String, applied: &mut Applied| applied.key == *key && Some(uid.as_str()) != live_uid;
+        let orphans: Vec<_> = self.lock().extract_if(.., is_orphan).collect();
+        for (uid, _) in orphans {
+            tracing::warn!(object = %key, uid, "a control plane was deleted without its finalizer; keeping its data");
+            self.tenants.suspend(&uid).await;
+        }
     }
 
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
