@@ -80,18 +80,13 @@ impl TenantLimits {
         let or = |limit: Option<i64>, default| limit.and_then(|limit| u64::try_from(limit).ok()).unwrap_or(default);
         TenantLimits { max_objects: or(objects, self.max_objects), max_bytes: or(bytes, self.max_bytes) }
     }
-
-    /// Returns the utilization of the nearer limit, in percent.
-    pub fn percent_used(self, objects: u64, bytes: u64) -> u64 {
-        let percent = |used: u64, limit: u64| used.saturating_mul(100) / limit.max(1);
-        percent(objects, self.max_objects).max(percent(bytes, self.max_bytes))
-    }
 }
 
 impl QuotaUsage {
     /// Returns the utilization of the nearer limit, in percent.
     pub fn percent(&self) -> u64 {
-        self.limits.percent_used(self.objects, self.bytes)
+        let percent = |used: u64, limit: u64| used.saturating_mul(100) / limit.max(1);
+        percent(self.objects, self.limits.max_objects).max(percent(self.bytes, self.limits.max_bytes))
     }
 }
 

@@ -89,7 +89,7 @@ impl LogicalClusters {
             readiness,
         });
         let template = Arc::new(bootstrap_template(created));
-        let quotas = Arc::new(Quotas::new(index.clone()));
+        let quotas = Arc::new(Quotas::new(index.clone(), &template));
         server.set_quota_policy(quotas.clone());
         let tenants = Arc::new(LogicalTenants::new(
             server.clone(),

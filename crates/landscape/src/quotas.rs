@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use allotment_api::requests::{Cluster, Tenant};
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
-use allotment_store::{Store, StoreError, Tenant as StorageTenant, Usage};
+use allotment_store::{Store, StoreError, Template, Tenant as StorageTenant, Usage};
 
 use crate::controllers::CurrentControllers;
 use crate::prefixes::ClusterIndex;
@@ -21,17 +21,21 @@ const NESTED_SETTING: &str = "--tenant-max-objects or the NestedEtcd's spec.reso
 #[derive(Debug)]
 pub(crate) struct Quotas {
     index: Arc<ClusterIndex>,
+    /// The size of the default roles and bindings. All clusters share one copy, so it does not count.
+    bootstrap: Usage,
     pub(crate) controllers: CurrentControllers,
     pub(crate) defaults: OnceLock<TenantLimits>,
 }
 
 impl Quotas {
-    pub(crate) fn new(index: Arc<ClusterIndex>) -> Self {
-        Quotas { index, controllers: CurrentControllers::default(), defaults: OnceLock::new() }
+    pub(crate) fn new(index: Arc<ClusterIndex>, template: &Template) -> Self {
+        let bytes = template.entries.iter().map(|entry| entry.body.bytes.len() as u64).sum();
+        let bootstrap = Usage { objects: template.entries.len() as u64, bytes };
+        Quotas { index, bootstrap, controllers: CurrentControllers::default(), defaults: OnceLock::new() }
     }
 
     /// Returns the default limits, with an optional override of the size.
-    pub(crate) fn limits(&self, max_bytes: Option<u64>) -> TenantLimits {
+    fn limits(&self, max_bytes: Option<u64>) -> TenantLimits {
         let defaults = self.defaults.get().copied().unwrap_or_default();
         TenantLimits { max_bytes: max_bytes.unwrap_or(defaults.max_bytes), ..defaults }
     }
@@ -45,16 +49,17 @@ impl Quotas {
         })?
     }
 
-    fn usage(&self, store: &dyn Store, storage: &StorageTenant) -> Option<Vec<QuotaUsage>> {
+    /// Returns the usage of each quota of a logical cluster, or `None` if its owner is unknown.
+    pub(crate) fn usage(&self, store: &dyn Store, storage: &StorageTenant) -> Option<Vec<QuotaUsage>> {
         let id = storage.as_str();
         if let Some(nested) = self.index.nested(id) {
             let limits = self.limits(nested.max_bytes);
-            return Some(vec![row(&nested.key.to_string(), None, store.usage(storage, &[]), limits)]);
+            return Some(vec![row(&nested.key.to_string(), None, store.usage(storage, &[]) - self.bootstrap, limits)]);
         }
         let name = self.index.get(id)?.0.to_string();
         let (cluster, limits) = self.with_cluster(id, |cluster, limits| (cluster.clone(), limits))?;
         let owner = cluster.spec.tenants.iter().find(|tenant| tenant.prefix.is_empty() && !tenant.released);
-        let rest = row(&name, owner, store.usage(storage, &prefixes(&cluster)), limits);
+        let rest = row(&name, owner, store.usage(storage, &prefixes(&cluster)) - self.bootstrap, limits);
         let tenants = tenants_with_quota(&cluster)
             .map(|tenant| row(&name, Some(tenant), store.prefix_usage(storage, &tenant.prefix), limits));
         Some(tenants.chain([rest]).collect())
@@ -76,7 +81,8 @@ impl QuotaPolicy for Quotas {
             // The controllers are restarting.
             None => (everything, self.limits(None), PURPOSE_SETTING),
         });
-        Quota { scope, limit: Usage { objects: limits.max_objects, bytes: limits.max_bytes }, setting }
+        let exempt = if matches!(scope, QuotaScope::Prefix(_)) { Usage::default() } else { self.bootstrap };
+        Quota { scope, exempt, limit: Usage { objects: limits.max_objects, bytes: limits.max_bytes }, setting }
     }
 
     fn report(&self, server: &ApiServer, store_health: Result<(), StoreError>) -> Vec<u8> {

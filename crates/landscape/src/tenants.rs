@@ -8,6 +8,7 @@ use allotment_apiserver::tls::ServingCertificates;
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
+use allotment_core::quota::QuotaUsage;
 use allotment_pki::{CaBundle, CertificatePair, ServiceAccountKeys};
 use allotment_store::{Template, Tenant as StorageTenant, Write};
 use async_trait::async_trait;
@@ -139,9 +140,8 @@ impl NestedTenants for LogicalTenants {
     }
 
     fn percent_used(&self, id: &str) -> u64 {
-        let used = self.server.store().usage(&StorageTenant::logical(id), &[]);
-        let limits = self.quotas.limits(self.index.nested(id).and_then(|owner| owner.max_bytes));
-        limits.percent_used(used.objects, used.bytes)
+        let quotas = self.quotas.usage(self.server.store().as_ref(), &StorageTenant::logical(id));
+        quotas.iter().flatten().map(QuotaUsage::percent).max().unwrap_or(0)
     }
 
     async fn store_problem(&self) -> Option<String> {

@@ -10,7 +10,8 @@ use crate::{
 };
 
 /// The reason of [`StoreError::disk_full`].
-const DISK_FULL: &str = "the disk is full; free some space or delete objects, and writes resume without a restart";
+const DISK_FULL: &str =
+    "the disk is full except for a reserve; free space or delete objects, and writes resume without a restart";
 
 /// An error from a store operation.
 #[derive(Clone, Debug, thiserror::Error)]

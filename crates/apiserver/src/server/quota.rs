@@ -31,6 +31,8 @@ pub trait QuotaPolicy: Debug + Send + Sync + 'static {
 pub struct Quota {
     pub scope: QuotaScope,
     pub limit: Usage,
+    /// An amount that does not count, such as the objects that all tenants share.
+    pub exempt: Usage,
     /// The setting that raises the limit, for error messages.
     pub setting: &'static str,
 }
@@ -66,11 +68,12 @@ struct Claim<'a> {
 
 impl Quota {
     /// Returns the usage that counts against this quota.
-    pub fn usage(&self, store: &dyn Store, tenant: &Tenant) -> Usage {
-        match &self.scope {
+    fn usage(&self, store: &dyn Store, tenant: &Tenant) -> Usage {
+        let stored = match &self.scope {
             QuotaScope::Prefix(prefix) => store.prefix_usage(tenant, prefix),
             QuotaScope::AllExcept(prefixes) => store.usage(tenant, prefixes),
-        }
+        };
+        stored - self.exempt
     }
 
     /// Checks only what grows, so that a tenant with too many objects can still update them.

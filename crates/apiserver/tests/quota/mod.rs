@@ -23,7 +23,12 @@ struct PerPrefix(Usage);
 
 impl QuotaPolicy for PerPrefix {
     fn quota(&self, _: &Tenant, prefix: Option<&str>) -> Quota {
-        Quota { scope: QuotaScope::Prefix(prefix.expect("a prefix").to_owned()), limit: self.0, setting: "the limit" }
+        Quota {
+            scope: QuotaScope::Prefix(prefix.expect("a prefix").to_owned()),
+            limit: self.0,
+            exempt: Usage::default(),
+            setting: "the limit",
+        }
     }
 
     fn report(&self, _: &ApiServer, _: Result<(), StoreError>) -> Vec<u8> {
