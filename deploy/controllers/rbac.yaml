@@ -35,7 +35,7 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, patch, delete]
-# Store the initialization marker and the providers' connection details in allot-system.
+# Store the initialization marker, the usage report and the providers' connection details in allot-system.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, create, patch, delete]
