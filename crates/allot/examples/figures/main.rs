@@ -2,13 +2,14 @@
 //! starts `allot up` on loopback and is its only client.
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
-//! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `landscape`
-//! or `catalog`.
+//! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`,
+//! `logical`, `quota`, `landscape` or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod catalog;
 mod create;
+mod logical;
 mod pods;
 mod process;
 mod requests;
@@ -65,6 +66,8 @@ async fn main() -> Result<()> {
         "memory" => memory(binary).await,
         "definitions" => crds(binary).await,
         "process" => process::run(binary).await,
+        "logical" => logical::control_planes(binary).await,
+        "quota" => logical::quota(binary).await,
         "grants" => requests::grants(binary).await,
         "arrivals" => requests::arrivals(binary).await,
         "steady" => steady::run(binary).await,

@@ -3,4 +3,5 @@
 mod external;
 mod kubernetes;
 mod lifecycle;
+mod logical;
 mod process;

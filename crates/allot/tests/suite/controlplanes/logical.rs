@@ -1,0 +1,218 @@
+//! The logical runtime: isolation, sleep, limits and cleanup.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
+use allotment_api::reasons::ConditionType;
+use futures::StreamExt;
+use futures::future::join_all;
+use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, ServiceAccount};
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams, WatchParams,
+};
+use kube::config::Kubeconfig;
+use kube::{Api, Client, ResourceExt};
+use serde_json::{Value, json};
+
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, client, client_with_token, code, create, create_namespace, embedded_only, wait_for,
+    wait_for_deletion,
+};
+use crate::quotas::{add, fill};
+
+/// A logical control plane in the `default` namespace. Its components have the same name.
+struct Plane {
+    admin: Client,
+    api: Api<NestedControlPlane>,
+    name: String,
+}
+
+impl Plane {
+    async fn create(admin: &Client, name: &str) -> Plane {
+        let plane =
+            Plane { admin: admin.clone(), api: Api::namespaced(admin.clone(), "default"), name: name.to_owned() };
+        let mut spec = json!({});
+        for kind in ComponentKind::ALL {
+            let object =
+                json!({"apiVersion": names::API_VERSION, "kind": kind.kind(), "metadata": {"name": name}, "spec": {}});
+            create(&plane.components(kind), object).await;
+            spec[kind.field()] = json!({"name": name});
+        }
+        let metadata = json!({"name": name, "annotations": {names::RUNTIME: "logical"}});
+        create(&plane.api, json!({"metadata": metadata, "spec": spec})).await;
+        wait_for(&plane.api, name, NestedControlPlane::is_ready).await;
+        plane
+    }
+
+    fn components(&self, kind: ComponentKind) -> Api<DynamicObject> {
+        let gvk = GroupVersionKind::gvk(names::GROUP, "v1alpha4", kind.kind());
+        Api::namespaced_with(self.admin.clone(), "default", &ApiResource::from_gvk(&gvk))
+    }
+
+    /// Patches a component's spec, and waits until the controller has applied it.
+    async fn set(&self, kind: ComponentKind, spec: Value) {
+        let (api, patch) = (self.components(kind), Patch::Merge(json!({"spec": spec})));
+        let patched = api.patch(&self.name, &PatchParams::default(), &patch).await.expect("the patch is valid");
+        eventually("the spec is applied", async || {
+            let component = api.get(&self.name).await.expect("the component exists");
+            component.data["status"]["observedGeneration"].as_i64() == patched.metadata.generation
+        })
+        .await;
+    }
+
+    async fn secret(&self, suffix: &str, key: &str) -> String {
+        let secrets = Api::<Secret>::namespaced(self.admin.clone(), "default");
+        let secret = secrets.get(&format!("{}-{suffix}", self.name)).await.expect("the Secret exists");
+        String::from_utf8_lossy(&secret.data.expect("data")[key].0).into_owned()
+    }
+
+    /// Connects with the admin kubeconfig. The client does not retry, so that it sees every failure.
+    async fn connect(&self) -> Client {
+        let kubeconfig = Kubeconfig::from_yaml(&self.secret("kubeconfig", "value").await).expect("a kubeconfig");
+        let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await.expect("a config");
+        config.default_retry = false;
+        Client::try_from(config).expect("a client")
+    }
+
+    async fn delete(&self) {
+        self.api.delete(&self.name, &DeleteParams::default()).await.expect("the control plane exists");
+        wait_for_deletion(&self.api, &self.name).await;
+    }
+}
+
+fn maps(client: &Client) -> Api<ConfigMap> {
+    Api::namespaced(client.clone(), "default")
+}
+
+async fn get(client: &Client, path: &str) -> kube::Result<String> {
+    client.request_text(http::Request::get(path).body(Vec::new()).expect("a request")).await
+}
+
+async fn token(client: &Client) -> String {
+    let accounts = Api::<ServiceAccount>::namespaced(client.clone(), "default");
+    wait_for(&accounts, "default", |_| true).await;
+    let request = TokenRequest { spec: Some(TokenRequestSpec::default()), ..TokenRequest::default() };
+    let response = accounts.create_token_request("default", &PostParams::default(), &request).await;
+    response.expect("a response").status.and_then(|status| status.token).expect("a token")
+}
+
+async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
+    let started = tokio::time::Instant::now();
+    while !condition().await {
+        assert!(started.elapsed() < TIMEOUT, "timed out waiting until {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let (a, ab) = (Plane::create(&admin, "a").await, Plane::create(&admin, "ab").await);
+    let (noisy, quiet) = (a.connect().await, ab.connect().await);
+    let kept = add(&maps(&quiet)).await.expect("the write succeeds").name_any();
+    assert_eq!(code(maps(&noisy).get(&kept).await), 404);
+    let path = format!("/clusters/{}/api", ab.api.get("ab").await.expect("an NCP").uid().expect("a UID"));
+    assert_eq!((code(get(&quiet, &path).await), code(get(&noisy, &path).await)), (200, 404));
+    let foreign = client_with_token(&ab.secret("kubeconfig", "value").await, &token(&noisy).await).await;
+    assert_eq!(code(get(&foreign, "/api").await), 401);
+
+    a.set(ComponentKind::Etcd, json!({"resources": {"limits": {"memory": "400k"}}})).await;
+    a.set(ComponentKind::ApiServer, json!({"resources": {"limits": {"cpu": "100m"}}})).await;
+    let flood = join_all((0..50).map(async |_| fill(&maps(&noisy)).await));
+    let calm = join_all((0..5).map(async |_| code(add(&maps(&quiet)).await)));
+    let (rejections, codes) = tokio::join!(flood, calm);
+    assert_eq!(codes, [200; 5]);
+    assert!(rejections[0].contains("limit of 400000 bytes"), "{}", rejections[0]);
+    let is_full = |ncp: &NestedControlPlane| {
+        ncp.status.as_ref().is_some_and(|status| ConditionType::QuotaExceeded.is_true(&status.common.conditions))
+    };
+    wait_for(&a.api, "a", is_full).await;
+    assert_eq!(code(maps(&noisy).delete_collection(&DeleteParams::default(), &Default::default()).await), 200);
+    wait_for(&a.api, "a", |ncp| !is_full(ncp)).await;
+
+    a.delete().await;
+    assert!(get(&noisy, "/api").await.is_err());
+    assert_eq!(code(maps(&quiet).get(&kept).await), 200);
+
+    // While it is paused, the controller neither restores the finalizer nor removes the workloads.
+    let strip = Patch::Merge(json!({"metadata": {"annotations": {names::PAUSED: "true"}, "finalizers": null}}));
+    ab.api.patch("ab", &PatchParams::default(), &strip).await.expect("the patch is valid");
+    ab.delete().await;
+    eventually("the orphan is suspended", async || code(get(&quiet, "/api").await) == 503).await;
+}
+
+#[tokio::test]
+async fn sleeping_components_keep_their_data() {
+    embedded_only!("the runtime does not depend on the platform's API server");
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let plane = Plane::create(&client(&env.kubeconfig()).await, "cp").await;
+    let inside = plane.connect().await;
+    let kept = add(&maps(&inside)).await.expect("the write succeeds").name_any();
+
+    plane.set(ComponentKind::ControllerManager, json!({"replicas": 0})).await;
+    let namespaces = Api::<Namespace>::all(inside.clone());
+    create_namespace(&inside, "old").await;
+    namespaces.delete("old", &DeleteParams::default()).await.expect("the namespace exists");
+    for kind in [ComponentKind::ApiServer, ComponentKind::Etcd] {
+        let watch = maps(&inside).watch(&WatchParams::default(), "0").await.expect("a watch");
+        plane.set(kind, json!({"replicas": 0})).await;
+        assert_eq!(code(get(&inside, "/version").await), 503);
+        tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the watch ends");
+        plane.set(kind, json!({"replicas": 1})).await;
+        eventually("the API responds", async || maps(&inside).get(&kept).await.is_ok()).await;
+    }
+    assert_eq!(code(namespaces.get("old").await), 200, "only the controller manager finalizes namespaces");
+    plane.set(ComponentKind::ControllerManager, json!({"replicas": 1})).await;
+    wait_for_deletion(&namespaces, "old").await;
+
+    plane.set(ComponentKind::Etcd, json!({"replicas": 0})).await;
+    server.kill();
+    let _server = Server::start(&env).await;
+    let sleeps = async || matches!(get(&inside, "/api").await, Err(kube::Error::Api(status)) if status.code == 503);
+    eventually("the restarted server responds with 503", sleeps).await;
+    plane.set(ComponentKind::Etcd, json!({"replicas": 1})).await;
+    eventually("the data is back", async || maps(&inside).get(&kept).await.is_ok()).await;
+}
+
+/// With `ALLOTMENT_SOAK`, this test uses 1,000 control planes and also checks the resident memory.
+#[tokio::test]
+async fn deleted_control_planes_leave_nothing_behind() {
+    embedded_only!("only the platform API serves the API server's metrics");
+    let is_soak = std::env::var_os("ALLOTMENT_SOAK").is_some();
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    // Request counters appear on first use, and their labels are bounded.
+    let series = async || -> BTreeSet<String> {
+        let text = get(&admin, "/metrics").await.expect("metrics");
+        assert!(text.contains("\napiserver_tenants 1\n"), "{text}");
+        let names = text.lines().filter_map(|line| line.split(' ').next());
+        names.filter(|name| !name.starts_with("apiserver_request_total{")).map(str::to_owned).collect()
+    };
+    let resident_pages = || -> Option<u64> {
+        std::fs::read_to_string(format!("/proc/{}/statm", server.id())).ok()?.split(' ').nth(1)?.parse().ok()
+    };
+    Plane::create(&admin, "first").await.delete().await;
+    let (series_before, before) = (series().await, resident_pages());
+
+    let indexes = futures::stream::iter(0..if is_soak { 1000 } else { 5 });
+    let planes = indexes.map(async |index| Plane::create(&admin, &format!("cp{index}")).await);
+    let planes: Vec<Plane> = planes.buffer_unordered(8).collect().await;
+    let peak = resident_pages();
+    futures::stream::iter(&planes).for_each_concurrent(8, Plane::delete).await;
+
+    assert_eq!(series().await, series_before);
+    if let (true, Some(before), Some(peak)) = (is_soak, before, peak) {
+        // The allocator and the watch history keep a part.
+        let what = format!("three quarters of the growth from {before} to {peak} pages is released");
+        eventually(&what, async || resident_pages() <= Some(before + (peak - before) / 4)).await;
+    }
+    server.kill();
+    let report = allotment_store::check(&env.data().join("store")).await.expect("the store is intact");
+    assert_eq!(report.tenants, 1, "only the platform has a key space");
+}
