@@ -21,7 +21,9 @@ pub(super) async fn publish(client: Client, server: ApiServer) {
     loop {
         if let Some(report) = server.usage_report().await.filter(|report| *report != published) {
             let data = json!({USAGE_KEY: String::from_utf8_lossy(&report)});
-            let patch = Patch::Apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "data": data}));
+            let patch = Patch::Apply(
+                json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": USAGE_CONFIG_MAP}, "data": data}),
+            );
             match config_maps.patch(USAGE_CONFIG_MAP, &params, &patch).await {
                 Ok(_) => published = report,
                 Err(error) => warn!(%error, "failed to publish the storage usage, retrying"),
