@@ -1,4 +1,4 @@
-//! The logical runtime: isolation, sleep, limits and cleanup.
+//! The logical runtime: isolation, sleep, limits, key rotation and cleanup.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, ServiceAccount};
+use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams, WatchParams,
 };
@@ -17,8 +18,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_with_token, code, create, create_namespace, embedded_only, wait_for,
-    wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only,
+    retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::quotas::{add, fill};
 
@@ -74,6 +75,25 @@ impl Plane {
         let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await.expect("a config");
         config.default_retry = false;
         Client::try_from(config).expect("a client")
+    }
+
+    /// Rotates keys while `client` writes continuously.
+    async fn rotate(&self, what: &str, client: &Client) {
+        let rotation = async {
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {names::ROTATE: what}}}));
+            self.api.patch(&self.name, &PatchParams::default(), &patch).await.expect("the patch is valid");
+            wait_for(&self.api, &self.name, |ncp| !ncp.annotations().contains_key(names::ROTATE)).await;
+        };
+        let load = async {
+            loop {
+                add(&maps(client)).await.expect("no request fails during a rotation");
+            }
+        };
+        tokio::select! {
+            biased;
+            () = rotation => {}
+            () = load => {}
+        }
     }
 
     async fn delete(&self) {
@@ -177,6 +197,43 @@ async fn sleeping_components_keep_their_data() {
     eventually("the restarted server responds with 503", sleeps).await;
     plane.set(ComponentKind::Etcd, json!({"replicas": 1})).await;
     eventually("the data is back", async || maps(&inside).get(&kept).await.is_ok()).await;
+}
+
+#[tokio::test]
+async fn keys_rotate_under_load() {
+    embedded_only!("the test needs the platform's CA from the admin kubeconfig");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let plane = Plane::create(&client(&env.kubeconfig()).await, "cp").await;
+    let inside = plane.connect().await;
+    let binding = json!({"metadata": {"name": "ci"},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "default"}]});
+    create(&Api::<ClusterRoleBinding>::all(inside.clone()), binding).await;
+    // Reach the control plane by its path, with the platform's serving certificate.
+    let uid = plane.api.get("cp").await.expect("an NCP").uid().expect("a UID");
+    let mut by_path = json!(Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig"));
+    let url = &mut by_path["clusters"][0]["cluster"]["server"];
+    *url = json!(format!("{}/clusters/{uid}", url.as_str().expect("a URL")));
+    assert_eq!(code(get(&client_from(&by_path.to_string()).await, "/api").await), 401, "the CAs are separate");
+    let old_token = token(&inside).await;
+    let account = client_with_token(&by_path.to_string(), &old_token).await;
+    retry_forbidden(|| get(&account, "/api/v1/namespaces")).await;
+    create_namespace(&account, "any-name").await;
+
+    let old_ca = plane.secret("ca", "tls.crt").await;
+    plane.rotate("ca", &account).await;
+    let new_ca = plane.secret("ca", "tls.crt").await;
+    assert!(!new_ca.contains(&old_ca));
+    assert!(get(&inside, "/api").await.is_err(), "the old admin certificate is no longer trusted");
+    let inside = plane.connect().await;
+    let has_new_ca = |map: &ConfigMap| map.data.as_ref().is_some_and(|data| data["ca.crt"] == new_ca);
+    wait_for(&maps(&inside), "kube-root-ca.crt", has_new_ca).await;
+
+    plane.rotate("sa", &account).await;
+    let new_token = token(&inside).await;
+    assert_ne!(new_token.split('.').next(), old_token.split('.').next(), "the key ID in the header changes");
+    assert_eq!(code(get(&client_with_token(&by_path.to_string(), &new_token).await, "/api").await), 200);
 }
 
 /// With `ALLOTMENT_SOAK`, this test uses 1,000 control planes and also checks the resident memory.
