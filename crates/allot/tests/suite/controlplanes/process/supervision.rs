@@ -66,11 +66,13 @@ async fn restarted_server_adopts_and_supervises_its_processes() {
     let env = TestEnv::new();
     let assets = scripted_assets(&env, "exec sleep 3600");
     let server = start(&env, &assets).await;
-    let count = if std::env::var_os("ALLOTMENT_SOAK").is_some() { 100 } else { 2 };
+    let is_soak = std::env::var_os("ALLOTMENT_SOAK").is_some();
+    let count = if is_soak { 100 } else { 2 };
     let mut planes = Vec::new();
     for name in (0..count).map(|index| format!("p{index}")) {
         let probes = |kind| match kind {
-            Etcd if name == "p0" => json!({"livenessProbe": {"periodSeconds": 1, "failureThreshold": 1}}),
+            // A strict probe shortens the test, but would restart a healthy etcd under the load of a soak run.
+            Etcd if !is_soak => json!({"livenessProbe": {"periodSeconds": 1, "failureThreshold": 3}}),
             Etcd => json!({"args": ["--log-level=warn"]}),
             _ => json!({"startupProbe": null, "readinessProbe": null, "livenessProbe": null}),
         };
