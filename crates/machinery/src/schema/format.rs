@@ -379,7 +379,7 @@ fn without_separators(text: &str) -> String {
 
 fn is_isbn10(text: &str) -> bool {
     let text = without_separators(text);
-    if text.len() != 10 || !all_digits(&text[..9]) {
+    if text.len() != 10 || !text.get(..9).is_some_and(all_digits) {
         return false;
     }
     let mut sum = 0;
@@ -422,4 +422,15 @@ fn is_credit_card(text: &str) -> bool {
         .map(|(index, digit)| if index % 2 == 1 { digit * 2 / 10 + digit * 2 % 10 } else { *digit })
         .sum();
     issued && sum.is_multiple_of(10)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn isbn10_rejects_multibyte_characters() {
+        assert!(is_isbn10("0-306-40615-2"));
+        assert!(!is_isbn10("12345678é"));
+    }
 }
