@@ -18,7 +18,9 @@ mod types;
 
 pub(crate) use self::core::namespace::FINALIZER as NAMESPACE_FINALIZER;
 pub(crate) use self::core::pod::referenced_secrets;
-pub(crate) use self::core::pod::{MIRROR as MIRROR_POD_ANNOTATION, check_mountable as check_mountable_secrets};
+pub(crate) use self::core::pod::{
+    MIRROR as MIRROR_POD_ANNOTATION, check_ephemeral_secrets, check_mountable as check_mountable_secrets,
+};
 pub(crate) use self::core::service::allocation::{Allocation, AllocationError, AllocationPool, allocate, allocations};
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;

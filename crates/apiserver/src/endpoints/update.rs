@@ -14,7 +14,7 @@ use super::admission::{Admission, Locks};
 use super::crds::NamingGuard;
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
-use super::{Call, Output, crds, create, decode, managed_fields, metadata, services};
+use super::{Call, Output, crds, create, decode, managed_fields, metadata, pods, services};
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
 use crate::server::{AdmissionOperation, Context, QuotaPermit, Reservation};
@@ -39,6 +39,7 @@ pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
         let Some(current) = store::find(cx, &key).await? else {
             if resource.kind.strategy.creates_on_update() && cx.info.subresource.is_empty() {
                 check_creation(resource, &object, &key, options.dry_run)?;
+                create::authorize_create(cx).await?;
                 if let Some(metadata) = metadata_mut(&mut object).filter(|_| !options.dry_run) {
                     metadata.remove("resourceVersion");
                 }
@@ -288,6 +289,7 @@ async fn prepare_update(
     }
     resource.kind.strategy.canonicalise(&mut object);
     managed_fields::ignore_timestamp_changes(old, &mut object);
+    pods::check_ephemeral_containers(cx, &object).await?;
     let mut object = admission.validate(object, Some(before)).await?;
     let naming_guard = crds::before_write(cx, resource, &mut object).await?;
     Ok((object, reservation, (locks, naming_guard)))

@@ -157,12 +157,7 @@ async fn apply_service_account(
 ) -> Result<(), ApiError> {
     let requested = spec_text(pod, "serviceAccountName");
     let name = if requested.is_empty() { DEFAULT_ACCOUNT.to_owned() } else { requested };
-    let namespace = cx.info.namespace.as_str();
-    let Some(account) = account(cx, namespace, &name).await? else {
-        return Err(forbidden(format!(
-            "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
-        )));
-    };
+    let account = required_account(cx, &name, forbidden).await?;
     let Some(spec) = pod.object_mut("spec") else { return Ok(()) };
     spec.insert("serviceAccountName", name.as_str());
     spec.insert("serviceAccount", name.as_str());
@@ -175,12 +170,39 @@ async fn apply_service_account(
     if pull_secrets(spec).is_empty() && !pull_secrets(&account).is_empty() {
         spec.insert("imagePullSecrets", pull_secrets(&account));
     }
-    let enforced = account.get("metadata").and_then(|metadata| metadata.at(&["annotations", ENFORCE_SECRETS]));
-    let enforced = enforced.and_then(Value::as_str).unwrap_or_default();
-    if matches!(enforced, "1" | "t" | "T" | "true" | "TRUE" | "True") {
+    if enforces_mountable_secrets(&account) {
         builtin::check_mountable_secrets(&account, pod).map_err(forbidden)?;
     }
     Ok(())
+}
+
+/// Checks the Secrets that an update of `pods/ephemeralcontainers` references. Ignores other requests.
+pub(in crate::endpoints) async fn check_ephemeral_containers(cx: &Context, pod: &Map) -> Result<(), ApiError> {
+    if cx.info.subresource != "ephemeralcontainers" {
+        return Ok(());
+    }
+    let forbidden = |reason: String| ApiError::forbidden(pod_subject(&cx.info.name), &reason);
+    let name = spec_text(pod, "serviceAccountName");
+    if name.is_empty() {
+        return Err(forbidden(format!("no service account specified for pod {}/{}", cx.info.namespace, cx.info.name)));
+    }
+    let account = required_account(cx, &name, &forbidden).await?;
+    if enforces_mountable_secrets(&account) {
+        builtin::check_ephemeral_secrets(&account, pod).map_err(forbidden)?;
+    }
+    Ok(())
+}
+
+fn enforces_mountable_secrets(account: &Map) -> bool {
+    let enforced = account.get("metadata").and_then(|metadata| metadata.at(&["annotations", ENFORCE_SECRETS]));
+    matches!(enforced.and_then(Value::as_str), Some("1" | "t" | "T" | "true" | "TRUE" | "True"))
+}
+
+async fn required_account(cx: &Context, name: &str, forbidden: &impl Fn(String) -> ApiError) -> Result<Map, ApiError> {
+    let namespace = cx.info.namespace.as_str();
+    account(cx, namespace, name).await?.ok_or_else(|| {
+        forbidden(format!("error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"))
+    })
 }
 
 async fn account(cx: &Context, namespace: &str, name: &str) -> Result<Option<Map>, ApiError> {

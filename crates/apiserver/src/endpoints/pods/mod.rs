@@ -19,7 +19,7 @@ use crate::server::Context;
 use crate::status::{ApiError, ErrorSubject};
 
 pub(crate) use admission::wait_for_default_account;
-pub(super) use admission::{before_create, check_overhead};
+pub(super) use admission::{before_create, check_ephemeral_containers, check_overhead};
 pub(crate) use binding::Binding;
 pub(crate) use eviction::Eviction;
 pub(crate) use streams::Stream;

@@ -35,7 +35,7 @@ use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
 use crate::registry::Operation;
 
 pub(crate) use annotations::MIRROR;
-pub(crate) use secrets::{check_mountable, referenced_secrets};
+pub(crate) use secrets::{check_ephemeral_secrets, check_mountable, referenced_secrets};
 pub(crate) use warnings::{claim_warnings, template_warnings, workload_name_warning};
 
 /// The default time for which a pod tolerates a node that is not ready or is unreachable.

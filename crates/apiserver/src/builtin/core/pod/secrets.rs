@@ -54,32 +54,18 @@ fn env_secrets(container: &Map) -> impl Iterator<Item = (String, &str)> {
 /// Checks that a pod references only Secrets that its ServiceAccount lists. The error is the rejection message.
 pub(crate) fn check_mountable(account: &Map, pod: &Map) -> Result<(), String> {
     let account_name = metadata_str(account, "name").unwrap_or_default();
-    let listed = |name: &'static str| -> BTreeSet<&str> {
-        items(account, name).map(|(_, secret)| string(secret, "name")).collect()
-    };
-    let mountable = listed("secrets");
+    let mountable = listed(account, "secrets");
     let Some(spec) = object(pod, "spec") else { return Ok(()) };
-    let reject = |location: String, secret: &str| {
-        Err(format!(
-            "{location} secret.secretName=\"{secret}\" is not allowed because service account {account_name} does not reference that \
-             secret"
-        ))
-    };
     for (_, volume) in items(spec, "volumes") {
         if let Some(secret) = object(volume, "secret").map(|secret| string(secret, "secretName"))
             && !mountable.contains(secret)
         {
-            return reject("volume with".to_owned(), secret);
+            return Err(not_mountable(account, "volume with", secret));
         }
     }
-    for (list, container_type) in [("initContainers", "init container"), ("containers", "container")] {
-        for (_, container) in items(spec, list) {
-            if let Some((location, secret)) = env_secrets(container).find(|(_, secret)| !mountable.contains(secret)) {
-                return reject(format!("{container_type} {} with {location}", string(container, "name")), secret);
-            }
-        }
-    }
-    let pull_secrets = listed("imagePullSecrets");
+    check_containers(account, spec, "initContainers", "init container")?;
+    check_containers(account, spec, "containers", "container")?;
+    let pull_secrets = listed(account, "imagePullSecrets");
     for (index, secret) in items(spec, "imagePullSecrets") {
         let name = string(secret, "name");
         if !pull_secrets.contains(name) {
@@ -90,4 +76,33 @@ pub(crate) fn check_mountable(account: &Map, pod: &Map) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Like [`check_mountable`], for ephemeral containers, which are added to an existing pod.
+pub(crate) fn check_ephemeral_secrets(account: &Map, pod: &Map) -> Result<(), String> {
+    let Some(spec) = object(pod, "spec") else { return Ok(()) };
+    check_containers(account, spec, "ephemeralContainers", "ephemeral container")
+}
+
+fn check_containers(account: &Map, spec: &Map, list: &'static str, container_type: &str) -> Result<(), String> {
+    let mountable = listed(account, "secrets");
+    for (_, container) in items(spec, list) {
+        if let Some((location, secret)) = env_secrets(container).find(|(_, secret)| !mountable.contains(secret)) {
+            let location = format!("{container_type} {} with {location}", string(container, "name"));
+            return Err(not_mountable(account, &location, secret));
+        }
+    }
+    Ok(())
+}
+
+fn listed<'a>(account: &'a Map, field: &'static str) -> BTreeSet<&'a str> {
+    items(account, field).map(|(_, secret)| string(secret, "name")).collect()
+}
+
+fn not_mountable(account: &Map, location: &str, secret: &str) -> String {
+    let name = metadata_str(account, "name").unwrap_or_default();
+    format!(
+        "{location} secret.secretName=\"{secret}\" is not allowed because service account {name} does not reference \
+         that secret"
+    )
 }
