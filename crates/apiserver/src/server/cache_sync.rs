@@ -121,13 +121,17 @@ impl ApiServer {
     /// Reloads all caches after events were lost to compaction.
     async fn reload_all(&self, from: Revision) -> Revision {
         let Ok(newest) = self.store().revision().await else { return from };
+        let mut resume_from = newest;
         for tenant in self.tenants() {
             tenant.access.reset();
             if let Err(error) = self.load(&tenant).await {
                 tracing::error!(tenant = tenant.tenant.as_str(), %error, "failed to reload CRDs");
+                // The next watch from this compacted revision fails too, which retries the reload.
+                resume_from = from;
             }
         }
-        newest
+        self.shared.synced.advance(newest);
+        resume_from
     }
 
     /// Loads a tenant's CRDs. The RBAC index is loaded on first use.
@@ -146,17 +150,15 @@ impl ApiServer {
         let scope = Scope { tenant: tenant.tenant.clone(), resource, namespace: None };
         let query = ListQuery { scope, at: None, after: None, limit: 0 };
         let page = self.store().list(query).await.map_err(|error| crate::endpoints::api_error(&error))?;
-        for entry in page.entries {
-            tenant.apply_crd(&added(tenant, entry));
+        // Replace all custom kinds, because a reload may follow missed deletions.
+        let kinds: Vec<_> = page.entries.iter().filter_map(|entry| tenant.kind_of(entry)).collect();
+        let registry = tenant.registry();
+        if !kinds.is_empty() || registry.custom_kinds().next().is_some() {
+            tenant.set_registry(Arc::new(registry.with_custom(kinds)));
         }
         *loaded = page.revision;
         Ok(())
     }
-}
-
-/// Builds a synthetic Added event for an existing object.
-fn added(tenant: &TenantState, entry: Arc<Entry>) -> Event {
-    Event { tenant: tenant.tenant.clone(), revision: entry.revision, kind: EventKind::Added, entry, previous: None }
 }
 
 impl TenantState {
