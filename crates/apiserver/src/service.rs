@@ -242,7 +242,7 @@ where
 }
 
 /// Authenticates, impersonates and authorizes a request. Returns the effective user.
-async fn authenticate_and_authorize(
+pub(crate) async fn authenticate_and_authorize(
     server: &ApiServer,
     tenant: &TenantState,
     parts: &Parts,
@@ -309,7 +309,7 @@ where
         parts.extensions.get::<Arc<ConnectionState>>().map_or(BODY_TIMEOUT, |connection| connection.body_timeout());
     let body = read_body(body, timeout).await?;
     let content_type = text(&parts.headers, &header::CONTENT_TYPE);
-    let call = Call { cx, resource: &resource, query, accept, content_type, body };
+    let call = Call { cx, parts, resource: &resource, query, accept, content_type, body };
     endpoints::wait_for_default_account(cx, &resource).await?;
     let _seat = acquire_seat(cx).await?;
     let Rendered { code, content_type, body } = endpoints::handle(&call).await?;

@@ -11,6 +11,7 @@ use super::authenticate::CredentialCache;
 use super::impersonate::ModeCache;
 use super::rbac::RbacIndex;
 use super::user::{GROUP_AUTHENTICATED, GROUP_MASTERS};
+use super::watchers::Watchers;
 use super::{Action, Attributes, Decision, UserInfo};
 use crate::server::{ApiServer, TenantState};
 
@@ -55,6 +56,7 @@ pub struct Access {
     pub(super) verified: CredentialCache,
     pub(super) impersonation_modes: ModeCache,
     pub(super) rbac: RbacIndex,
+    pub(crate) watchers: Watchers,
 }
 
 impl fmt::Debug for Access {
@@ -104,6 +106,7 @@ impl Access {
             verified: CredentialCache::default(),
             impersonation_modes: ModeCache::default(),
             rbac: RbacIndex::default(),
+            watchers: Watchers::default(),
         }
     }
 
@@ -115,6 +118,7 @@ impl Access {
     /// Invalidates the RBAC index after missed events. It is reloaded on next use.
     pub(crate) fn reset(&self) {
         self.rbac.reset();
+        self.watchers.notify_all();
     }
 
     /// Returns the CAs trusted for client certificates.
@@ -126,6 +130,7 @@ impl Access {
     pub fn set_client_authorities(&self, authorities: CaBundle) {
         *self.authorities.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(authorities);
         self.verified.clear();
+        self.watchers.notify_all();
     }
 
     /// Returns the issuer of service account tokens.
@@ -137,6 +142,7 @@ impl Access {
     pub fn set_service_account_issuer(&self, issuer: Option<ServiceAccountIssuer>) {
         *self.issuer.write().unwrap_or_else(PoisonError::into_inner) = issuer.map(Arc::new);
         self.verified.clear();
+        self.watchers.notify_all();
     }
 
     pub(super) fn allows_anonymous(&self) -> bool {

@@ -10,6 +10,7 @@ use allotment_store::{Key, Resource};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::request::Parts;
+use jiff::Timestamp;
 
 use super::user::GROUP_AUTHENTICATED;
 use super::{PeerCertificates, ServiceAccountIssuer, UserInfo};
@@ -124,6 +125,48 @@ pub(crate) async fn authenticate(
         return Err(ApiError::unauthorized());
     }
     Ok(tenant.access.allows_anonymous().then(|| Arc::new(UserInfo::anonymous())))
+}
+
+/// Returns the claims of the request's service account token, if its signature is valid.
+pub(super) fn token_claims(tenant: &TenantState, parts: &Parts) -> Option<Claims> {
+    let issuer = tenant.access.service_account_issuer()?;
+    verified_claims(tenant, &issuer, bearer_token(parts)?).ok()
+}
+
+/// Returns the resource, namespace and name of each object that a token refers to.
+pub(super) fn bound_objects(claims: &Claims) -> Vec<(&'static str, &str, &str)> {
+    let bound = &claims.kubernetes;
+    let namespace = bound.namespace.as_str();
+    let mut objects = vec![("serviceaccounts", namespace, bound.serviceaccount.name.as_str())];
+    objects.extend(bound.secret.iter().map(|secret| ("secrets", namespace, secret.name.as_str())));
+    objects.extend(bound.pod.iter().map(|pod| ("pods", namespace, pod.name.as_str())));
+    objects.extend(bound.node.iter().map(|node| ("nodes", "", node.name.as_str())));
+    objects
+}
+
+/// Returns the first time after `now` at which one of the request's credentials can become invalid without a write.
+pub(super) async fn next_expiry(
+    server: &ApiServer,
+    tenant: &TenantState,
+    parts: &Parts,
+    now: Timestamp,
+) -> Result<Timestamp, ApiError> {
+    let mut seconds = Vec::new();
+    if let Some(peer) = parts.extensions.get::<PeerCertificates>() {
+        let chain: Vec<_> = peer.chain().iter().filter_map(|der| Certificate::from_der(der).ok()).collect();
+        let authorities = tenant.access.client_authorities();
+        seconds.extend(chain.iter().chain(authorities.authorities()).map(|certificate| certificate.not_after() + 1));
+    }
+    if let Some(claims) = token_claims(tenant, parts) {
+        seconds.push(claims.exp);
+        for (resource, namespace, name) in bound_objects(&claims) {
+            let object = get_object(server, tenant, resource, namespace, name).await;
+            let object = object.map_err(|rejection| ApiError::internal(rejection.to_review_error()))?;
+            seconds.extend(object.and_then(|object| object.deleted_at).map(|at| at + DELETION_LEEWAY_SECS + 1));
+        }
+    }
+    let times = seconds.into_iter().filter_map(|second| Timestamp::from_second(second).ok());
+    Ok(times.filter(|time| *time > now).min().unwrap_or(Timestamp::MAX))
 }
 
 fn bearer_token(parts: &Parts) -> Option<&str> {
@@ -334,8 +377,8 @@ pub(super) async fn get_object(
         .map_err(|_| TokenRejection::Failed(ApiError::internal("failed to decode a stored object")))?;
     let text = |field: &str| object.at(&["metadata", field]).and_then(Value::as_str);
     let uid = text("uid").unwrap_or_default().to_owned();
-    let deleted_at = text("deletionTimestamp").and_then(|time| time.parse::<jiff::Timestamp>().ok());
-    let deleted_at = deleted_at.map(jiff::Timestamp::as_second);
+    let deleted_at = text("deletionTimestamp").and_then(|time| time.parse::<Timestamp>().ok());
+    let deleted_at = deleted_at.map(Timestamp::as_second);
     Ok(Some(StoredObject { uid, deleted_at, object }))
 }
 

@@ -14,6 +14,8 @@ mod rbac;
 mod reviews;
 mod token;
 mod user;
+mod watch_guard;
+mod watchers;
 
 pub use access::{Access, AccessConfig, PeerCertificates, ServiceAccountIssuer};
 pub(crate) use access::{authorize, decide};
@@ -32,6 +34,8 @@ pub use user::{
     GROUP_AUTHENTICATED, GROUP_MASTERS, GROUP_SERVICE_ACCOUNTS, GROUP_UNAUTHENTICATED, USER_ANONYMOUS, UserInfo,
     service_account_user,
 };
+pub(crate) use watch_guard::WatchGuard;
+pub(crate) use watchers::Dependency;
 
 use crate::request::RequestInfo;
 

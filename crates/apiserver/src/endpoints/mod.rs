@@ -46,6 +46,7 @@ pub(crate) use store::api_error;
 /// A request to a registered resource.
 pub(crate) struct Call<'a> {
     pub(crate) cx: &'a Context,
+    pub(crate) parts: &'a http::request::Parts,
     pub(crate) resource: &'a RegisteredResource,
     pub(crate) query: &'a Query,
     pub(crate) accept: Accept,

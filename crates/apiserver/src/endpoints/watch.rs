@@ -20,6 +20,7 @@ use super::options::ListOptions;
 use super::render::Renderer;
 use super::store::{self, LazyObject};
 use super::{Call, Output};
+use crate::auth::WatchGuard;
 use crate::body::CHUNK_SIZE;
 use crate::registry::RegisteredResource;
 use crate::server::Context;
@@ -61,6 +62,9 @@ struct WatchStream {
     deadline: Pin<Box<Sleep>>,
     stopped: Pin<Box<WaitForCancellationFutureOwned>>,
     ended: bool,
+    guard: Option<WatchGuard>,
+    /// The revision of the last event read from `source`.
+    last_event: Revision,
     /// Counts against the tenant's watch limit.
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -133,6 +137,8 @@ async fn open(
         // Use a child token, so watches do not contend on the lock of the tenant's token.
         stopped: Box::pin(call.cx.tenant.stop_watches.child_token().cancelled_owned()),
         ended: false,
+        guard: WatchGuard::new(call.cx, call.parts),
+        last_event: Revision::default(),
         _permit: permit,
     };
     Ok(futures::stream::unfold(stream, |mut stream| async move { stream.next().await.map(|frame| (frame, stream)) }))
@@ -163,13 +169,41 @@ async fn bookmark_timer(bookmark: &mut Option<Pin<Box<Sleep>>>) {
     }
 }
 
+/// Waits until the client's access must be checked. Never completes without a guard.
+async fn check_due(guard: &mut Option<WatchGuard>) {
+    match guard {
+        Some(guard) => guard.due().await,
+        None => std::future::pending().await,
+    }
+}
+
 impl WatchStream {
-    /// Returns the events that are ready, up to about one chunk, without waiting for more. A burst then costs one
-    /// HTTP/2 frame and one TLS record.
+    /// Returns the next frame. If the client has lost access, an error replaces the frame and ends the watch.
     async fn next(&mut self) -> Option<Bytes> {
-        if self.ended {
-            return None;
+        while !self.ended {
+            let batch = self.next_batch().await?;
+            if let Some(guard) = &mut self.guard {
+                let access = tokio::select! {
+                    biased;
+                    access = guard.check(self.last_event) => access,
+                    () = self.stopped.as_mut() => return None,
+                    () = self.deadline.as_mut() => return None,
+                };
+                if let Err(error) = access {
+                    self.ended = true;
+                    return Some(error_frame(&error));
+                }
+            }
+            if !batch.is_empty() {
+                return Some(Bytes::from(batch));
+            }
         }
+        None
+    }
+
+    /// Returns the events that are ready, up to about one chunk, without waiting for more. A burst then costs one
+    /// HTTP/2 frame and one TLS record. Returns an empty batch when an access check is due.
+    async fn next_batch(&mut self) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         self.write_initial(&mut out);
         while out.is_empty() && !self.ended {
@@ -185,9 +219,10 @@ impl WatchStream {
                     self.write_next(event.map(Some), &mut out);
                     self.write_ready(&mut out);
                 }
+                () = check_due(&mut self.guard) => break,
             }
         }
-        Some(Bytes::from(out)).filter(|out| !out.is_empty())
+        Some(out)
     }
 
     /// Appends up to one chunk of initial events, and their closing bookmark after the last.
@@ -230,6 +265,7 @@ impl WatchStream {
 
     /// Filters an event through the selectors and appends the result, if any.
     fn write_event(&mut self, event: &Event, out: &mut Vec<u8>) {
+        self.last_event = event.revision;
         let matches = |stored: &LazyObject<'_>| self.predicate.matches(&self.resource, stored);
         let stored = LazyObject::new(&event.entry);
         let is_selected = matches(&stored);

@@ -1,7 +1,8 @@
 //! Keeps each tenant's CRD registry and RBAC index in sync with the store.
 //!
 //! One task watches the store for all tenants. A write to a CRD or an RBAC object returns only after that task has
-//! applied it, so the change is in effect for the client's next request.
+//! applied it, so the change is in effect for the client's next request. The task also notifies the open watches whose
+//! access a write may have revoked.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Sc
 use tokio::sync::Notify;
 
 use super::{ApiServer, TenantState};
+use crate::auth::Dependency;
 use crate::crd;
 use crate::status::ApiError;
 
@@ -71,9 +73,15 @@ impl ApiServer {
         if !is_cached(resource) {
             return;
         }
-        let synced = self.shared.synced.wait_for(|current| current >= Some(revision));
         // The write has succeeded, so respond even if the caches lag.
-        let _ = tokio::time::timeout(SYNC_TIMEOUT, synced).await;
+        let _ = tokio::time::timeout(SYNC_TIMEOUT, self.synced_to(revision)).await;
+    }
+
+    /// Waits until the sync task has applied the event at `revision` and all earlier ones.
+    pub(crate) async fn synced_to(&self, revision: Revision) {
+        if self.shared.synced.revision() < Some(revision) {
+            self.shared.synced.wait_for(|current| current >= Some(revision)).await;
+        }
     }
 
     /// Runs the sync task until the server stops.
@@ -112,6 +120,11 @@ impl ApiServer {
                 if event.entry.resource.as_str() == CLUSTER_ROLES {
                     self.aggregation().enqueue(&event.tenant);
                 }
+            }
+            if let Some(dependency) = Dependency::changed_by(&event)
+                && let Some(tenant) = self.known_tenant(&event.tenant)
+            {
+                tenant.access.watchers.notify(&dependency);
             }
             *from = event.revision;
             self.shared.synced.advance(event.revision);

@@ -127,6 +127,7 @@ impl TenantState {
     /// Cancels all of the tenant's work and waits for it. No new work starts afterwards.
     pub(super) async fn end(&self) {
         self.removed.cancel();
+        self.access.watchers.notify_all();
         self.work.close();
         self.work.wait().await;
     }

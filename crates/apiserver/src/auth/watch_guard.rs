@@ -1,0 +1,127 @@
+//! Ends a watch when its client loses its identity or permission.
+//!
+//! The guard repeats authentication and authorization only after a dependency has changed or a credential has expired.
+//! The cache sync task reports changes in revision order. A watch holds back each batch until that task has reached it,
+//! so an event cannot overtake an earlier revocation.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_store::Revision;
+use http::request::Parts;
+use jiff::Timestamp;
+use tokio::time::{Instant, Sleep, sleep};
+
+use super::authenticate::{bound_objects, next_expiry, token_claims};
+use super::watchers::{Dependency, Subscription};
+use super::{PeerCertificates, UserInfo};
+use crate::request::RequestInfo;
+use crate::server::{ApiServer, Context, TenantState};
+use crate::service::authenticate_and_authorize;
+use crate::status::ApiError;
+
+/// Maximum delay of the expiry timer, which does not follow changes of the wall clock.
+const MAX_TIMER_DELAY: Duration = Duration::from_secs(10 * 60);
+
+/// The access check of one open watch.
+pub(crate) struct WatchGuard {
+    server: ApiServer,
+    tenant: Arc<TenantState>,
+    info: RequestInfo,
+    credentials: Parts,
+    subscription: Arc<Subscription>,
+    /// The time at which the last check stops being valid.
+    expires: Timestamp,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl WatchGuard {
+    /// Creates the guard for a request. In-process users cannot be revoked and need none.
+    pub(crate) fn new(cx: &Context, parts: &Parts) -> Option<Self> {
+        if cx.user.is_in_process() {
+            return None;
+        }
+        let claims = token_claims(&cx.tenant, parts);
+        let objects = claims.iter().flat_map(bound_objects).map(|(resource, namespace, name)| Dependency::Object {
+            resource,
+            namespace: namespace.into(),
+            name: name.into(),
+        });
+        Some(WatchGuard {
+            server: cx.server.clone(),
+            tenant: Arc::clone(&cx.tenant),
+            info: cx.info.clone(),
+            credentials: credentials(parts),
+            subscription: cx.tenant.access.watchers.subscribe(objects),
+            expires: Timestamp::MAX,
+            timer: Box::pin(sleep(MAX_TIMER_DELAY)),
+        })
+    }
+
+    /// Waits until an idle watch must call [`WatchGuard::check`]. This method is cancel-safe.
+    pub(crate) async fn due(&mut self) {
+        tokio::select! {
+            biased;
+            () = self.subscription.stale() => {}
+            () = self.timer.as_mut() => self.expires = Timestamp::MIN,
+        }
+    }
+
+    /// Checks that the client may receive everything read so far. `revision` is that of the last event.
+    pub(crate) async fn check(&mut self, revision: Revision) -> Result<(), ApiError> {
+        loop {
+            let synced = tokio::select! {
+                biased;
+                () = self.server.synced_to(revision) => true,
+                // The sync task may never see the events of a removed tenant.
+                () = self.subscription.stale() => false,
+            };
+            if self.subscription.take_stale() || self.expires <= self.server.clock().now() {
+                // Boxed, so that the rare check does not enlarge every open watch.
+                Box::pin(self.reauthorize()).await?;
+            }
+            if synced {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn reauthorize(&mut self) -> Result<(), ApiError> {
+        let WatchGuard { server, tenant, credentials, info, .. } = &*self;
+        // Read the clock first, so that an expiry during the check causes another one.
+        let now = server.clock().now();
+        let check = async {
+            authenticate_and_authorize(server, tenant, credentials, info).await?;
+            next_expiry(server, tenant, credentials, now).await
+        };
+        let removed = || ApiError::unavailable("the cluster is no longer served");
+        self.expires = tenant.run_until_removed(check).await.ok_or_else(removed)??;
+        let delay = self.expires.duration_since(now).unsigned_abs();
+        self.timer.as_mut().reset(Instant::now() + delay.min(MAX_TIMER_DELAY));
+        Ok(())
+    }
+}
+
+impl Drop for WatchGuard {
+    fn drop(&mut self) {
+        self.tenant.access.watchers.unsubscribe(&self.subscription);
+    }
+}
+
+/// Copies the parts of a request that identify its user. Other extensions hold permits that a watch must not keep.
+fn credentials(parts: &Parts) -> Parts {
+    let (mut copy, ()) = http::Request::new(()).into_parts();
+    for (name, value) in &parts.headers {
+        if name == http::header::AUTHORIZATION || name.as_str().starts_with("impersonate-") {
+            copy.headers.append(name, value.clone());
+        }
+    }
+    if let Some(certificates) = parts.extensions.get::<PeerCertificates>() {
+        copy.extensions.insert(certificates.clone());
+    }
+    if let Some(user) = parts.extensions.get::<UserInfo>() {
+        copy.extensions.insert(user.clone());
+    }
+    copy
+}
