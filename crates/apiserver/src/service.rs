@@ -168,7 +168,7 @@ where
     let _running = server.metrics().begin();
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
-    let Some((tenant, path)) = resolve_tenant(&parts) else { return finish(server, &parts, plain_not_found()) };
+    let Some((tenant, path)) = resolve_tenant(server, &parts) else { return finish(server, &parts, plain_not_found()) };
     let info = RequestInfo::parse(&parts.method, path, &query);
     let verb = info.verb;
     let response = match server.tenant(&tenant) {
@@ -183,11 +183,12 @@ where
 }
 
 /// Returns a request's tenant and the remaining path. Returns `None` if the connection is bound to another tenant.
-fn resolve_tenant(parts: &Parts) -> Option<(Tenant, &str)> {
+fn resolve_tenant<'a>(server: &ApiServer, parts: &'a Parts) -> Option<(Tenant, &'a str)> {
     let path = parts.uri.path();
     let bound = parts.extensions.get::<ConnectionTenant>();
     let Some(rest) = path.strip_prefix(TENANT_PREFIX) else {
-        return Some((bound.map_or_else(Tenant::platform, |bound| bound.0.clone()), path));
+        let tenant = bound.map(|bound| bound.0.clone()).or_else(|| issuing_tenant(server, parts));
+        return Some((tenant.unwrap_or_else(Tenant::platform), path));
     };
     let (id, path) = rest.find('/').map_or((rest, "/"), |slash| rest.split_at(slash));
     let tenant = Tenant::logical(id);
@@ -207,6 +208,15 @@ fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<Re
     let message =
         "this cluster is suspended: its etcd or API server has 0 replicas, or the object that owns it is gone";
     status_response(&ApiError::unavailable(message), errors_accept(parts))
+}
+
+/// Returns the logical cluster that the request's token names as its issuer. That cluster then verifies the token.
+///
+/// `kubectl get --raw` and `kubectl proxy` drop the path of the server URL, so only the token identifies the cluster.
+fn issuing_tenant(server: &ApiServer, parts: &Parts) -> Option<Tenant> {
+    let issuer = auth::claimed_issuer(parts)?;
+    let tenant = Tenant::logical(issuer.rsplit_once(TENANT_PREFIX)?.1);
+    (server.tenant(&tenant).is_some() || server.is_suspended(&tenant)).then_some(tenant)
 }
 
 async fn serve_tenant<B>(

@@ -96,8 +96,11 @@ async fn token_is_valid_only_in_its_own_cluster() {
     let mut platform = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
     platform.auth_infos[0].auth_info = Some(token);
     let platform = client_from(&serde_json::to_string(&platform).expect("JSON")).await;
-    let response = Api::<Namespace>::all(platform).list(&ListParams::default()).await;
-    assert_eq!(code(response), 401, "the token of a cluster worked at the platform");
+    // Without the cluster's path, as in `kubectl get --raw`, the token still reaches only its own cluster.
+    let (unprefixed, own) = (Api::<Namespace>::all(platform), Api::<Namespace>::all(client_from(&first).await));
+    let reached = unprefixed.list(&ListParams::default()).await.expect("list succeeds").items;
+    assert_eq!(reached, own.list(&ListParams::default()).await.expect("list succeeds").items);
+    assert_eq!(code(unprefixed.get("one").await), 404, "the token of a cluster read a namespace of the platform");
 }
 
 #[tokio::test]

@@ -169,6 +169,13 @@ pub(super) async fn next_expiry(
     Ok(times.filter(|time| *time > now).min().unwrap_or(Timestamp::MAX))
 }
 
+/// Returns the unverified issuer of the bearer token, if that is the request's only credential.
+pub(crate) fn claimed_issuer(parts: &Parts) -> Option<String> {
+    let has_other =
+        parts.extensions.get::<PeerCertificates>().is_some() || parts.extensions.get::<UserInfo>().is_some();
+    unverified_issuer(bearer_token(parts).filter(|_| !has_other)?)
+}
+
 fn bearer_token(parts: &Parts) -> Option<&str> {
     let header = parts.headers.get(http::header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = header.trim().split_once(' ')?;

@@ -20,7 +20,7 @@ mod watchers;
 pub use access::{Access, AccessConfig, PeerCertificates, ServiceAccountIssuer};
 pub(crate) use access::{authorize, decide};
 pub(crate) use action::{Action, ActionTarget};
-pub(crate) use authenticate::authenticate;
+pub(crate) use authenticate::{authenticate, claimed_issuer};
 pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;
 pub(crate) use openid::{OpenIdDocument, openid_document};
