@@ -15,6 +15,7 @@
 mod client;
 mod crds;
 mod defaults;
+mod event_expiry;
 mod garbage_collector;
 mod graph;
 mod index;
@@ -35,6 +36,7 @@ use futures::FutureExt as _;
 use tokio::task::JoinSet;
 
 use client::{Client, ReconcileError};
+pub(crate) use event_expiry::expire_events;
 use index::Index;
 use queue::{Item, Queue, Work};
 

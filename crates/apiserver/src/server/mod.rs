@@ -149,6 +149,7 @@ impl ApiServer {
         server.spawn_critical("the CRD and RBAC cache sync", server.clone().sync_caches());
         server.spawn_critical("the ClusterRole aggregation controller", run_aggregation(server.clone()));
         server.spawn_critical("the built-in controllers", controllers::run(server.clone()));
+        server.spawn_critical("the Event expiry", controllers::expire_events(server.clone()));
         server
     }
 
