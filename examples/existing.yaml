@@ -32,3 +32,21 @@ spec:
   profiles: [existing/production]
   traits:
   - trait: infrastructure/vendor/example
+  # RBAC does not confine Pods. Enforce Pod Security for the whole cluster, or a privileged Pod can take over its node.
+  permissionCeiling:
+  # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: ["*"]
+    scope: PrefixedNamespaces
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get, list, watch, create, update, patch, delete]
+  # Administrators can request anything.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: ["*"]
+    requesterGroups: ["system:masters", "kubeadm:cluster-admins"]
+  - nonResourceURLs: ["*"]
+    verbs: ["*"]
+    requesterGroups: ["system:masters", "kubeadm:cluster-admins"]

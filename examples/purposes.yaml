@@ -6,6 +6,23 @@ metadata:
 spec:
   dedicated: false
   maxClusters: 1
+  permissionCeiling:
+  # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: ["*"]
+    scope: PrefixedNamespaces
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get, list, watch, create, update, patch, delete]
+  # Administrators can request anything.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: ["*"]
+    requesterGroups: ["system:masters", "kubeadm:cluster-admins"]
+  - nonResourceURLs: ["*"]
+    verbs: ["*"]
+    requesterGroups: ["system:masters", "kubeadm:cluster-admins"]
 ---
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
@@ -17,6 +34,23 @@ spec:
   traits:
   - trait: cluster.openmcp.cloud/workerless
     optional: true
+  permissionCeiling:
+  # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: ["*"]
+    scope: PrefixedNamespaces
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get, list, watch, create, update, patch, delete]
+  # Administrators can request anything.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: ["*"]
+    requesterGroups: ["system:masters", "kubeadm:cluster-admins"]
+  - nonResourceURLs: ["*"]
+    verbs: ["*"]
+    requesterGroups: ["system:masters", "kubeadm:cluster-admins"]
 ---
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose

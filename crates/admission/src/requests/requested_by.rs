@@ -1,6 +1,10 @@
-//! Records the creator of an AccessRequest in the immutable field `spec.requestedBy`.
+//! Records the creator of an AccessRequest in the immutable field `spec.requestedBy`, and keeps other users from
+//! borrowing the creator's groups.
 
-use allotment_api::requests::RequestedBy;
+use allotment_api::requests::{AccessRequestSpec, RequestedBy};
+use allotment_core::access::reserved_rules::{deny_access_edit, deny_purposes};
+use allotment_core::requests::Snapshot;
+use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 use serde_json::{Value, json};
 
@@ -35,4 +39,30 @@ pub(crate) fn requested_by(request: &Request<'_>, platform: bool, object: &mut V
         object["spec"]["requestedBy"] = stored;
     }
     Ok(())
+}
+
+/// Rejects a valid new spec that would let the caller use ceiling rules reserved for an AccessRequest's creator.
+pub(crate) fn check_reserved_rules(
+    request: &Request<'_>,
+    spec: &Value,
+    snapshot: Option<&Snapshot>,
+) -> Result<(), Denial> {
+    let groups = &request.caller.groups;
+    let denial = match (request.kind, snapshot) {
+        ("AccessRequest", _) if request.operation == Operation::Update => {
+            serde_json::from_value(spec.clone()).ok().and_then(|spec: AccessRequestSpec| match snapshot {
+                Some(snapshot) => deny_access_edit(snapshot, request.namespace, &spec, groups),
+                None => spec.requested_by?.groups.iter().any(|group| !groups.contains(group)).then(|| {
+                    "spec: cannot check a change to another user's AccessRequest while the controllers start; retry"
+                        .to_owned()
+                }),
+            })
+        }
+        ("ClusterRequest", Some(snapshot)) if spec["purposes"] != request.old_object["spec"]["purposes"] => {
+            let purposes: Vec<String> = serde_json::from_value(spec["purposes"].clone()).unwrap_or_default();
+            deny_purposes(snapshot, &ObjectKey::new(request.namespace, request.name), &purposes, groups)
+        }
+        _ => None,
+    };
+    denial.map_or(Ok(()), |message| Err(Denial::Forbidden(message)))
 }

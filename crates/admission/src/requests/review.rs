@@ -129,6 +129,9 @@ pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_
     if !report.errors.is_empty() {
         return Err(Denial::Invalid(report.errors));
     }
+    if !unchanged && !config.is_platform(request.caller) {
+        super::requested_by::check_reserved_rules(request, &object["spec"], snapshot)?;
+    }
     Ok(Reviewed { object: mutated, warnings: bounded(report.warnings, 0, "") })
 }
 

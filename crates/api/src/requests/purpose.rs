@@ -159,6 +159,10 @@ pub struct CeilingRule {
     /// Scope of the rule. Defaults to `Any`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<CeilingScope>,
+    /// Limits the rule to AccessRequests created by a member of one of these groups. An empty list matches all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub requester_groups: Vec<String>,
 }
 
 /// Scope of the rule. `Any` (the default) applies everywhere. `PrefixedNamespaces` applies only in namespaces with the

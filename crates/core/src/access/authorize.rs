@@ -12,6 +12,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
+use super::reserved_rules::{creator_groups, is_open_to};
 use crate::requests::{Snapshot, mark_prefix_verified, owns, selects, tenant_of};
 use crate::write::{ObjectKey, Write};
 
@@ -218,7 +219,8 @@ fn check_ceilings(
     prefix: &str,
 ) -> Result<(), Refused> {
     let dedicated = cluster.spec.dedicated == Some(true);
-    for ClusterCeiling { purpose, rules } in ceilings_of(snapshot, cluster) {
+    for ClusterCeiling { purpose, mut rules } in ceilings_of(snapshot, cluster) {
+        rules.retain(|rule| is_open_to(rule, creator_groups(&request.spec)));
         for permission in &request.spec.permissions {
             let prefixed = match &permission.namespace {
                 _ if dedicated => true,

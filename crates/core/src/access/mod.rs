@@ -20,6 +20,7 @@ mod prefix_table;
 mod rbac_isolation;
 pub mod redact;
 mod remote_objects;
+pub mod reserved_rules;
 mod status;
 
 pub use decide::{decide_access, fallback_secret_name};

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use crate::areas::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
-use crate::install::roles;
+use crate::install::{purposes, roles};
 
 /// Annotation with the version of the platform that installed a CRD.
 const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
@@ -80,6 +80,9 @@ impl<'a> Installer<'a> {
 
     async fn create_defaults(&self, Defaults { marker, objects }: Defaults) -> Result<(), LandscapeError> {
         if self.has_marker(marker).await? {
+            if marker == INITIALIZED_MARKER {
+                purposes::upgrade(&self.client, self.manager, objects()?).await?;
+            }
             return Ok(());
         }
         try_join_all(objects()?.into_iter().map(|manifest| self.create(manifest))).await?;

@@ -3,5 +3,6 @@
 pub(crate) mod conflicts;
 pub(crate) mod manifests;
 pub(crate) mod permissions;
+mod purposes;
 pub(crate) mod roles;
 pub(crate) mod watch;

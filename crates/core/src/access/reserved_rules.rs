@@ -1,0 +1,65 @@
+//! Permission ceiling rules that are reserved for some groups (`requesterGroups`).
+//!
+//! A rule applies according to the AccessRequest's creator. Another user could borrow the creator's groups by editing
+//! the AccessRequest, or by replacing the ClusterRequest that it refers to. Admission rejects both.
+
+use allotment_api::requests::{AccessRequestSpec, CeilingRule, ClusterCeiling, ObjectRef};
+
+use super::authorize::ceilings_of;
+use crate::requests::{Snapshot, ceilings};
+use crate::write::ObjectKey;
+
+/// Returns the denial message if a user in `groups` must not change an AccessRequest in `namespace` to `spec`.
+pub fn deny_access_edit(
+    snapshot: &Snapshot,
+    namespace: &str,
+    spec: &AccessRequestSpec,
+    groups: &[String],
+) -> Option<String> {
+    let purpose = borrowed_from(&target_ceilings(snapshot, namespace, spec), spec, groups)?;
+    Some(format!(
+        "spec: Purpose {purpose:?} allows the creator of this AccessRequest more permissions than you; create your own \
+         AccessRequest"
+    ))
+}
+
+/// Returns the denial message if a user in `groups` must not give the ClusterRequest `key` these Purposes.
+pub fn deny_purposes(snapshot: &Snapshot, key: &ObjectKey, purposes: &[String], groups: &[String]) -> Option<String> {
+    let referrers = snapshot.access_to_request.get(key)?;
+    let ceilings = ceilings(snapshot, purposes, &[]);
+    referrers.iter().find_map(|access| {
+        let purpose = borrowed_from(&ceilings, &snapshot.access.get(access)?.spec, groups)?;
+        Some(format!(
+            "spec.purposes: AccessRequest {access} refers to this ClusterRequest, and Purpose {purpose:?} allows its \
+             creator more permissions than you; delete that AccessRequest or choose another name"
+        ))
+    })
+}
+
+pub(super) fn creator_groups(spec: &AccessRequestSpec) -> &[String] {
+    spec.requested_by.as_ref().map_or(&[], |creator| &creator.groups)
+}
+
+/// Returns whether a user in `groups` can use the rule.
+pub(super) fn is_open_to(rule: &CeilingRule, groups: &[String]) -> bool {
+    rule.requester_groups.is_empty() || rule.requester_groups.iter().any(|group| groups.contains(group))
+}
+
+/// Returns a Purpose with a rule that is open to the AccessRequest's creator but not to `groups`.
+fn borrowed_from(ceilings: &[ClusterCeiling], spec: &AccessRequestSpec, groups: &[String]) -> Option<String> {
+    let is_borrowed = |rule: &CeilingRule| is_open_to(rule, creator_groups(spec)) && !is_open_to(rule, groups);
+    ceilings.iter().find(|ceiling| ceiling.rules.iter().any(is_borrowed)).map(|ceiling| ceiling.purpose.clone())
+}
+
+/// Returns the ceilings of the AccessRequest's target. A target that does not exist yet could get any Purpose.
+fn target_ceilings(snapshot: &Snapshot, namespace: &str, spec: &AccessRequestSpec) -> Vec<ClusterCeiling> {
+    let key = |target: &ObjectRef| ObjectKey::new(target.namespace.as_deref().unwrap_or(namespace), &target.name);
+    let request = spec.request_ref.as_ref().and_then(|target| snapshot.request(&key(target)));
+    let bound = request.and_then(|request| snapshot.tenancies.get(request.metadata.uid.as_deref()?)?.first());
+    let cluster = spec.cluster_ref.as_ref().map(key).or_else(|| bound.cloned());
+    match (cluster.and_then(|key| snapshot.cluster(&key)), request) {
+        (Some(cluster), _) => ceilings_of(snapshot, cluster),
+        (None, Some(request)) => ceilings(snapshot, &request.spec.purposes, &[]),
+        (None, None) => ceilings(snapshot, &snapshot.purposes.keys().cloned().collect::<Vec<_>>(), &[]),
+    }
+}
