@@ -1,5 +1,5 @@
-//! The cleanup controller for target clusters. It removes identities that outlived their AccessRequests, releases the
-//! quarantined prefixes of former tenants, and keeps the name prefix policy in place.
+//! The cleanup controller for target clusters. It removes identities that outlived their AccessRequests or tenants,
+//! releases the quarantined prefixes of former tenants, and keeps the name prefix policy in place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,20 +7,21 @@ use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
 use allotment_api::requests::{AccessRequest, Cluster};
+use allotment_core::access::released::{decide_revocation, released_prefixes};
 use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
 use async_trait::async_trait;
 use jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
-use tracing::debug;
+use tracing::{debug, info};
 
 use crate::cache::{RequestsCache, State};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
-use crate::remote::rbac;
+use crate::remote::{rbac, released};
 
 const MANAGER: &str = "allot-insides";
 /// Timeout for reading and sweeping one cluster.
@@ -29,6 +30,8 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between scans for quarantined prefixes. No watch covers them, and a scan lists all cluster-scoped objects.
 const PREFIX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum revocation passes per reconcile. The second normally finds nothing.
+const MAX_REVOCATION_PASSES: usize = 4;
 
 pub(crate) struct CleanupController {
     client: Client,
@@ -46,7 +49,7 @@ pub(crate) struct CleanupController {
 #[derive(Default)]
 struct History {
     swept: BTreeSet<String>,
-    /// The prefixes and time of the last scan.
+    /// The prefixes that the last scan found in use, and its time.
     scans: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
 }
 
@@ -135,6 +138,32 @@ impl CleanupController {
         Ok(cluster.status.iter().flat_map(|status| &status.leftovers).any(|leftover| active.contains(&leftover.uid)))
     }
 
+    /// Revokes the ServiceAccounts of former tenants, which can create more meanwhile. Returns whether none is left.
+    async fn revoke_released(
+        &self,
+        key: &ObjectKey,
+        cluster: &Cluster,
+        admin: &AdminAccess,
+    ) -> Result<bool, ReconcileError> {
+        let prefixes = released_prefixes(cluster);
+        if prefixes.is_empty() {
+            return Ok(true);
+        }
+        for _ in 0..MAX_REVOCATION_PASSES {
+            let (accounts, bindings) = released::read(&admin.client).await?;
+            let Some(plan) = decide_revocation(&prefixes, &accounts, &bindings) else { return Ok(true) };
+            // A stale cache could show a prefix as released that already has a new tenant.
+            let live = Api::<Cluster>::namespaced(self.client.clone(), &key.namespace).get(&key.name).await?;
+            if live.uid() != cluster.uid() || !prefixes.is_subset(&released_prefixes(&live)) {
+                break;
+            }
+            released::apply(&admin.client, &plan).await?;
+            let (accounts, bindings) = (plan.accounts.len(), plan.bindings.len());
+            info!(cluster = %key, accounts, bindings, "revoked the ServiceAccounts of former tenants");
+        }
+        Ok(false)
+    }
+
     /// Ends the quarantine of prefixes that no object uses any more.
     async fn scan_prefixes(
         &self,
@@ -150,7 +179,7 @@ impl CleanupController {
             self.executor.apply(&write).await?;
         }
         // Record the scan only after the write, so that a failed write is retried soon.
-        self.history().scans.insert(uid.to_owned(), (prefixes, self.env.now()));
+        self.history().scans.insert(uid.to_owned(), (&prefixes - &free, self.env.now()));
         Ok(())
     }
 }
@@ -220,10 +249,14 @@ impl CleanupController {
         if !work.sweep && work.prefixes.is_empty() {
             return Ok(work.next_scan.map_or(Next::Change, Next::After));
         }
+        // Yields whether work remains.
         let attempt = async {
             let admin = self.providers.admin_access(&self.cache, cluster).await?;
             let still_active = work.sweep && self.sweep(cluster, uid, &admin).await?;
             if !work.prefixes.is_empty() {
+                if !self.revoke_released(key, cluster, &admin).await? {
+                    return Ok(true);
+                }
                 self.scan_prefixes(key, uid, &admin, work.prefixes.clone()).await?;
             }
             Ok::<_, ReconcileError>(still_active)

@@ -4,6 +4,7 @@ mod policy_watch;
 pub(crate) mod prefix_policy;
 pub(crate) mod prefix_scan;
 pub(crate) mod rbac;
+pub(crate) mod released;
 
 #[cfg(test)]
 pub(crate) use prefix_policy::PolicyError;

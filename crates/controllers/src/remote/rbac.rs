@@ -58,7 +58,7 @@ async fn objects(cluster: &Client, labels: &str) -> Result<Vec<Value>, kube::Err
     Ok([accounts, cluster_roles, cluster_bindings, roles, bindings].concat())
 }
 
-async fn list<K>(cluster: &Client, params: &ListParams) -> Result<Vec<Value>, kube::Error>
+pub(super) async fn list<K>(cluster: &Client, params: &ListParams) -> Result<Vec<Value>, kube::Error>
 where
     K: Resource<DynamicType = ()> + Clone + std::fmt::Debug + DeserializeOwned + Serialize,
 {
@@ -126,7 +126,7 @@ async fn apply_change(cluster: &Client, change: &Change) -> Result<(), kube::Err
     }
 }
 
-fn parse(cluster: &Client, value: &Value) -> Result<(Api<DynamicObject>, DynamicObject), kube::Error> {
+pub(super) fn parse(cluster: &Client, value: &Value) -> Result<(Api<DynamicObject>, DynamicObject), kube::Error> {
     let text = |field: &str| value[field].as_str().unwrap_or_default();
     let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
     let api = dynamic(cluster, text("apiVersion"), text("kind"), namespace);

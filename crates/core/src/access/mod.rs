@@ -19,6 +19,7 @@ pub mod prefix_policy;
 mod prefix_table;
 mod rbac_isolation;
 pub mod redact;
+pub mod released;
 mod remote_objects;
 pub mod reserved_rules;
 mod status;

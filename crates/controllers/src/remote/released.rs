@@ -1,0 +1,44 @@
+//! Revokes the ServiceAccounts of former tenants in a target cluster.
+
+use allotment_core::access::released::Revocation;
+use k8s_openapi::api::core::v1::ServiceAccount;
+use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
+use kube::{Client, ResourceExt};
+use serde_json::{Value, json};
+
+use super::rbac::{MANAGER, list, parse};
+use crate::framework::{is_conflict, is_not_found};
+
+/// Lists all ServiceAccounts and all role bindings.
+pub(crate) async fn read(cluster: &Client) -> Result<(Vec<Value>, Vec<Value>), kube::Error> {
+    let all = ListParams::default();
+    let accounts = list::<ServiceAccount>(cluster, &all).await?;
+    let mut bindings = list::<ClusterRoleBinding>(cluster, &all).await?;
+    bindings.extend(list::<RoleBinding>(cluster, &all).await?);
+    Ok((accounts, bindings))
+}
+
+/// Applies a revocation. Skips objects that changed after they were read, so the caller must read again.
+pub(crate) async fn apply(cluster: &Client, plan: &Revocation<'_>) -> Result<(), kube::Error> {
+    for account in &plan.accounts {
+        let (api, account) = parse(cluster, account)?;
+        let params =
+            DeleteParams::default().preconditions(Preconditions { uid: account.uid(), resource_version: None });
+        skip_stale(api.delete(&account.name_any(), &params).await)?;
+    }
+    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    for (binding, subjects) in &plan.bindings {
+        let (api, binding) = parse(cluster, binding)?;
+        let patch = json!({"metadata": {"resourceVersion": binding.resource_version()}, "subjects": subjects});
+        skip_stale(api.patch(&binding.name_any(), &params, &Patch::Merge(patch)).await)?;
+    }
+    Ok(())
+}
+
+fn skip_stale<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
+        Err(error) if !is_not_found(&error) && !is_conflict(&error) => Err(error),
+        _ => Ok(()),
+    }
+}

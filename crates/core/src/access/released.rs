@@ -1,0 +1,117 @@
+//! Plans the revocation of the ServiceAccounts that former tenants left in a shared Cluster.
+//!
+//! Deleting a ServiceAccount invalidates its tokens. That is not enough, because a finalizer can delay the deletion and
+//! Kubernetes recreates `default`. The accounts are therefore also removed from role bindings.
+
+use std::collections::BTreeSet;
+
+use allotment_api::requests::Cluster;
+use serde_json::Value;
+
+use super::names::enforced_prefixes;
+use crate::requests::{owns, quarantined};
+
+/// Groups that include the ServiceAccounts of every namespace.
+const BROAD_GROUPS: [&str; 2] = ["system:authenticated", "system:serviceaccounts"];
+
+/// The changes that revoke former tenants' ServiceAccounts.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Revocation<'a> {
+    /// The ServiceAccounts to delete.
+    pub accounts: Vec<&'a Value>,
+    /// The bindings to update afterwards, each with its remaining subjects.
+    pub bindings: Vec<(&'a Value, Vec<&'a Value>)>,
+}
+
+/// Returns the prefixes of former tenants. An unverified prefix is excluded: its namespaces may not be the tenant's.
+pub fn released_prefixes(cluster: &Cluster) -> BTreeSet<String> {
+    &quarantined(cluster) & &enforced_prefixes(cluster)
+}
+
+/// Plans the revocation for `prefixes`, or returns `None` if it is complete.
+pub fn decide_revocation<'a>(
+    prefixes: &BTreeSet<String>,
+    accounts: &'a [Value],
+    bindings: &'a [Value],
+) -> Option<Revocation<'a>> {
+    let is_released = |namespace: &str| prefixes.iter().any(|prefix| owns(prefix, namespace));
+    let mut plan = Revocation::default();
+    for binding in bindings {
+        let subjects = binding["subjects"].as_array().into_iter().flatten();
+        let (revoked, remaining): (Vec<_>, Vec<_>) =
+            subjects.partition(|subject| account_namespace(subject, binding).is_some_and(is_released));
+        if !revoked.is_empty() {
+            plan.bindings.push((binding, remaining));
+        }
+    }
+    plan.accounts.extend(accounts.iter().filter(|account| {
+        let metadata = &account["metadata"];
+        metadata["namespace"].as_str().is_some_and(is_released) && metadata["deletionTimestamp"].is_null()
+    }));
+    // `default` always comes back, so delete it only along with other changes.
+    let has_others = plan.accounts.iter().any(|account| account["metadata"]["name"] != "default");
+    (has_others || !plan.bindings.is_empty()).then_some(plan)
+}
+
+/// Returns the namespace whose ServiceAccounts a subject names. A broad group counts for the binding's own namespace.
+fn account_namespace<'a>(subject: &'a Value, binding: &'a Value) -> Option<&'a str> {
+    let (name, own_namespace) = (subject["name"].as_str()?, binding["metadata"]["namespace"].as_str());
+    match subject["kind"].as_str()? {
+        "ServiceAccount" => subject["namespace"].as_str().filter(|namespace| !namespace.is_empty()).or(own_namespace),
+        "User" => Some(name.strip_prefix("system:serviceaccount:")?.split_once(':')?.0),
+        "Group" if BROAD_GROUPS.contains(&name) => own_namespace,
+        "Group" => name.strip_prefix("system:serviceaccounts:"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn prefixes() -> BTreeSet<String> {
+        BTreeSet::from(["old-".to_owned()])
+    }
+
+    #[test]
+    fn removes_only_subjects_under_the_prefix() {
+        for (namespace, subject, revoked) in [
+            (None, json!({"kind": "ServiceAccount", "name": "ci", "namespace": "old-a"}), true),
+            (None, json!({"kind": "Group", "name": "system:serviceaccounts:old-a"}), true),
+            (None, json!({"kind": "Group", "name": "system:authenticated"}), false),
+            (Some("new-a"), json!({"kind": "User", "name": "system:serviceaccount:old-a:ci"}), true),
+            (Some("new-a"), json!({"kind": "ServiceAccount", "name": "old-a"}), false),
+            (Some("old-a"), json!({"kind": "ServiceAccount", "name": "ci"}), true),
+            (Some("old-a"), json!({"kind": "Group", "name": "system:authenticated"}), true),
+            (Some("old-a"), json!({"kind": "ServiceAccount", "name": "a", "namespace": "allot-access"}), false),
+        ] {
+            let other = json!({"kind": "User", "name": "operator"});
+            let bindings = [json!({"metadata": {"namespace": namespace}, "subjects": [subject, other]})];
+            let remaining = decide_revocation(&prefixes(), &[], &bindings).map(|plan| plan.bindings[0].1.clone());
+            assert_eq!(remaining, revoked.then(|| vec![&other]), "{subject} in {namespace:?}");
+        }
+    }
+
+    #[test]
+    fn recreated_default_account_is_a_steady_state() {
+        let accounts = [("old-a", "ci"), ("old-a", "default"), ("new-a", "ci")]
+            .map(|(namespace, name)| json!({"metadata": {"namespace": namespace, "name": name}}));
+        let plan = decide_revocation(&prefixes(), &accounts, &[]).expect("a plan");
+        assert_eq!(plan.accounts, [&accounts[0], &accounts[1]]);
+        assert!(decide_revocation(&prefixes(), &accounts[1..], &[]).is_none());
+    }
+
+    #[test]
+    fn active_and_unverified_prefixes_are_not_revoked() {
+        let tenants =
+            [("old-", true, false), ("new-", false, false), ("cert-", true, true)].map(|(prefix, released, unseen)| {
+                allotment_api::requests::Tenant { prefix: prefix.to_owned(), released, unseen, ..Default::default() }
+            });
+        let mut cluster = Cluster::new("c", Default::default());
+        (cluster.spec.dedicated, cluster.spec.tenants) = (Some(false), tenants.to_vec());
+        assert_eq!(released_prefixes(&cluster), prefixes());
+    }
+}
