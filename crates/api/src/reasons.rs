@@ -470,6 +470,12 @@ string_enums! {
         Unreadable,
         /// A change to a CloudProfile invalidated entries of a private profile. The rendered profile omits them.
         Invalid,
+        /// A ClusterRequest or AccessRequest was granted.
+        Granted,
+        /// A ClusterRequest or AccessRequest was denied.
+        Denied,
+        /// A granted ClusterRequest or AccessRequest was deleted, expired or is no longer allowed.
+        Revoked,
     }
 }
 

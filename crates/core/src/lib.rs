@@ -9,6 +9,7 @@ pub mod access;
 pub mod catalog;
 pub mod conditions;
 pub mod controlplanes;
+pub mod decisions;
 pub mod metadata;
 pub mod providers;
 pub mod quota;

@@ -9,6 +9,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
     KindConfig, ProviderConfig, Purpose, TraitEquivalence,
 };
+use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::requests::{Object, ObjectKind, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -32,6 +33,12 @@ impl Cached<State> for ClusterRequest {
 
     fn index(state: &mut State, change: &Change<Self>) {
         update_snapshot(state, change, ObjectKind::Request, Object::Request);
+    }
+
+    fn enqueue(state: &State, _queues: &Queues, change: &Change<Self>) {
+        if let Some(log) = &state.decisions {
+            log.observe(change, request_decision);
+        }
     }
 }
 
@@ -193,7 +200,10 @@ impl Cached<State> for AccessRequest {
         }
     }
 
-    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        if let Some(log) = &state.decisions {
+            log.observe(change, access_decision);
+        }
         if let Some((cluster, _)) = vacated_cluster(change) {
             queues.cleanup.add(cluster);
         }

@@ -21,7 +21,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
-use crate::framework::{Cache, CacheState, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
+use crate::framework::{Cache, CacheState, DecisionLog, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub use kubeconfig::kubeconfig_fault;
 pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
@@ -79,6 +79,8 @@ pub struct State {
     /// UIDs of Clusters that may hold leftovers which no status lists, because an access ended there or the list of
     /// leftovers was cleared.
     needs_sweep: BTreeSet<String>,
+    /// `None` on a standby replica, so that only the leader records decisions.
+    pub(crate) decisions: Option<DecisionLog>,
 }
 
 impl State {

@@ -4,6 +4,7 @@
 
 mod cache;
 mod concurrency;
+mod decision_log;
 mod drift;
 mod env;
 mod events;
@@ -29,6 +30,7 @@ pub use crate::error::ReconcileError;
 pub use allotment_core::write::ObjectKey;
 pub(crate) use cache::{Cache, CacheState, Cached};
 pub use concurrency::ConcurrencyKey;
+pub(crate) use decision_log::DecisionLog;
 pub use drift::{DesiredObject, EnsureOutcome, Repair};
 pub use env::Env;
 #[cfg(test)]

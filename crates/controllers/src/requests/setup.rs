@@ -16,7 +16,7 @@ use super::spares::SparesController;
 use crate::access::AccessController;
 use crate::cache::{AccessSecret, RequestsCache, State};
 use crate::clusters::{CleanupController, LifecycleController, ProvisioningController};
-use crate::framework::{Controllers, Registry, WatchOptions};
+use crate::framework::{Controllers, DecisionLog, Registry, WatchOptions};
 use crate::providers::{ConfigController, ExternalProviders, ProviderController, ProviderRegistry};
 use crate::remote::PrefixPolicies;
 use crate::settings::Settings;
@@ -26,6 +26,7 @@ pub(crate) fn register(registry: &mut Registry, settings: &Settings, providers: 
     register_watches(registry, &cache);
 
     let Some(env) = registry.env.clone() else { return };
+    cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());
     let providers = Arc::new(providers.with_external(external));
