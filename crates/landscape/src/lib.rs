@@ -20,6 +20,7 @@ mod quotas;
 mod readiness;
 mod tenants;
 pub mod webhook;
+mod workloads;
 
 pub use admission::CONTROLLERS;
 pub use client::client_of;

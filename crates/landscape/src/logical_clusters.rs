@@ -25,6 +25,7 @@ use kube::Client;
 use crate::prefixes::{ClusterIndex, PrefixPolicy};
 use crate::quotas::Quotas;
 use crate::tenants::LogicalTenants;
+use crate::workloads::WorkloadWarning;
 
 /// Configuration of [`LogicalClusters`].
 #[derive(Debug)]
@@ -80,6 +81,7 @@ impl LogicalClusters {
         let prefixes = Arc::new(PrefixPolicy::new(index.clone()));
         let mut chain: Vec<Arc<dyn InProcessAdmission>> = admission.into_iter().collect();
         chain.push(prefixes.clone());
+        chain.push(Arc::new(WorkloadWarning));
         let server = ApiServer::start(ServerConfig {
             store,
             clock: env.clock.clone(),
