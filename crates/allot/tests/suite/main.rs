@@ -36,6 +36,7 @@ mod provider_permissions;
 mod quotas;
 mod replicas;
 mod requests;
+mod revocation;
 mod steady_state;
 mod undecodable;
 mod volumes;

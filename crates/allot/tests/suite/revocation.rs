@@ -1,0 +1,251 @@
+//! The end of access, its record in Events and the log, and the isolation that the shipped Purposes provide.
+
+use std::time::Duration;
+
+use allotment_api::requests::{AccessRequest, ClusterRequest, Purpose};
+use futures::{StreamExt as _, TryStreamExt as _};
+use k8s_openapi::api::authentication::v1::TokenRequest;
+use k8s_openapi::api::core::v1::{ConfigMap, Event, Secret, ServiceAccount};
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams};
+use kube::{Api, Client};
+use serde_json::{Value, json};
+
+use crate::access::is_granted;
+use crate::existing::{SHARED, apply_example, grant_access, kubernetes, request_cluster};
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only,
+    impersonate, retry_forbidden, wait_for, wait_for_deletion,
+};
+
+async fn start(env: &TestEnv) -> (Server, Client) {
+    let server = Server::start(env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    (server, admin)
+}
+
+fn everything(namespace: Option<&str>) -> Value {
+    json!([{"namespace": namespace, "rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}])
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
+    let started = tokio::time::Instant::now();
+    while !condition().await {
+        assert!(started.elapsed() < TIMEOUT, "timed out waiting until {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Gives `subjects` every permission in a namespace, through a Role and a RoleBinding named `all`.
+async fn bind(client: &Client, namespace: &str, subjects: Value) {
+    let role = json!({"metadata": {"name": "all"}, "rules": everything(None)[0]["rules"]});
+    create(&Api::<Role>::namespaced(client.clone(), namespace), role).await;
+    let binding = json!({"metadata": {"name": "all"}, "subjects": subjects,
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "all"}});
+    create(&Api::<RoleBinding>::namespaced(client.clone(), namespace), binding).await;
+}
+
+#[tokio::test]
+async fn revocation_ends_watches_and_is_recorded() {
+    let env = TestEnv::new();
+    let (server, admin) = start(&env).await;
+    let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
+    request_cluster(&admin, "odd", json!({"purposes": ["unknown"]})).await;
+    request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
+    let writer = client_from(&grant_access(&admin, "writer", "r", everything(None)).await).await;
+    for (name, change) in [
+        ("deleted", None),
+        ("narrowed", Some(json!({"permissions": everything(Some("default"))}))),
+        ("expired", Some(json!({"ttl": "1s"}))),
+    ] {
+        let reader = client_from(&grant_access(&admin, name, "r", everything(Some(name))).await).await;
+        let secrets = Api::<Secret>::namespaced(reader, name);
+        let watch = secrets.watch(&WatchParams::default().disable_bookmarks(), "0").await.expect("a watch").boxed();
+        match change {
+            None => _ = access.delete(name, &DeleteParams::default()).await.expect("delete succeeds"),
+            Some(spec) => {
+                let patch = Patch::Merge(json!({"spec": spec}));
+                access.patch(name, &PatchParams::default(), &patch).await.expect("patch succeeds");
+            }
+        }
+        eventually("access ends", async || code(secrets.list(&ListParams::default()).await) != 200).await;
+        create(&Api::<Secret>::namespaced(writer.clone(), name), json!({"metadata": {"name": "later"}})).await;
+        let events = tokio::time::timeout(TIMEOUT, watch.try_collect::<Vec<_>>()).await.expect("the watch ends");
+        let events = events.expect("valid events");
+        assert!(matches!(&events[..], [WatchEvent::Error(status)] if [401, 403].contains(&status.code)), "{events:?}");
+    }
+
+    let creator = access.get("writer").await.expect("it exists").spec.requested_by.expect("a creator").username;
+    let events = Api::<Event>::namespaced(admin, "team");
+    for (outcome, kind, name, text) in [
+        ("Granted", "ClusterRequest", "r", "requested by namespace team".to_owned()),
+        ("Denied", "ClusterRequest", "odd", "Purpose unknown".to_owned()),
+        ("Granted", "AccessRequest", "writer", format!("requested by {creator}: Success")),
+        ("Revoked", "AccessRequest", "deleted", format!("ClusterRequest team/r, requested by {creator}: Deleted")),
+        ("Revoked", "AccessRequest", "expired", "Expired".to_owned()),
+    ] {
+        let line = format!("{outcome} {kind} team/{name} requester=");
+        server.wait_for_log(&line).await;
+        assert_eq!(server.log().matches(&line).count(), 1, "{}", server.log());
+        let params = ListParams::default().fields(&format!("reason={outcome},involvedObject.name={name}"));
+        eventually(&format!("an Event says {text:?}"), async || {
+            let found = events.list(&params).await.expect("list succeeds").items;
+            found.into_iter().filter_map(|event| event.message).any(|message| message.contains(&text))
+        })
+        .await;
+    }
+}
+
+/// Releases one of two tenants. Checks that only its ServiceAccounts stop working, and that its data stays.
+async fn check_release(admin: &Client, purpose: &str) {
+    let mut apis = Vec::new();
+    for name in ["old", "new"] {
+        let namespace = format!("{name}-app");
+        request_cluster(admin, name, json!({"purposes": [purpose], "prefix": format!("{name}-")})).await;
+        let kubeconfig = grant_access(admin, name, name, everything(Some(&namespace))).await;
+        let tenant = client_from(&kubeconfig).await;
+        let accounts = Api::<ServiceAccount>::namespaced(tenant.clone(), &namespace);
+        eventually("the default account exists", async || code(accounts.get("default").await) == 200).await;
+        create(&accounts, json!({"metadata": {"name": "ci"}})).await;
+        create(&accounts, json!({"metadata": {"name": "held", "finalizers": ["example.com/hold"]}})).await;
+        // The second tenant also gets access to the first one's namespace.
+        let subjects =
+            [name, "new"].map(|name| json!({"kind": "Group", "name": format!("system:serviceaccounts:{name}-app")}));
+        bind(&tenant, &namespace, json!(subjects)).await;
+        create(&Api::<ConfigMap>::namespaced(tenant, &namespace), json!({"metadata": {"name": "data"}})).await;
+        for (account, rejection) in [("ci", 401), ("default", 401), ("held", 403)] {
+            let issued = accounts.create_token_request(account, &PostParams::default(), &TokenRequest::default()).await;
+            let token = issued.expect("a token").status.and_then(|status| status.token).expect("a token");
+            let maps = Api::<ConfigMap>::namespaced(client_with_token(&kubeconfig, &token).await, "old-app");
+            retry_forbidden(|| maps.get("data")).await;
+            apis.push((maps, if name == "old" { rejection } else { 200 }));
+        }
+    }
+    let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
+    requests.delete("old", &DeleteParams::default()).await.expect("delete succeeds");
+    for (maps, expected) in apis {
+        eventually(&format!("a token gets {expected}"), async || code(maps.get("data").await) == expected).await;
+    }
+}
+
+#[tokio::test]
+async fn service_accounts_of_a_released_prefix_stop_working() {
+    let env = TestEnv::new();
+    let (_server, admin) = start(&env).await;
+    check_release(&admin, "workload").await;
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver"]
+async fn released_prefix_is_revoked_on_an_imported_cluster() {
+    embedded_only!("the platform's API server makes no difference");
+    let env = TestEnv::new();
+    let (_server, admin) = start(&env).await;
+    let target = kubernetes(&env).await;
+    apply_example(&admin, &std::fs::read_to_string(target.kubeconfig()).expect("a kubeconfig")).await;
+    check_release(&admin, SHARED).await;
+}
+
+#[tokio::test]
+async fn shared_purposes_confine_everyone_but_administrators() {
+    let env = TestEnv::new();
+    let (_server, admin) = start(&env).await;
+    bind(&admin, "team", json!([{"kind": "User", "name": "jane"}])).await;
+    let jane = impersonate(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig"), "jane").await;
+    let access = Api::<AccessRequest>::namespaced(jane.clone(), "team");
+    retry_forbidden(|| access.get_opt("none")).await;
+    let widen = async |name: &str, namespace| {
+        let patch = Patch::Merge(json!({"spec": {"permissions": everything(namespace)}}));
+        code(access.patch(name, &PatchParams::default(), &patch).await)
+    };
+    for purpose in ["onboarding", "platform"] {
+        request_cluster(&jane, purpose, json!({"purposes": [purpose], "prefix": "bbb-"})).await;
+        grant_access(&jane, purpose, purpose, everything(Some("bbb-app"))).await;
+        assert_eq!(widen(purpose, None).await, 200);
+        wait_for(&access, purpose, |access| access.status.iter().any(|status| status.reason == "ExceedsCeiling")).await;
+
+        let name = format!("admin-{purpose}");
+        grant_access(&admin, &name, purpose, everything(None)).await;
+        assert_eq!(widen(&name, Some("aaa-app")).await, 403, "jane used the administrator's AccessRequest");
+    }
+
+    // An administrator's access to a dedicated Cluster is editable, but cannot be moved to a shared one.
+    request_cluster(&jane, "own", json!({"purposes": ["mcp"]})).await;
+    grant_access(&admin, "own", "own", everything(Some("default"))).await;
+    assert_eq!(widen("own", None).await, 200);
+    wait_for(&access, "own", is_granted).await;
+    let requests = Api::<ClusterRequest>::namespaced(jane, "team");
+    requests.delete("own", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "own").await;
+    let shared = serde_json::from_value(object("ClusterRequest", "own", &json!({"purposes": ["onboarding"]})));
+    assert_eq!(code(requests.create(&PostParams::default(), &shared.expect("a request")).await), 403);
+}
+
+#[test]
+fn every_shared_example_purpose_has_a_ceiling() {
+    let mut paths = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples")];
+    let mut checked = 0;
+    while let Some(path) = paths.pop() {
+        if let Ok(entries) = path.read_dir() {
+            paths.extend(entries.map(|entry| entry.expect("an entry").path()));
+        } else if path.extension().is_some_and(|extension| extension == "yaml") {
+            let text = std::fs::read_to_string(&path).expect("a file");
+            for document in allotment_machinery::yaml::parse_stream(&text).expect("YAML") {
+                let object: Value = serde_json::from_slice(&document.value.to_vec()).expect("JSON");
+                if object["kind"] == "Purpose" && object["spec"]["dedicated"] != true {
+                    assert!(object["spec"]["permissionCeiling"].is_array(), "{}: {object}", path.display());
+                    checked += 1;
+                }
+            }
+        }
+    }
+    assert!(checked >= 5, "{checked}");
+}
+
+#[tokio::test]
+async fn upgrade_adds_a_ceiling_only_to_unedited_default_purposes() {
+    let env = TestEnv::new();
+    let (server, admin) = start(&env).await;
+    let purposes = Api::<Purpose>::all(admin);
+    purposes.delete("platform", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&purposes, "platform").await;
+    create(&purposes, object("Purpose", "platform", &json!({"dedicated": false, "maxClusters": 1}))).await;
+    let edit = Patch::Merge(json!({"spec": {"permissionCeiling": null}}));
+    purposes.patch("onboarding", &PatchParams::default(), &edit).await.expect("patch succeeds");
+    server.interrupt().await;
+
+    let server = Server::start(&env).await;
+    server.wait_for_log("tenants of Purpose onboarding can request access").await;
+    let purposes = Api::<Purpose>::all(client(&env.kubeconfig()).await);
+    for (name, has_ceiling) in [("platform", true), ("onboarding", false)] {
+        assert_eq!(purposes.get(name).await.expect("a Purpose").spec.permission_ceiling.is_some(), has_ceiling);
+    }
+}
+
+#[tokio::test]
+async fn workloads_in_a_logical_cluster_get_a_warning() {
+    embedded_only!("logical clusters are the same in both modes");
+    let env = TestEnv::new();
+    let (_server, admin) = start(&env).await;
+    request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
+    let tenant = client_from(&grant_access(&admin, "a", "r", everything(None)).await).await;
+    let pod = json!({"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]});
+    for (path, spec) in [
+        ("/apis/batch/v1/namespaces/default/jobs", json!({"template": {"spec": pod}})),
+        ("/api/v1/namespaces/default/pods", pod),
+    ] {
+        for (client, expected) in [(&tenant, true), (&admin, false)] {
+            let body = json!({"metadata": {"name": "w"}, "spec": spec}).to_string().into_bytes();
+            let request = http::Request::post(path).body(body.into()).expect("a request");
+            let response = client.send(request).await.expect("a response");
+            assert_eq!(response.status(), 201);
+            let warning = response.headers().get("warning").and_then(|value| value.to_str().ok());
+            assert_eq!(warning.is_some_and(|text| text.contains("runs no Pods")), expected, "{path}");
+        }
+    }
+}
