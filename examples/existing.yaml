@@ -32,16 +32,15 @@ spec:
   profiles: [existing/production]
   traits:
   - trait: infrastructure/vendor/example
-  # RBAC does not confine Pods. Enforce Pod Security for the whole cluster, or a privileged Pod can take over its node.
   permissionCeiling:
-  # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
-  - apiGroups: ["*"]
-    resources: ["*"]
+  # Tenants can run applications in their own namespaces. The cluster must enforce Pod Security by default, because a
+  # privileged Pod can take over its node. `namespaces` is left out so that tenants cannot change their level.
+  - apiGroups: ["", apps, batch, autoscaling, networking.k8s.io, policy]
+    resources: [configmaps, cronjobs, deployments, deployments/scale, events, horizontalpodautoscalers, ingresses, jobs,
+      networkpolicies, persistentvolumeclaims, poddisruptionbudgets, pods, pods/exec, pods/log, pods/portforward,
+      replicasets, secrets, serviceaccounts, services, statefulsets, statefulsets/scale]
     verbs: ["*"]
     scope: PrefixedNamespaces
-  - apiGroups: [""]
-    resources: [namespaces]
-    verbs: [get, list, watch, create, update, patch, delete]
   # Administrators can request anything.
   - apiGroups: ["*"]
     resources: ["*"]
