@@ -78,6 +78,10 @@ YAML
 eventually 'Denied UnknownPurpose' k get clusterrequest lost -n bar -o 'jsonpath={.status.status} {.status.reason}'
 refuses 'spec.prefix' k create -f - <<<'{"apiVersion":"cluster.openmcp.cloud/v1alpha1","kind":"ClusterRequest","metadata":{"name":"p","namespace":"bar"},"spec":{"purposes":["workload"],"prefix":"No"}}'
 
+# These commands drop the cluster's path from the server URL.
+is 'ok' g get --raw /readyz
+says "$(g get namespaces -o 'jsonpath={.items[0].metadata.uid}')" g get --raw /api/v1/namespaces
+
 # Taking access away takes it away: the old token is no longer known.
 k delete accessrequest foo -n bar --timeout=20s >/dev/null
 refuses 'NotFound' k get secret "$secret" -n bar
