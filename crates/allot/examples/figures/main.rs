@@ -2,7 +2,7 @@
 //! starts `allot up` on loopback and is its only client.
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
-//! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`,
+//! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `watches`,
 //! `logical`, `quota`, `landscape` or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
@@ -14,6 +14,7 @@ mod pods;
 mod process;
 mod requests;
 mod steady;
+mod watches;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -68,6 +69,7 @@ async fn main() -> Result<()> {
         "process" => process::run(binary).await,
         "logical" => logical::control_planes(binary).await,
         "quota" => logical::quota(binary).await,
+        "watches" => watches::watches(binary).await,
         "grants" => requests::grants(binary).await,
         "arrivals" => requests::arrivals(binary).await,
         "steady" => steady::run(binary).await,
@@ -92,10 +94,11 @@ impl Server {
             .arg("--kubeconfig")
             .arg(&kubeconfig)
             .stdout(Stdio::null())
+            .stderr(std::fs::File::create(dir.join("log"))?)
             .spawn()?;
         while !kubeconfig.exists() {
             if let Some(status) = child.try_wait()? {
-                bail!("allot up exited with {status}");
+                bail!("allot up exited with {status}: {}", std::fs::read_to_string(dir.join("log"))?);
             }
             tokio::time::sleep(Duration::from_micros(500)).await;
         }
