@@ -122,6 +122,12 @@ spec:
                         type: string
                       maxItems: 256
                       type: array
+                    requesterGroups:
+                      description: Limits the rule to AccessRequests created by a member of one of these groups. An empty list matches all.
+                      items:
+                        type: string
+                      maxItems: 64
+                      type: array
                     resourceNames:
                       description: Allowed object names. An empty list matches all.
                       items:
