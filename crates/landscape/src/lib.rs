@@ -8,6 +8,7 @@
 mod admission;
 mod areas;
 mod client;
+mod cluster_index;
 mod controllers;
 mod deprecated;
 mod embedded;

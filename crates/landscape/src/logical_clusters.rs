@@ -22,7 +22,8 @@ use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
 use kube::Client;
 
-use crate::prefixes::{ClusterIndex, PrefixPolicy};
+use crate::cluster_index::ClusterIndex;
+use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
 use crate::tenants::LogicalTenants;
 use crate::workloads::WorkloadWarning;

@@ -1,60 +1,21 @@
 //! Enforces the name prefix policy in logical clusters. `allotment-core` decides which identities it applies to.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::Controllers;
-use allotment_controllers::framework::ObjectKey;
 use allotment_core::access::{ClusterScopedWrite, NamesAllowed, names_allowed};
 use allotment_core::requests::owns;
 use allotment_machinery::json::Value;
 use async_trait::async_trait;
 
+use crate::cluster_index::ClusterIndex;
 use crate::controllers::CurrentControllers;
 
 /// API groups of the review resources, which are never stored.
 const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
-
-/// The owner of each logical cluster, by logical cluster ID.
-#[derive(Debug, Default)]
-pub(crate) struct ClusterIndex {
-    /// The key and UID of the Cluster object.
-    clusters: RwLock<BTreeMap<String, (ObjectKey, String)>>,
-    nested: RwLock<BTreeMap<String, NestedOwner>>,
-}
-
-/// The NestedControlPlane that owns a logical cluster, and its byte limit.
-#[derive(Clone, Debug)]
-pub(crate) struct NestedOwner {
-    pub(crate) key: ObjectKey,
-    pub(crate) max_bytes: Option<u64>,
-}
-
-impl ClusterIndex {
-    pub(crate) fn set(&self, id: &str, cluster: ObjectKey, uid: String) {
-        self.clusters.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), (cluster, uid));
-    }
-
-    pub(crate) fn set_nested(&self, id: &str, owner: NestedOwner) {
-        self.nested.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), owner);
-    }
-
-    pub(crate) fn remove(&self, id: &str) {
-        self.clusters.write().unwrap_or_else(PoisonError::into_inner).remove(id);
-        self.nested.write().unwrap_or_else(PoisonError::into_inner).remove(id);
-    }
-
-    pub(crate) fn get(&self, id: &str) -> Option<(ObjectKey, String)> {
-        self.clusters.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
-    }
-
-    pub(crate) fn nested(&self, id: &str) -> Option<NestedOwner> {
-        self.nested.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
-    }
-}
 
 /// An admission plugin that restricts tenants to cluster-scoped names with their prefix.
 pub(crate) struct PrefixPolicy {

@@ -8,8 +8,8 @@ use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
 use allotment_store::{Store, StoreError, Template, Tenant as StorageTenant, Usage};
 
+use crate::cluster_index::ClusterIndex;
 use crate::controllers::CurrentControllers;
-use crate::prefixes::ClusterIndex;
 
 /// Maximum number of quotas in a report. Even with the longest names, the report then fits into a ConfigMap.
 const MAX_REPORTED_QUOTAS: usize = 1000;

@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use kube::Client;
 
 use crate::client::client_of;
-use crate::prefixes::{ClusterIndex, NestedOwner};
+use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::quotas::Quotas;
 
 /// The backend of the logical runtime.
@@ -108,6 +108,18 @@ impl Tenants for LogicalTenants {
             certificates.remove_tenant(id);
         }
         Ok(())
+    }
+
+    fn served_clusters(&self) -> Vec<ObjectKey> {
+        self.index.clusters()
+    }
+
+    async fn stop_orphans(&self, cluster: &ObjectKey, uid: Option<&str>) {
+        for id in self.index.orphans(cluster, uid) {
+            self.server.suspend_tenant(&StorageTenant::logical(&id)).await;
+            self.index.remove(&id);
+            tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; its data is kept");
+        }
     }
 
     fn admin(&self, id: &str) -> Client {

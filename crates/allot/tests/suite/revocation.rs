@@ -2,20 +2,21 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::{AccessRequest, ClusterRequest, Purpose};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
 use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::authentication::v1::TokenRequest;
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams};
-use kube::{Api, Client};
+use kube::config::Kubeconfig;
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::existing::{SHARED, apply_example, grant_access, kubernetes, request_cluster};
 use crate::harness::{
     Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only,
-    impersonate, retry_forbidden, wait_for, wait_for_deletion,
+    impersonate, is_external, retry_forbidden, run, wait_for, wait_for_deletion,
 };
 
 async fn start(env: &TestEnv) -> (Server, Client) {
@@ -99,6 +100,43 @@ async fn revocation_ends_watches_and_is_recorded() {
         })
         .await;
     }
+}
+
+/// Returns a client with the controllers' identity, the only one that admission lets remove their finalizers.
+async fn controllers_client(env: &TestEnv) -> Client {
+    if is_external() {
+        return client(&env.controller_kubeconfig()).await;
+    }
+    let mut kubeconfig = Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig");
+    let user = kubeconfig.auth_infos[0].auth_info.as_mut().expect("a user");
+    user.impersonate = Some(allotment_landscape::CONTROLLERS.to_owned());
+    user.impersonate_groups = Some(vec!["system:masters".to_owned()]);
+    client_from(&serde_json::to_string(&kubeconfig).expect("JSON")).await
+}
+
+#[tokio::test]
+async fn logical_cluster_without_a_cluster_stops_serving_and_keeps_its_data() {
+    let env = TestEnv::new();
+    let (server, admin) = start(&env).await;
+    request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
+    let kubeconfig = Kubeconfig::from_yaml(&grant_access(&admin, "a", "r", everything(None)).await).expect("YAML");
+    let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await.expect("a config");
+    config.default_retry = false;
+    let secrets = Api::<Secret>::all(Client::try_from(config).expect("a client"));
+    let watch = secrets.watch(&WatchParams::default(), "0").await.expect("a watch");
+
+    let clusters = Api::<Cluster>::namespaced(controllers_client(&env).await, "allot-clusters");
+    let name = clusters.list(&ListParams::default()).await.expect("list succeeds").items[0].name_any();
+    clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
+    let strip = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+    clusters.patch(&name, &PatchParams::default(), &strip).await.expect("patch succeeds");
+    tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the watch ends");
+    assert_eq!(code(secrets.list(&ListParams::default()).await), 503);
+
+    server.interrupt().await;
+    let output = run(&env, &["store", "check", "--data-dir", &env.data().to_string_lossy(), "-o", "json"]);
+    let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
+    assert_eq!(report["tenants"], if is_external() { 1 } else { 2 }, "{report}");
 }
 
 /// Releases one of two tenants. Checks that only its ServiceAccounts stop working, and that its data stays.

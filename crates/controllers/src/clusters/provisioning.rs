@@ -24,6 +24,10 @@ pub(crate) struct ProvisioningController {
 impl ProvisioningController {
     pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, providers: Arc<ProviderRegistry>, env: Env) -> Self {
         let executor = Executor::new(client, MANAGER, cache.clone());
+        // A Cluster that was deleted while no controller ran produces no watch event.
+        for key in providers.built_in().iter().flat_map(|provider| provider.served_clusters()) {
+            cache.queues.provisioning.add(key);
+        }
         ProvisioningController { executor, cache, providers, env }
     }
 
@@ -72,6 +76,10 @@ impl Reconcile for ProvisioningController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let uid = self.cache.read().clusters.get(key).and_then(|cluster| cluster.metadata.uid.clone());
+        for provider in self.providers.built_in() {
+            provider.stop_orphans(key, uid.as_deref()).await;
+        }
         run_steps(MAX_STEPS, ProviderResponse::None, |response| self.step(key, response)).await
     }
 }

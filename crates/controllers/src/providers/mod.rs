@@ -23,6 +23,7 @@ pub use crate::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 pub use crate::contract::{AdminAccess, ClusterContext, Endpoint};
 pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
+use crate::framework::ObjectKey;
 pub(crate) use configs::ConfigController;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
 pub use registry::ProviderRegistry;
@@ -183,6 +184,15 @@ pub trait Provider: Debug + Send + Sync + 'static {
 
     /// Deletes the cluster and everything that was created for it.
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError>;
+
+    /// Returns the Clusters that this process serves. They are reconciled at startup even if they no longer exist.
+    fn served_clusters(&self) -> Vec<ObjectKey> {
+        Vec::new()
+    }
+
+    /// Stops serving clusters whose Cluster object disappeared without a call to [`Provider::remove`], and keeps their
+    /// data. `uid` belongs to the Cluster that has this key now, if any. Called on every reconcile, so it must be cheap.
+    async fn stop_orphans(&self, _cluster: &ObjectKey, _uid: Option<&str>) {}
 
     /// Returns whether the clusters enforce name prefixes themselves. If not, the platform installs an admission policy
     /// before it grants access to a shared Cluster.

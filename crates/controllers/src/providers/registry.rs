@@ -53,6 +53,11 @@ impl ProviderRegistry {
         self.providers.iter().find(|provider| provider.package() == package)
     }
 
+    /// Returns all built-in providers.
+    pub(crate) fn built_in(&self) -> &[Arc<dyn Provider>] {
+        &self.providers
+    }
+
     /// Returns the packages of all built-in providers.
     pub fn packages(&self) -> Vec<&'static str> {
         self.providers.iter().map(|provider| provider.package()).collect()

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use super::{
     AdminAccess, ClusterContext, Config, Health, LOCAL, OfferedProfile, Offers, Provider, ProviderError, Removal,
 };
+use crate::framework::ObjectKey;
 use crate::runtimes::logical::LogicalRuntime;
 
 /// The traits of every local cluster.
@@ -70,6 +71,14 @@ impl Provider for Local {
 
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         self.runtime.remove(context).await
+    }
+
+    fn served_clusters(&self) -> Vec<ObjectKey> {
+        self.runtime.tenants().served_clusters()
+    }
+
+    async fn stop_orphans(&self, cluster: &ObjectKey, uid: Option<&str>) {
+        self.runtime.tenants().stop_orphans(cluster, uid).await;
     }
 
     fn keeps_prefixes(&self) -> bool {

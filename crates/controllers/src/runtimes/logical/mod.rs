@@ -55,6 +55,10 @@ impl LogicalRuntime {
         LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new("allot-logical") }
     }
 
+    pub(crate) fn tenants(&self) -> &dyn Tenants {
+        self.tenants.as_ref()
+    }
+
     /// Serves the Cluster's control plane. Creates it first if needed, unless the Cluster is terminating.
     pub async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let tenant = match self.read_record(context).await? {

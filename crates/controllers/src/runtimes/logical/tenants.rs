@@ -56,6 +56,14 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     /// Stops serving the tenant, closes its watches and deletes all of its data. Succeeds if it does not exist.
     async fn remove(&self, id: &str) -> Result<(), TenantError>;
 
+    /// Returns the Clusters of the served tenants.
+    fn served_clusters(&self) -> Vec<ObjectKey> {
+        Vec::new()
+    }
+
+    /// Stops serving the tenants of Clusters that had this key and a UID other than `uid`. Their data is kept.
+    async fn stop_orphans(&self, _cluster: &ObjectKey, _uid: Option<&str>) {}
+
     /// Returns a client with full permissions in the tenant.
     fn admin(&self, id: &str) -> kube::Client;
 

@@ -1,0 +1,70 @@
+//! Maps the served logical clusters to their owners, and back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+
+use allotment_controllers::framework::ObjectKey;
+
+/// The owner of each logical cluster, by logical cluster ID.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterIndex(RwLock<Maps>);
+
+#[derive(Debug, Default)]
+struct Maps {
+    /// The key and UID of the Cluster object.
+    by_id: BTreeMap<String, (ObjectKey, String)>,
+    /// Pairs of key and ID. A key has several IDs if its Cluster was recreated.
+    by_key: BTreeSet<(ObjectKey, String)>,
+    nested: BTreeMap<String, NestedOwner>,
+}
+
+/// The NestedControlPlane that owns a logical cluster, and its byte limit.
+#[derive(Clone, Debug)]
+pub(crate) struct NestedOwner {
+    pub(crate) key: ObjectKey,
+    pub(crate) max_bytes: Option<u64>,
+}
+
+impl ClusterIndex {
+    pub(crate) fn set(&self, id: &str, cluster: ObjectKey, uid: String) {
+        let mut maps = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        maps.by_key.insert((cluster.clone(), id.to_owned()));
+        maps.by_id.insert(id.to_owned(), (cluster, uid));
+    }
+
+    pub(crate) fn set_nested(&self, id: &str, owner: NestedOwner) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).nested.insert(id.to_owned(), owner);
+    }
+
+    pub(crate) fn remove(&self, id: &str) {
+        let mut maps = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        maps.nested.remove(id);
+        if let Some((cluster, _)) = maps.by_id.remove(id) {
+            maps.by_key.remove(&(cluster, id.to_owned()));
+        }
+    }
+
+    pub(crate) fn get(&self, id: &str) -> Option<(ObjectKey, String)> {
+        self.read().by_id.get(id).cloned()
+    }
+
+    pub(crate) fn nested(&self, id: &str) -> Option<NestedOwner> {
+        self.read().nested.get(id).cloned()
+    }
+
+    pub(crate) fn clusters(&self) -> Vec<ObjectKey> {
+        self.read().by_key.iter().map(|(cluster, _)| cluster.clone()).collect()
+    }
+
+    /// Returns the IDs whose Cluster has this key and a UID other than `uid`.
+    pub(crate) fn orphans(&self, cluster: &ObjectKey, uid: Option<&str>) -> Vec<String> {
+        let maps = self.read();
+        let pairs = maps.by_key.range((cluster.clone(), String::new())..).take_while(|(key, _)| key == cluster);
+        let is_orphan = |id: &&String| maps.by_id.get(*id).map(|(_, owner)| owner.as_str()) != uid;
+        pairs.map(|(_, id)| id).filter(is_orphan).cloned().collect()
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, Maps> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}
