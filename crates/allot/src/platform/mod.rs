@@ -125,6 +125,7 @@ impl Platform {
         };
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         let server = landscape.server().clone();
+        server.start_event_expiry();
 
         let tasks = Tasks::with_failure_signal(failure_signal);
         fatal::monitor(&tasks, &server, &store);

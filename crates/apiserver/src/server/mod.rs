@@ -149,8 +149,12 @@ impl ApiServer {
         server.spawn_critical("the CRD and RBAC cache sync", server.clone().sync_caches());
         server.spawn_critical("the ClusterRole aggregation controller", run_aggregation(server.clone()));
         server.spawn_critical("the built-in controllers", controllers::run(server.clone()));
-        server.spawn_critical("the Event expiry", controllers::expire_events(server.clone()));
         server
+    }
+
+    /// Starts deleting the platform's Events after an hour, and all but the newest 10,000. Call it at most once.
+    pub fn start_event_expiry(&self) {
+        self.spawn_critical("the Event expiry", controllers::expire_events(self.clone()));
     }
 
     /// Spawns a task that the server cannot work correctly without.

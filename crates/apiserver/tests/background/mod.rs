@@ -33,6 +33,7 @@ async fn crd_deleted_during_a_compaction_gap_is_no_longer_served() {
 #[tokio::test(start_paused = true)]
 async fn platform_events_are_limited_in_number_and_age() {
     let fixture = Fixture::new().await;
+    fixture.server.start_event_expiry();
     let event = |index: u32| key(Resource::new("events", ""), "default", &index.to_string());
     let exists = async |index| fixture.store.get(&event(index)).await.expect("a read").is_some();
     for index in 0..=10_000 {
