@@ -295,6 +295,8 @@ async fn credentials_are_valid_only_in_their_tenant() {
         for (token, certificates) in [(Some(token.as_str()), None), (None, Some(certificates.clone()))] {
             let response = fixture.execute(remote_request(&format!("{tenant}/version"), token, certificates)).await;
             let code = if tenant == "/clusters/a/clusters/b" { 404 } else { code };
+            // A path without a tenant goes to the token's issuer. The `authorization` tests check whose data it reads.
+            let code = if tenant.is_empty() && token.is_some() { 200 } else { code };
             let allowed = response.code == code || (code == 404 && response.code == 403);
             assert!(allowed, "{tenant}: {} {}", response.code, response.body);
         }
