@@ -125,8 +125,9 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_keeps_its_data() {
     let secrets = Api::<Secret>::all(Client::try_from(config).expect("a client"));
     let watch = secrets.watch(&WatchParams::default(), "0").await.expect("a watch");
 
-    let clusters = Api::<Cluster>::namespaced(controllers_client(&env).await, "allot-clusters");
-    let name = clusters.list(&ListParams::default()).await.expect("list succeeds").items[0].name_any();
+    let cluster = Api::<Cluster>::all(admin).list(&ListParams::default()).await.expect("list succeeds").items.remove(0);
+    let (namespace, name) = (cluster.namespace().expect("a namespace"), cluster.name_any());
+    let clusters = Api::<Cluster>::namespaced(controllers_client(&env).await, &namespace);
     clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
     let strip = Patch::Merge(json!({"metadata": {"finalizers": null}}));
     clusters.patch(&name, &PatchParams::default(), &strip).await.expect("patch succeeds");
