@@ -175,6 +175,12 @@ spec:
                       - clientID
                       - issuer
                       type: object
+                    optInTrait:
+                      description: One of the supported traits. If set, new Clusters use this profile only if the request or its Purposes ask for this trait or list the profile.
+                      maxLength: 253
+                      minLength: 1
+                      nullable: true
+                      type: string
                     providerConfigRef:
                       description: The ProviderConfig that defines the profile.
                       nullable: true
@@ -223,6 +229,11 @@ spec:
                         type: object
                       maxItems: 512
                       type: array
+                    versionHint:
+                      description: How to make more versions available. It is shown to users whose version is not supported.
+                      maxLength: 1024
+                      nullable: true
+                      type: string
                   required:
                   - name
                   type: object
