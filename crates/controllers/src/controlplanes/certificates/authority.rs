@@ -50,6 +50,19 @@ enum Phase {
 impl<'a> Authority<'a> {
     /// Validates a Secret. The error describes the fault without quoting the content.
     pub(super) fn load(kind: SecretKind, secret: &'a Secret, now: i64) -> Result<Self, Box<dyn std::error::Error>> {
+        let authority = Authority::parse(kind, secret, now)?;
+        // The next phase overwrites the only copy of the signing key with this one.
+        if let Some(next_key) = entry(secret, NEXT_KEY)
+            && !PrivateKey::from_pem(next_key).is_ok_and(|key| authority.public_keys.last() == Some(key.public_key()))
+        {
+            return Err(
+                "next.key does not match the last entry of tls.crt (remove next.key to cancel the rotation)".into()
+            );
+        }
+        Ok(authority)
+    }
+
+    fn parse(kind: SecretKind, secret: &'a Secret, now: i64) -> Result<Self, Box<dyn std::error::Error>> {
         let public = entry(secret, CERTIFICATE).ok_or("tls.crt is missing")?;
         let key = entry(secret, KEY).filter(|key| !key.is_empty()).map(PrivateKey::from_pem).transpose()?;
         if kind == SecretKind::ServiceAccount {

@@ -113,12 +113,13 @@ impl<'a> DesiredLeaf<'a> {
         if matches!(self.kind, SecretKind::Kubeconfig | SecretKind::ControllerManager) {
             entry(secret, KUBECONFIG).ok_or("it has no kubeconfig in the key value")?;
         }
-        // A supplied kubeconfig may use any kind of credentials.
-        if self.kind == SecretKind::Kubeconfig {
-            return Ok(None);
-        }
-        let pair = self.parse(secret)?;
-        match bundle {
+        // A supplied kubeconfig may use any kind of credentials, from any issuer.
+        let is_kubeconfig = self.kind == SecretKind::Kubeconfig;
+        let pair = match self.parse(secret) {
+            Err(_) if is_kubeconfig => return Ok(None),
+            pair => pair?,
+        };
+        match bundle.filter(|_| !is_kubeconfig) {
             Some(bundle) => self.verify(&pair, bundle, now)?,
             None if pair.certificate().is_valid_at(now) => {}
             None => return Err(ChainError::OutsideValidity.into()),

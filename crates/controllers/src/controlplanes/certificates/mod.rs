@@ -152,6 +152,9 @@ impl<'a> Planner<'a> {
         if recorded != Some(ids.join(",").as_str()) {
             self.plan.annotations.insert(key, Some(ids.join(",")));
         }
+        if let Some(ca) = authority.bundle.authorities().first() {
+            self.plan.wake_at(ca.not_after() + 1);
+        }
         self.authorities.insert(kind, authority);
     }
 
@@ -220,9 +223,9 @@ impl<'a> Planner<'a> {
             ComponentKind::ApiServer => &AUTHORITIES,
             ComponentKind::ControllerManager => &[SecretKind::Ca, SecretKind::ServiceAccount],
         };
-        if let Some((_, fault)) =
-            self.faults.iter().find(|(kind, _)| trusted.contains(kind) || kind.component() == component)
-        {
+        // No component reads the admin kubeconfig, so its faults must not hold back renewed certificates.
+        let is_read = |kind: SecretKind| kind.component() == component && kind != SecretKind::Kubeconfig;
+        if let Some((_, fault)) = self.faults.iter().find(|(kind, _)| trusted.contains(kind) || is_read(**kind)) {
             return Err(fault.clone());
         }
         let mut parts: Vec<_> =
