@@ -27,7 +27,7 @@ pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
-pub(crate) use controlplanes::CpCommand;
+pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
 pub(crate) use requests::{
@@ -94,10 +94,10 @@ pub(crate) enum Command {
     /// Print an AccessRequest's current token for kubectl (exec credential plugin)
     #[command(hide = true)]
     Credential(Credential),
-    /// Explain the state of a request, Shoot or cloud profile
+    /// Explain the state of a request, control plane, Shoot or cloud profile
     #[command(subcommand)]
     Explain(Explain),
-    /// Show clusters, requests and access as a tree
+    /// Show clusters, requests, access and control planes as a tree
     Tree(Tree),
     /// Show cluster capacity, pending requests and provider health
     Top(Top),
@@ -112,6 +112,8 @@ pub(crate) enum Command {
     /// Manage nested control planes
     #[command(subcommand)]
     Cp(CpCommand),
+    /// Show or rotate the certificates of nested control planes
+    Certs(Certs),
     /// Install and list the programs of nested control planes
     #[command(subcommand)]
     Assets(AssetsCommand),

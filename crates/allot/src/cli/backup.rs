@@ -7,13 +7,17 @@ use clap::Args;
 
 /// `allot cp backup`
 #[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot cp backup demo ./before-upgrade -n team-a")]
 pub(crate) struct CpBackup {
     /// Name of the NestedControlPlane
+    #[arg(value_parser = super::object_name)]
     pub(crate) name: String,
     /// Directory to create for the backup; it will hold private keys
     pub(crate) dir: PathBuf,
     /// Namespace of the NestedControlPlane [default: the context's namespace]
-    #[arg(short, long)]
+    #[arg(short, long, value_parser = super::namespace)]
     pub(crate) namespace: Option<String>,
     /// URL of an etcd member, such as a forwarded port [default: the addresses in the NestedEtcd's status]
     #[arg(long, value_name = "URL")]
@@ -22,6 +26,9 @@ pub(crate) struct CpBackup {
 
 /// `allot cp restore`
 #[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot cp restore ./before-upgrade")]
 pub(crate) struct CpRestore {
     /// Directory that `allot cp backup` created
     pub(crate) dir: PathBuf,

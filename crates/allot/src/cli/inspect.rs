@@ -20,7 +20,8 @@ Examples:
   allot tree -o name | xargs -L1 kubectl get
 
 Shows each Cluster with its ClusterRequests and quarantined prefixes, and their AccessRequests and AccessPolicies. \
-Pass -n if you cannot list all namespaces. Objects that you cannot list are reported on stderr.
+Pass -n if you cannot list all namespaces. Objects that you cannot list are reported on stderr. \
+NestedControlPlanes appear only if you can list them.
 
 With -n, `-o name` prints only the objects in that namespace. Without -n, each line ends with `-n NAMESPACE`, so \
 you can pass it to kubectl.")]

@@ -122,6 +122,9 @@ pub(crate) struct Credential {
 pub(crate) enum Explain {
     /// Explain the scheduling decision for a ClusterRequest, or preview one with --dry-run
     Request(ExplainRequest),
+    /// Show a NestedControlPlane's components, their restarts, and what they wait for
+    #[command(visible_alias = "nestedcontrolplane")]
+    Ncp(super::ExplainNcp),
     /// Check a Shoot against its cloud profile, and list the profiles it can switch to
     Shoot(ExplainShoot),
     /// Show a CloudProfile's dependents, the versions they use, and what blocks its deletion

@@ -1,7 +1,8 @@
 //! `allot explain request`: shows a ClusterRequest's status and why candidates were rejected.
 //!
-//! `dry_run` handles `--dry-run`. The submodules explain Shoots and profiles.
+//! `dry_run` handles `--dry-run`. The submodules explain control planes, Shoots and profiles.
 
+pub(super) mod control_plane;
 mod input;
 pub(super) mod profile;
 pub(super) mod shoot;

@@ -31,6 +31,11 @@ pub(super) enum ListError {
 #[error("{0}")]
 pub(super) struct Unauthorized(String);
 
+/// A 404 response: the server does not serve the resource.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct NotServed(String);
+
 /// A resource scope that can build an [`Api`] for listing.
 pub(super) trait ListScope<K> {
     /// Returns the API for one namespace, or for all. Cluster-scoped resources ignore `namespace`.
@@ -155,6 +160,7 @@ impl ListError {
         match error {
             kube::Error::Api(status) if status.code == 403 => ListError::Forbidden(message),
             kube::Error::Api(status) if status.code == 401 => ListError::Failed(Unauthorized(message).into()),
+            kube::Error::Api(status) if status.code == 404 => ListError::Failed(NotServed(message).into()),
             _ => ListError::Failed(anyhow!(message)),
         }
     }

@@ -3,6 +3,7 @@
 mod access;
 mod assets;
 mod catalog;
+mod certs;
 mod channels;
 mod clusters;
 mod controllers;
@@ -58,6 +59,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Access(arguments) => access::run(target, arguments).await,
         Command::Credential(arguments) => credential::run(target, arguments).await,
         Command::Explain(Explain::Request(arguments)) => explain::run(target, arguments).await,
+        Command::Explain(Explain::Ncp(arguments)) => explain::control_plane::run(target, arguments).await,
         Command::Explain(Explain::Shoot(arguments)) => explain::shoot::run(target, arguments).await,
         Command::Explain(Explain::CloudProfile(arguments)) => explain::profile::cloud_profile(target, arguments).await,
         Command::Explain(Explain::PrivateCloudProfile(arguments)) => {
@@ -75,6 +77,8 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Assets(AssetsCommand::Install(arguments)) => assets::install(target, arguments).await,
         Command::Assets(AssetsCommand::List(arguments)) => assets::list(arguments),
         Command::Channels(ChannelsCommand::Export(arguments)) => channels::export(&arguments),
+        Command::Certs(arguments) => certs::run(target, arguments).await,
+        Command::Cp(CpCommand::Kubeconfig(arguments)) => cp::kubeconfig::run(target, arguments).await,
         Command::Cp(CpCommand::Backup(arguments)) => Ok(cp::backup::run(target, arguments).await?),
         Command::Cp(CpCommand::Restore(arguments)) => Ok(cp::restore::run(target, arguments).await?),
         Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),

@@ -1,4 +1,6 @@
-//! `allot tree`: shows Clusters, their tenants and their AccessRequests as a tree.
+//! `allot tree`: shows Clusters, their tenants, AccessRequests and control planes as a tree.
+
+mod control_planes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,12 +31,14 @@ pub(crate) async fn run(target: &Target, arguments: Tree) -> Outcome {
         policies: lister.list::<AccessPolicy>().await?.unwrap_or_default(),
     };
     let objects = lister.add_late_requests(objects).await?;
+    let planes = control_planes::list(&platform, filter).await?;
     let hint = if filter.is_none() { "; select one of your namespaces with -n" } else { "" };
-    if lister.omissions.len() == KINDS {
+    if lister.omissions.len() == KINDS && planes.is_empty() {
         return Err(anyhow!("{}{hint}", lister.omissions.swap_remove(0)).into());
     }
     lister.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}{hint}")));
-    let tree = Builder::new(&objects, filter).build();
+    let mut tree = Builder::new(&objects, filter).build();
+    control_planes::attach(&mut tree, &planes, &objects.clusters.visible, filter);
     match arguments.output {
         Some(Format::Json | Format::Yaml) => output::object(&tree, arguments.output, "", String::new),
         Some(Format::Name) => output::data(&resource_names(&tree, filter).join("\n")),
@@ -45,7 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: Tree) -> Outcome {
     }
 }
 
-/// The number of kinds in the tree.
+/// The number of kinds that [`Lister`] lists.
 const KINDS: usize = 4;
 
 /// A helper that lists resources and records which lists were forbidden.
@@ -109,7 +113,7 @@ fn resource_names(tree: &Value, filter: Option<&str>) -> Vec<String> {
             let kind = node["kind"].as_str().unwrap_or_default().to_lowercase();
             let exists = node["there"] != false && kind != "releasedtenant";
             if let Some((namespace, name)) = parts.filter(|_| exists) {
-                let named = format!("{kind}.{}/{name}", names::GROUP);
+                let named = format!("{kind}.{}/{name}", node["group"].as_str().unwrap_or(names::GROUP));
                 match filter {
                     None => names.push(format!("{named} -n {namespace}")),
                     Some(filter) if filter == namespace => names.push(named),
@@ -384,7 +388,7 @@ fn label(node: &Value) -> String {
     if node["from"].is_array() {
         words.push(format!("allows access from {}", list("from")));
     }
-    for field in ["provider", "version", "prefix", "state"] {
+    for field in ["provider", "runtime", "version", "prefix", "state"] {
         words.push(text(field));
     }
     if text("reason") != "Success" && !text("reason").is_empty() {
@@ -399,7 +403,7 @@ fn label(node: &Value) -> String {
         marks.iter().chain(&unseen).filter(|(field, _)| node[*field] == true).map(|(_, mark)| (*mark).to_owned()),
     );
     words.retain(|word| !word.is_empty());
-    words.join(" ")
+    output::sanitize(&words.join(" ")).into_owned()
 }
 
 #[cfg(test)]

@@ -6,18 +6,18 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use allotment_api::controlplanes::{Component, ComponentKind, EtcdAddress, NestedControlPlane, RuntimeKind, names};
+use allotment_api::controlplanes::{Component, ComponentKind, EtcdAddress, NestedControlPlane, RuntimeKind};
 use allotment_controllers::runtimes::etcd::EtcdClient;
 use allotment_core::controlplanes::{ControlPlane, SecretKind, Secrets};
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Api, ApiResource, DynamicObject};
-use kube::core::GroupVersionKind;
+use kube::Api;
 use serde::{Deserialize, Serialize};
 
+use super::objects::{component_api, explain};
 use crate::cli::{CpBackup, Target};
-use crate::client::{self, Platform};
+use crate::client::Platform;
 use crate::output::note;
 use crate::platform::write_private;
 
@@ -126,13 +126,4 @@ pub(super) fn verify_snapshot(path: &Path) -> Result<()> {
     (&file).read_to_end(&mut buffer)?;
     ensure!(hash.finish().as_ref() == buffer, "{} is truncated or damaged: its checksum differs", path.display());
     Ok(())
-}
-
-pub(super) fn component_api(client: &kube::Client, namespace: &str, kind: ComponentKind) -> Api<DynamicObject> {
-    let gvk = GroupVersionKind::gvk(names::GROUP, "v1alpha4", kind.kind());
-    Api::namespaced_with(client.clone(), namespace, &ApiResource::from_gvk_with_plural(&gvk, kind.plural()))
-}
-
-pub(super) fn explain(error: kube::Error) -> anyhow::Error {
-    anyhow!("{}", client::explain(&error))
 }

@@ -1,4 +1,6 @@
 //! The subcommands of `allot cp` that work on one control plane.
 
 pub(super) mod backup;
+pub(super) mod kubeconfig;
+pub(super) mod objects;
 pub(super) mod restore;

@@ -19,7 +19,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, component_api, explain, verify_snapshot};
+use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, verify_snapshot};
+use super::objects::{component_api, explain};
 use crate::assets::Assets;
 use crate::cli::{CpRestore, Target};
 use crate::client::Platform;

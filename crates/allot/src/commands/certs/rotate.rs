@@ -1,0 +1,102 @@
+//! Requests a rotation, waits for it, and checks that it replaced the keys.
+
+use std::time::Duration;
+
+use allotment_api::controlplanes::{NestedControlPlane, names};
+use allotment_api::reasons::ConditionType;
+use allotment_core::controlplanes::SecretKind;
+use anyhow::{Context as _, Result, bail, ensure};
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Client, ResourceExt};
+use serde_json::json;
+
+use super::inventory::{self, SecretSummary};
+use crate::cli::Rotation;
+use crate::commands::cp::objects::{condition, explain, not_ready};
+use crate::commands::wait::{self, WaitStatus};
+use crate::output::note;
+
+/// Returns the control plane after the rotation. If the same rotation is in progress, only waits for it.
+pub(super) async fn run(
+    client: &Client,
+    ncp: &NestedControlPlane,
+    rotation: Rotation,
+    timeout: Duration,
+) -> Result<NestedControlPlane> {
+    let (namespace, name, target) = (ncp.namespace().unwrap_or_default(), ncp.name_any(), rotation.as_str());
+    check_preconditions(ncp, target).with_context(|| format!("cannot rotate {target} of {namespace}/{name}"))?;
+    let api = Api::<NestedControlPlane>::namespaced(client.clone(), &namespace);
+    let mut before = Vec::new();
+    if !ncp.annotations().contains_key(names::ROTATE) {
+        before = inventory::read(client, ncp).await?;
+        before.retain(|secret| Rotation::of(secret.kind) == rotation);
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {names::ROTATE: target}}}));
+        api.patch(&name, &PatchParams::default(), &patch).await.map_err(explain)?;
+    }
+    let check = |ncp: &NestedControlPlane| match not_ready(ncp) {
+        _ if !ncp.annotations().contains_key(names::ROTATE) => WaitStatus::Done,
+        Some(cause) => WaitStatus::Pending(format!("rotating {target}: {cause}")),
+        None => WaitStatus::Pending(format!("rotating {target}")),
+    };
+    let ncp = wait::until(api, &name, timeout, check).await;
+    let ncp = ncp.map_err(|failure| failure.error.context("stopped waiting, but the rotation continues"))?;
+    let skipped = report_skipped(&before, &inventory::read(client, &ncp).await?);
+    ensure!(before.is_empty() || skipped < before.len(), "nothing was rotated; replace the supplied Secrets yourself");
+    note(&format!("rotated {target} of {namespace}/{name}; {}", rotation.advice()));
+    Ok(ncp)
+}
+
+/// Fails if the controller would not act on a request now.
+fn check_preconditions(ncp: &NestedControlPlane, target: &str) -> Result<()> {
+    ensure!(ncp.metadata.deletion_timestamp.is_none(), "the control plane is being deleted");
+    ensure!(ncp.is_initialized(), "the control plane has not started yet; wait until it is ready");
+    if let Some(found) = condition(ncp, ConditionType::Paused).or_else(|| condition(ncp, ConditionType::CAMissing)) {
+        bail!("{}: {}", found.reason, found.message);
+    }
+    match ncp.annotations().get(names::ROTATE) {
+        Some(other) if other != target => bail!("a rotation of {other} is in progress; try again when it is complete"),
+        _ => Ok(()),
+    }
+}
+
+/// Warns about the Secrets that kept their keys, and returns their number.
+fn report_skipped(before: &[SecretSummary], after: &[SecretSummary]) -> usize {
+    let is_unchanged =
+        |new: &&SecretSummary| before.iter().any(|old| old.kind == new.kind && old.key_ids == new.key_ids);
+    let skipped: Vec<_> = after.iter().filter(is_unchanged).collect();
+    for secret in &skipped {
+        let cause = match Rotation::of(secret.kind) {
+            _ if secret.supplied => "it is supplied",
+            Rotation::Ca => "a supplied certificate depends on it",
+            _ => "its CA has no key, or its component is external",
+        };
+        note(&format!("warning: Secret {} was not rotated, because {cause}", secret.name));
+    }
+    skipped.len()
+}
+
+impl Rotation {
+    fn of(kind: SecretKind) -> Self {
+        match kind {
+            SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa => Rotation::Ca,
+            SecretKind::ServiceAccount => Rotation::Sa,
+            _ => Rotation::Leaves,
+        }
+    }
+
+    fn as_str(self) -> &'static str {
+        match self {
+            Rotation::Leaves => "leaves",
+            Rotation::Ca => "ca",
+            Rotation::Sa => "sa",
+        }
+    }
+
+    fn advice(self) -> &'static str {
+        match self {
+            Rotation::Leaves => "the old certificates stay valid until they expire",
+            Rotation::Ca => "fetch kubeconfigs again",
+            Rotation::Sa => "old tokens stay valid for up to 24 hours, or until you rotate again",
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! `allot cp kubeconfig`: prints a control plane's admin kubeconfig.
+
+use allotment_core::controlplanes::SecretKind;
+use anyhow::anyhow;
+use kube::Api;
+
+use super::objects::{entry, get_control_plane, get_secret, not_ready};
+use crate::cli::{CpKubeconfig, Target};
+use crate::client::Platform;
+use crate::commands::wait::{self, WaitStatus};
+use crate::exit::Outcome;
+use crate::output;
+
+/// Prints the kubeconfig, with a warning if the control plane is not ready.
+pub(crate) async fn run(target: &Target, arguments: CpKubeconfig) -> Outcome {
+    let Platform { client, namespace, .. } = Platform::connect(target).await?;
+    let (namespace, name) = (arguments.namespace.unwrap_or(namespace), arguments.name);
+    let ncp = if arguments.wait {
+        let api = Api::namespaced(client.clone(), &namespace);
+        wait::until(api, &name, arguments.timeout, |ncp| not_ready(ncp).map_or(WaitStatus::Done, WaitStatus::Pending))
+            .await?
+    } else {
+        get_control_plane(&client, &namespace, &name).await?
+    };
+    let secret = get_secret(&client, &ncp, SecretKind::Kubeconfig).await?;
+    let Some(kubeconfig) = secret.as_ref().and_then(|secret| entry(secret, "value")) else {
+        let cause =
+            not_ready(&ncp).unwrap_or_else(|| "the controller of its API server has not written one".to_owned());
+        return Err(anyhow!("NestedControlPlane {namespace}/{name} has no kubeconfig yet: {cause}").into());
+    };
+    if let Some(cause) = not_ready(&ncp) {
+        output::note(&format!("warning: NestedControlPlane {namespace}/{name} is not ready: {cause}"));
+    }
+    output::data(kubeconfig)
+}

@@ -1,0 +1,64 @@
+//! Adds NestedControlPlanes and their components to the tree.
+
+use std::collections::BTreeMap;
+
+use allotment_api::controlplanes::{ComponentSummary, NestedControlPlane, names};
+use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
+use allotment_api::reasons::ConditionType;
+use allotment_api::requests::Cluster;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use super::key;
+use crate::client::Platform;
+use crate::commands::cp::objects::condition;
+use crate::commands::listing::{self, ListError, NotServed};
+
+/// Lists the control planes in the selected namespace, and those of Clusters.
+pub(super) async fn list(platform: &Platform, filter: Option<&str>) -> anyhow::Result<Vec<NestedControlPlane>> {
+    let of_clusters = filter.is_some_and(|filter| filter != PLANES_NAMESPACE).then_some(Some(PLANES_NAMESPACE));
+    let mut planes = Vec::new();
+    for namespace in [filter].into_iter().chain(of_clusters) {
+        match listing::all::<NestedControlPlane>(platform, namespace).await {
+            Ok(found) => planes.extend(found),
+            Err(ListError::Failed(error)) if !error.is::<NotServed>() => return Err(error),
+            // Only administrators can list control planes, and a platform need not serve them.
+            Err(_) => {}
+        }
+    }
+    Ok(planes)
+}
+
+/// Nests each control plane under its Cluster. Those without a Cluster in the tree come last.
+pub(super) fn attach(tree: &mut Value, planes: &[NestedControlPlane], clusters: &[Cluster], filter: Option<&str>) {
+    let Some(roots) = tree.as_array_mut() else { return };
+    let names: BTreeMap<_, _> = clusters.iter().filter_map(|cluster| Some((cluster.uid()?, key(cluster)))).collect();
+    let shown = roots.iter().enumerate().filter(|(_, root)| root["kind"] == "Cluster" && root["there"] != false);
+    let positions: BTreeMap<_, _> =
+        shown.filter_map(|(index, root)| Some((root["name"].as_str()?.to_owned(), index))).collect();
+    for ncp in planes {
+        let namespace = ncp.namespace().unwrap_or_default();
+        let uid = ncp.labels().get(CLUSTER_UID).filter(|_| namespace == PLANES_NAMESPACE);
+        let position = uid.and_then(|uid| positions.get(names.get(uid)?));
+        if let Some(children) = position.and_then(|index| roots[*index]["children"].as_array_mut()) {
+            children.push(node(ncp));
+        } else if filter.is_none_or(|filter| filter == namespace) {
+            roots.push(node(ncp));
+        }
+    }
+}
+
+fn node(ncp: &NestedControlPlane) -> Value {
+    let status = ncp.status.clone().unwrap_or_default();
+    let component = |component: &ComponentSummary| {
+        let name = format!("{}/{}", ncp.namespace().unwrap_or_default(), component.name);
+        json!({"kind": component.kind, "group": names::GROUP, "name": name, "version": component.version})
+    };
+    let problem = condition(ncp, ConditionType::Ready).filter(|_| !ncp.is_ready());
+    json!({
+        "kind": "NestedControlPlane", "group": names::GROUP, "name": key(ncp),
+        "runtime": ncp.annotations().get(names::RUNTIME), "state": status.common.phase,
+        "reason": condition(ncp, ConditionType::Paused).or(problem).map(|condition| &condition.reason),
+        "children": status.components.iter().map(component).collect::<Vec<_>>(),
+    })
+}
