@@ -45,7 +45,8 @@ pub(crate) fn full(soak: bool) -> Result<()> {
         step("soak", || {
             let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
             let programs = assets::kubernetes()?;
-            run(cargo().args(tests).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
+            let kubectl = assets::install()?.kubectl.pop().map(|(_, path)| ("KUBECTL", path));
+            run(cargo().args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
         })?;
         step("comparison with kube-apiserver", live::soak)?;
     }

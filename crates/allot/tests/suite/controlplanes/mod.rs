@@ -1,5 +1,6 @@
 //! Nested control planes.
 
+mod commands;
 mod external;
 mod kubernetes;
 mod lifecycle;
