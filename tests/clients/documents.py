@@ -23,9 +23,10 @@ for folder in ("examples", "deploy"):
 env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(here / "platform.kubeconfig")}
 
 DOCUMENTS = {"README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/tasks/use-manifests.md": 12,
-             "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25}
+             "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25,
+             "docs/tasks/run-a-control-plane.md": 20}
 # These documents start their own platform, each in an empty home directory.
-STANDALONE = {"README.md", "docs/tasks/create-a-cluster.md"}
+STANDALONE = {"README.md", "docs/tasks/create-a-cluster.md", "docs/tasks/run-a-control-plane.md"}
 # What has to run already where a document begins.
 BEFORE = {}
 if sys.argv[2:] == ["beside"]:

@@ -51,6 +51,9 @@ pub(crate) fn check(only: &[String]) -> Result<()> {
             let mut command = Command::new(program);
             command.arg(root().join("tests/clients").join(script)).arg(root());
             command.envs(variables).env("ALLOT", &binary);
+            if *script == "documents.py" {
+                command.env("KUBEBUILDER_ASSETS", assets::kubernetes()?);
+            }
             command.current_dir(server.dir.path()).env("KUBECONFIG", &server.kubeconfig).env("HOME", server.dir.path());
             run(&mut command).with_context(|| format!("failed with {client}; server log:\n{}", server.log()))?;
         }
