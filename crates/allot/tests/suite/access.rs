@@ -11,7 +11,8 @@ use kube::config::Kubeconfig;
 use serde_json::json;
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, run, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, is_external, run, wait_for,
+    wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -96,11 +97,16 @@ async fn token_is_valid_only_in_its_own_cluster() {
     let mut platform = Kubeconfig::from_yaml(&text).expect("a kubeconfig");
     platform.auth_infos[0].auth_info = Some(token);
     let platform = client_from(&serde_json::to_string(&platform).expect("JSON")).await;
+    let response = code(Api::<Namespace>::all(platform).get("one").await);
+    // The embedded server routes the request to the token's cluster, which has no such namespace.
+    assert_eq!(response, if is_external() { 401 } else { 404 }, "the token of a cluster worked at the platform");
+
     // Without the cluster's path, as in `kubectl get --raw`, the token still reaches only its own cluster.
-    let (unprefixed, own) = (Api::<Namespace>::all(platform), Api::<Namespace>::all(client_from(&first).await));
+    let (base_url, _) = first_url.split_once("/clusters/").expect("a cluster path");
+    let unprefixed = Api::<Namespace>::all(client_from(&first.replace(&first_url, base_url)).await);
+    let own = Api::<Namespace>::all(client_from(&first).await);
     let reached = unprefixed.list(&ListParams::default()).await.expect("list succeeds").items;
     assert_eq!(reached, own.list(&ListParams::default()).await.expect("list succeeds").items);
-    assert_eq!(code(unprefixed.get("one").await), 404, "the token of a cluster read a namespace of the platform");
 }
 
 #[tokio::test]

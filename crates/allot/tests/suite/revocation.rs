@@ -20,7 +20,9 @@ use crate::harness::{
 };
 
 async fn start(env: &TestEnv) -> (Server, Client) {
-    let server = Server::start(env).await;
+    // A leader that loses a short Lease on a busy machine would drop its queued Events.
+    let flags: &[&str] = if is_external() { &["--lease-duration", "15s"] } else { &[] };
+    let server = Server::start_with(env, flags).await;
     let admin = client(&env.kubeconfig()).await;
     create_namespace(&admin, "team").await;
     (server, admin)
@@ -94,7 +96,7 @@ async fn revocation_ends_watches_and_is_recorded() {
         server.wait_for_log(&line).await;
         assert_eq!(server.log().matches(&line).count(), 1, "{}", server.log());
         let params = ListParams::default().fields(&format!("reason={outcome},involvedObject.name={name}"));
-        eventually(&format!("an Event says {text:?}"), async || {
+        eventually(&format!("an Event says {text:?}: {}", server.log()), async || {
             let found = events.list(&params).await.expect("list succeeds").items;
             found.into_iter().filter_map(|event| event.message).any(|message| message.contains(&text))
         })
