@@ -3,8 +3,9 @@
 //! One task logs and another writes Events, so a slow API server does not delay the log. Events are written one at a
 //! time, which leaves most of the API server's capacity to the controllers during a burst.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use allotment_api::reasons::EventReason;
@@ -20,6 +21,8 @@ use super::{Change, Env, LogThrottle, Registry, redacted_error, with_timeout};
 
 /// Capacity of each queue. A record takes less than 1 KiB.
 const MAX_QUEUED: usize = 16_384;
+/// Number of deleted requests to remember. It exceeds the usual lag of a watch.
+const MAX_DELETED: usize = 256;
 const MAX_ATTEMPTS: usize = 3;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,6 +37,8 @@ struct Record {
 pub(crate) struct DecisionLog {
     records: Sender<Record>,
     dropped: Arc<AtomicU64>,
+    /// UIDs of recently deleted requests. A lagging watch adds them to the cache again and replays their changes.
+    deleted: Mutex<VecDeque<Option<String>>>,
 }
 
 impl DecisionLog {
@@ -44,7 +49,7 @@ impl DecisionLog {
         let dropped = Arc::<AtomicU64>::default();
         registry.task(log_records(to_log, events, dropped.clone(), env));
         registry.task(emit_events(to_emit, registry.client.clone()));
-        DecisionLog { records, dropped }
+        DecisionLog { records, dropped, deleted: Mutex::default() }
     }
 
     /// Records the decision that `decision_of` finds in a change, without blocking. Ignores newly cached objects, so a
@@ -56,6 +61,14 @@ impl DecisionLog {
         let Some(before) = change.before.as_deref() else { return };
         let after = change.after.as_deref().filter(|after| after.meta().uid == before.meta().uid);
         let Some(decision) = decision_of(before, after) else { return };
+        let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        if deleted.contains(&before.meta().uid) {
+            return;
+        }
+        if after.is_none() {
+            deleted.push_front(before.meta().uid.clone());
+            deleted.truncate(MAX_DELETED);
+        }
         if self.records.try_send(Record { object: before.object_ref(&()), decision }).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
