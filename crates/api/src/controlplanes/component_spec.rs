@@ -89,7 +89,7 @@ impl Resources {
     }
 }
 
-fn patches_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn patches_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "maxItems": 64,

@@ -6,6 +6,7 @@ mod component;
 mod component_spec;
 mod control_plane;
 pub mod names;
+mod provider_config;
 mod runtime;
 mod status;
 
@@ -22,6 +23,7 @@ pub use component_spec::{ComponentSpec, DEFAULT_CHANNEL, Resources, UpdatePolicy
 pub use control_plane::{
     ApiEndpoint, ComponentSummary, Initialization, NestedControlPlane, NestedControlPlaneSpec, NestedControlPlaneStatus,
 };
+pub use provider_config::{ComponentSettings, NestedConfig, NestedConfigSpec};
 pub use runtime::RuntimeKind;
 pub use status::{CommonStatus, ComponentStatus, EtcdAddress, Exit, Member};
 
@@ -32,6 +34,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         contract_crd::<NestedEtcd>(),
         contract_crd::<NestedAPIServer>(),
         contract_crd::<NestedControllerManager>(),
+        without_defaults(crd::<NestedConfig>()),
     ]
 }
 

@@ -4,6 +4,8 @@
 pub const GROUP: &str = "controlplane.cluster.x-k8s.io";
 /// The `apiVersion` of control planes and components.
 pub const API_VERSION: &str = "controlplane.cluster.x-k8s.io/v1alpha4";
+/// The API group of the ProviderConfigs of the built-in provider `nested`.
+pub const PROVIDER_GROUP: &str = "nested.cluster.openmcp.cloud";
 /// The API group of Cluster API's Cluster.
 pub const CLUSTER_API_GROUP: &str = "cluster.x-k8s.io";
 
@@ -26,6 +28,8 @@ pub const ROTATION_ID: &str = "controlplane.allotment.dev/rotation-id";
 pub const PHASE_STARTED: &str = "controlplane.allotment.dev/phase-started";
 /// Prefix of the control plane annotations with the hashes of the public keys in each CA or service account Secret.
 pub const TRUSTED_KEYS_PREFIX: &str = "controlplane.allotment.dev/trusted-keys-";
+/// Control plane annotation with the Cluster version that the provider `nested` last passed to the components.
+pub const REQUESTED_VERSION: &str = "nested.cluster.openmcp.cloud/requested-version";
 /// Component annotation with the version that was last passed to the runtime.
 pub const RESOLVED_VERSION: &str = "controlplane.allotment.dev/resolved-version";
 /// Component annotation with the version with which the component was last ready.

@@ -11,6 +11,7 @@ mod existing;
 mod heartbeat;
 mod identity;
 mod kind;
+pub mod nested;
 mod package;
 mod provider;
 mod provisioning;

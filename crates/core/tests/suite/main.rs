@@ -5,6 +5,7 @@ mod access;
 mod catalog;
 mod clusters;
 mod enqueue;
+mod opt_in;
 mod properties;
 mod scheduling;
 mod spares;
