@@ -6,6 +6,7 @@
 //! - A provider cannot alter ProviderConfigs through schema defaults or conversion webhooks. The platform reads the
 //!   same resource that operators write.
 
+use allotment_api::controlplanes::names::PROVIDER_GROUP;
 use allotment_api::names;
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::Snapshot;
@@ -34,7 +35,7 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
         );
     }
     for group in groups(request) {
-        if !group.ends_with(names::SUBGROUP) || names::BUILT_IN_GROUPS.contains(&group) {
+        if !group.ends_with(names::SUBGROUP) || names::BUILT_IN_GROUPS.contains(&group) || group == PROVIDER_GROUP {
             let own = names::SUBGROUP;
             return forbidden(format!("a provider may only install CRDs in its own group NAME{own}, not in {group:?}"));
         }
