@@ -137,7 +137,7 @@ impl LogicalClusters {
         &self,
         tasks: &Tasks,
         client: &Client,
-        providers: ProviderRegistry,
+        mut providers: ProviderRegistry,
         env: &Env,
         settings: &Settings,
         control_planes: Option<&ControlPlaneOptions>,
@@ -145,6 +145,7 @@ impl LogicalClusters {
         let mut control_planes = control_planes.cloned();
         if let Some(options) = &mut control_planes {
             options.runtimes.push(self.control_plane_runtime());
+            providers = providers.with_nested(options);
         }
         let mut builder = ControllersBuilder::new(tasks, client, env).requests(settings, providers);
         if !settings.without_catalog {

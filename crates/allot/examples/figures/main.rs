@@ -3,7 +3,7 @@
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
 //! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `watches`,
-//! `logical`, `quota`, `landscape` or `catalog`.
+//! `logical`, `quota`, `spare`, `landscape` or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
@@ -13,6 +13,7 @@ mod logical;
 mod pods;
 mod process;
 mod requests;
+mod spare;
 mod steady;
 mod watches;
 
@@ -62,6 +63,7 @@ async fn main() -> Result<()> {
         "create" => create::create(binary).await,
         "many" => many(binary).await,
         "request" => request(binary).await,
+        "spare" => spare::run(binary).await,
         "tenants" => tenants(binary).await,
         "pods" => pods::run(binary).await,
         "memory" => memory(binary).await,

@@ -127,6 +127,25 @@ async fn kind_provider_conforms() {
     assert!(remaining.is_empty(), "provider records were not deleted: {remaining:?}");
 }
 
+#[tokio::test]
+#[ignore = "needs kube-apiserver"]
+async fn nested_provider_conforms() {
+    crate::harness::embedded_only!("it starts three control planes; controlplanes::nested covers external mode");
+    let env = TestEnv::new();
+    let programs = std::env::var("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set");
+    let _server = Server::start_with(&env, &["--assets", &programs]).await;
+    let admin = client(&env.kubeconfig()).await;
+    let capabilities = Capabilities {
+        vendor_trait: "infrastructure/vendor/nested",
+        second: SecondCluster::Another,
+        prefixes: Prefixes::Enforced,
+    };
+    check_conformance(&admin, &capabilities).await;
+    let remaining = records(&admin, "c-").await;
+    assert!(remaining.is_empty(), "control plane Secrets were not deleted: {remaining:?}");
+    assert!(crate::harness::control_plane_pids(&env).is_empty(), "control plane processes are still running");
+}
+
 /// The installed fake `kind`. Dropping it deletes its clusters.
 struct FakeKind<'a>(&'a TestEnv);
 

@@ -365,6 +365,9 @@ impl Reconcile for AccessController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        if let Some(uid) = self.cache.take_drift_mark(key) {
+            self.last_checks().remove(&uid);
+        }
         let mut changed = BTreeMap::new();
         let result = self.converge(key, &mut changed).await;
         // Objects created from a stale cache may already be orphaned. If the request has moved or been deleted, either

@@ -3,6 +3,7 @@
 mod access_secret;
 mod kinds;
 mod kubeconfig;
+mod nested;
 mod provider_config;
 mod writes;
 
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLockWriteGuard};
 use std::time::Duration;
 
+use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
@@ -65,6 +67,10 @@ pub struct State {
     pub existing_configs: ObjectCache<ExistingConfig>,
     /// ProviderConfigs of provider `kind`.
     pub kind_configs: ObjectCache<KindConfig>,
+    /// ProviderConfigs of provider `nested`.
+    pub(crate) nested_configs: ObjectCache<NestedConfig>,
+    /// The control planes of provider `nested`.
+    pub(crate) control_planes: ObjectCache<NestedControlPlane>,
     pub equivalences: ObjectCache<TraitEquivalence>,
     pub access: ObjectCache<AccessRequest>,
     pub policies: ObjectCache<AccessPolicy>,
@@ -81,6 +87,8 @@ pub struct State {
     needs_sweep: BTreeSet<String>,
     /// `None` on a standby replica, so that only the leader records decisions.
     pub(crate) decisions: Option<DecisionLog>,
+    /// AccessRequests whose cluster may have a new endpoint or CA.
+    needs_drift_check: BTreeSet<ObjectKey>,
 }
 
 impl State {

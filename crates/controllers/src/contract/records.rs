@@ -9,7 +9,8 @@ use super::ClusterContext;
 use crate::error::ProviderError;
 use crate::framework::is_not_found;
 
-const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
+/// Annotation with the `namespace/name` of the Cluster.
+pub(crate) const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
 
 /// Returns the first 16 hexadecimal digits of the SHA-256 of a Cluster's UID.
 pub(crate) fn uid_hash(cluster_uid: &str) -> String {

@@ -25,6 +25,11 @@ pub trait Runtime: Debug + Send + Sync + 'static {
         true
     }
 
+    /// Returns the command that installs missing programs, if the runtime needs installed programs.
+    fn install_command(&self) -> Option<String> {
+        None
+    }
+
     /// Does background work and reports state changes. Each start of the controllers calls it, possibly after other
     /// methods, and drops the future when they stop.
     async fn run(&self, _notifier: Notifier) {}

@@ -8,6 +8,7 @@ pub(crate) mod external;
 pub mod kind;
 mod kubeconfig;
 pub mod local;
+mod nested;
 mod registry;
 mod secret_ref;
 mod status;
@@ -15,7 +16,7 @@ mod status;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::requests::OidcIssuer;
+use allotment_api::requests::{OidcIssuer, Profile};
 pub use allotment_core::providers::{Health, Readiness, Removal};
 use async_trait::async_trait;
 
@@ -162,6 +163,11 @@ pub trait Provider: Debug + Send + Sync + 'static {
 
     /// Returns the profiles that `configs` define, without doing I/O.
     fn offers(&self, configs: &[Config]) -> Offers;
+
+    /// Returns further profiles of the ClusterProvider `provider`, from ProviderConfigs that this provider reads itself.
+    fn own_profiles(&self, _provider: &str) -> Vec<Profile> {
+        Vec::new()
+    }
 
     /// Probes the infrastructure behind a ProviderConfig. Called when it changes and after each requested delay.
     async fn look(&self, _config: &Config) -> Result<ProbeOutcome, ProviderError> {

@@ -6,15 +6,19 @@ use allotment_api::names::is_platform_finalizer;
 use allotment_api::requests::Cluster;
 use kube::ResourceExt;
 
+use super::nested::Nested;
 use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
 use crate::cache::RequestsCache;
-use crate::framework::{ConcurrencyKey, ObjectKey};
+use crate::controlplanes::ControlPlaneOptions;
+use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 
 /// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
 pub struct ProviderRegistry {
     providers: Vec<Arc<dyn Provider>>,
     runner: Arc<dyn Runner>,
+    /// The settings of the provider `nested`, until the controllers start it.
+    nested: Option<ControlPlaneOptions>,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
 }
@@ -27,12 +31,25 @@ impl ProviderRegistry {
             providers.iter().all(|provider| is_platform_finalizer(provider.finalizer())),
             "provider finalizers must be in the platform's domain"
         );
-        ProviderRegistry { providers, runner: Arc::new(NoopRunner), external: None }
+        ProviderRegistry { providers, runner: Arc::new(NoopRunner), nested: None, external: None }
     }
 
     /// Sets the runner for external providers.
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         ProviderRegistry { runner, ..self }
+    }
+
+    /// Enables the provider `nested`. The control plane area must run with the same options.
+    pub fn with_nested(self, options: &ControlPlaneOptions) -> Self {
+        ProviderRegistry { nested: Some(options.clone()), ..self }
+    }
+
+    /// Adds the provider `nested` and its watches, if it is enabled.
+    pub(crate) fn register_nested(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
+        if let Some(options) = self.nested.take() {
+            self.providers.push(Arc::new(Nested::register(registry, cache, options)));
+        }
+        self
     }
 
     pub(crate) fn runner(&self) -> Arc<dyn Runner> {

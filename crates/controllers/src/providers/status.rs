@@ -52,7 +52,7 @@ impl ProviderController {
         let (name, package) = (provider.name_any(), provider.spec.package.as_str());
         if let Some(built_in) = self.providers.by_package(package) {
             let offers = built_in.offers(&self.configs(built_in.package(), &name));
-            let profiles = offers.profiles.into_iter().map(publish).collect();
+            let profiles = offers.profiles.into_iter().map(publish).chain(built_in.own_profiles(&name)).collect();
             let package = Package::BuiltIn { readiness: readiness.clone(), profiles, unusable: offers.unusable };
             return Ok(offers.settled.then_some(package));
         }

@@ -29,7 +29,7 @@ pub(crate) fn register(registry: &mut Registry, settings: &Settings, providers: 
     cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());
-    let providers = Arc::new(providers.with_external(external));
+    let providers = Arc::new(providers.with_external(external).register_nested(registry, &cache));
     let policies = Arc::new(PrefixPolicies::new(registry.tasks.clone(), client.clone(), cache.clone(), env.clone()));
     let scheduling_lock = SchedulingLock::default();
     let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);

@@ -6,6 +6,7 @@
 pub(crate) mod catalog;
 mod chain;
 mod context;
+pub(crate) mod controlplanes;
 mod locks;
 mod lookup;
 mod pending_writes;

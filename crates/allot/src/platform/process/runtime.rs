@@ -147,6 +147,10 @@ impl Runtime for ProcessRuntime {
         self.assets.find(kind.program(), version).is_ok_and(|program| program.version == version)
     }
 
+    fn install_command(&self) -> Option<String> {
+        Some(self.assets.install_command())
+    }
+
     async fn run(&self, notifier: Notifier) {
         /// Ends supervision when the controllers stop, because another replica may take over.
         struct Supervision<'a>(&'a ProcessRuntime);

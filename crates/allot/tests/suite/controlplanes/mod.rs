@@ -5,4 +5,5 @@ mod external;
 mod kubernetes;
 mod lifecycle;
 mod logical;
+mod nested;
 mod process;

@@ -55,6 +55,14 @@ mod tests {
     }
 
     #[test]
+    fn offers_every_packaged_version() {
+        let channels = allotment_core::controlplanes::Channels::embedded();
+        for (version, _) in channels.versions(allotment_api::controlplanes::ComponentKind::ApiServer) {
+            assert_eq!(resolve(&version.to_string()), Ok(version.to_string()));
+        }
+    }
+
+    #[test]
     fn list_is_sorted_and_covers_supported_minors() {
         let numbers: Vec<Vec<u32>> = offered()
             .iter()

@@ -1,0 +1,61 @@
+//! The kinds that the provider `nested` reads. They are watched only if that provider is enabled.
+
+use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
+use allotment_api::names::CLUSTER_UID;
+use kube::ResourceExt;
+
+use super::kinds::provisioned_in;
+use super::{Queues, RequestsCache, State};
+use crate::contract::records::CLUSTER;
+use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
+
+impl Cached<State> for NestedConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.nested_configs
+    }
+
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
+        for config in [&change.before, &change.after].into_iter().flatten() {
+            queues.providers.add(ObjectKey::cluster_wide(config.spec.provider_ref.clone()));
+        }
+    }
+}
+
+impl Cached<State> for NestedControlPlane {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.control_planes
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        // Issued kubeconfigs contain the endpoint and the CA. A CA rotation shows in the annotations.
+        if let (Some(before), Some(after)) = (&change.before, &change.after)
+            && before.is_initialized()
+            && (before.spec != after.spec || before.annotations() != after.annotations())
+            && let Some(cluster) = after.labels().get(CLUSTER_UID)
+        {
+            let affected = state
+                .access
+                .iter()
+                .filter(|(_, access)| provisioned_in(access).is_some_and(|(_, uid)| uid == *cluster));
+            state.needs_drift_check.extend(affected.map(|(key, _)| key.clone()));
+        }
+    }
+
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        let plane = change.after.as_ref().or(change.before.as_ref());
+        if let Some(cluster) = plane.and_then(|plane| ObjectKey::parse(plane.annotations().get(CLUSTER)?)) {
+            queues.provisioning.add(cluster);
+        }
+        state.needs_drift_check.iter().for_each(|key| queues.access.add(key.clone()));
+    }
+}
+
+impl RequestsCache {
+    /// Clears an AccessRequest's mark for an early drift check. Returns its UID if it was marked.
+    pub(crate) fn take_drift_mark(&self, access: &ObjectKey) -> Option<String> {
+        self.read().needs_drift_check.get(access)?;
+        let mut state = self.write();
+        state.needs_drift_check.remove(access);
+        state.access.get(access)?.uid()
+    }
+}

@@ -1,0 +1,187 @@
+//! The `nested` provider: each Cluster has a NestedControlPlane in `allot-planes`, which the control plane area runs.
+
+mod objects;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use allotment_api::controlplanes::{NestedConfig, NestedControlPlane, RuntimeKind};
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::requests::Profile;
+use allotment_core::controlplanes::SecretKind;
+use allotment_core::providers::nested::{Inventory, Plan, decide};
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, Client};
+
+use self::objects::{Objects, key_of};
+use super::circuit_breaker::with_circuit_breaker;
+use super::kubeconfig::UntrustedKubeconfig;
+use super::{
+    AdminAccess, ClusterContext, Config, Endpoint, Health, Offers, Provider, ProviderError, Readiness, Removal,
+};
+use crate::cache::RequestsCache;
+use crate::contract::records;
+use crate::controlplanes::{ControlPlaneOptions, Runtime};
+use crate::framework::{ObjectKey, Registry, WatchOptions, with_timeout};
+
+/// Interval between checks for newly installed programs.
+const PROGRAM_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The provider `builtin:nested`.
+pub(super) struct Nested {
+    cache: Arc<RequestsCache>,
+    options: ControlPlaneOptions,
+    objects: Objects,
+    secrets: Api<Secret>,
+    /// Admin connections by Cluster UID, which saves a TLS handshake per call.
+    connections: Mutex<BTreeMap<String, Connection>>,
+}
+
+#[derive(Clone)]
+struct Connection {
+    kubeconfig_hash: [u8; 32],
+    client: Client,
+    endpoint: Endpoint,
+}
+
+impl fmt::Debug for Nested {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Nested").finish_non_exhaustive()
+    }
+}
+
+impl Nested {
+    /// Creates the provider and registers its watches.
+    pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, options: ControlPlaneOptions) -> Self {
+        registry.watch::<NestedConfig, _>(cache);
+        registry
+            .watch_with(cache, WatchOptions::default().namespace(PLANES_NAMESPACE), |plane: NestedControlPlane| plane);
+        Nested {
+            cache: cache.clone(),
+            options,
+            objects: Objects::new(registry.client.clone(), cache.clone()),
+            secrets: Api::namespaced(registry.client.clone(), PLANES_NAMESPACE),
+            connections: Mutex::default(),
+        }
+    }
+
+    fn runtime(&self, kind: RuntimeKind) -> Option<&Arc<dyn Runtime>> {
+        self.options.runtimes.iter().find(|runtime| runtime.kind() == kind)
+    }
+
+    /// Looks for programs, so the caller must not hold the cache's lock.
+    fn inventory(&self, selected: Option<RuntimeKind>) -> Inventory {
+        let kind = selected.unwrap_or(match self.options.default_runtime {
+            // Users choose this provider for the upstream programs. `local` already offers logical clusters.
+            RuntimeKind::Logical if self.runtime(RuntimeKind::Process).is_some() => RuntimeKind::Process,
+            default => default,
+        });
+        let runtime = self.runtime(kind);
+        let has_program =
+            |component, version: &str| runtime.is_none_or(|runtime| runtime.has_program(component, version));
+        Inventory::new(kind, &self.options.channels, has_program, runtime.and_then(|runtime| runtime.install_command()))
+    }
+
+    fn plan(&self, context: &ClusterContext) -> Result<Plan, ProviderError> {
+        let (key, state) = (key_of(context), self.cache.read());
+        let cluster = state.clusters.get(&ObjectKey::new(&context.namespace, &context.name)).cloned();
+        let plane = state.control_planes.get(&key).cloned();
+        let config = state.nested_configs.get(&ObjectKey::cluster_wide(&context.profile)).cloned();
+        drop(state);
+        let cluster = cluster.ok_or_else(|| absent(context))?;
+        let config = config.as_ref().map(|config| &config.spec).filter(|spec| spec.provider_ref == context.provider);
+        Ok(decide(&cluster, &key.name, plane.as_deref(), config, |runtime| self.inventory(runtime)))
+    }
+
+    fn connections(&self) -> MutexGuard<'_, BTreeMap<String, Connection>> {
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[async_trait]
+impl Provider for Nested {
+    fn package(&self) -> &'static str {
+        "builtin:nested"
+    }
+
+    fn finalizer(&self) -> &'static str {
+        "nested.cluster.openmcp.cloud/plane"
+    }
+
+    async fn readiness(&self) -> (Readiness, Option<Duration>) {
+        (Readiness::Ready, self.runtime(RuntimeKind::Process).map(|_| PROGRAM_POLL_INTERVAL))
+    }
+
+    fn offers(&self, _configs: &[Config]) -> Offers {
+        Offers::default()
+    }
+
+    fn own_profiles(&self, provider: &str) -> Vec<Profile> {
+        let is_active = |config: &NestedConfig| {
+            config.spec.provider_ref == provider && config.metadata.deletion_timestamp.is_none()
+        };
+        let state = self.cache.read();
+        let active = state.nested_configs.iter().filter(|(_, config)| is_active(config));
+        let configs: Vec<_> = active.map(|(key, config)| (key.name.clone(), config.clone())).collect();
+        drop(state);
+        configs.iter().map(|(name, config)| self.inventory(config.spec.runtime).profile(name, &config.spec)).collect()
+    }
+
+    fn is_remote(&self) -> bool {
+        true
+    }
+
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        match self.plan(context)? {
+            Plan::Report(health) => return Ok(health),
+            Plan::Create { runtime, components } => self.objects.create(context, runtime, components).await?,
+            Plan::SetVersion(version) => self.objects.set_version(context, &version).await?,
+        }
+        self.observe(context).await
+    }
+
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        Ok(match self.plan(context)? {
+            Plan::Report(health) => health,
+            Plan::Create { .. } | Plan::SetVersion(_) => {
+                Health::Progressing { message: "waiting for the control plane".to_owned() }
+            }
+        })
+    }
+
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        self.connections().remove(&context.uid);
+        let is_gone = self.objects.delete(context).await?;
+        // A forced deletion does not wait. The control plane controller finishes on its own.
+        Ok(if is_gone || context.forced { Removal::Gone } else { Removal::Going })
+    }
+
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        let name = SecretKind::Kubeconfig.name(&key_of(context).name);
+        let secret = with_timeout(self.secrets.get_opt(&name)).await?.ok_or_else(|| absent(context))?;
+        let text = records::entry(&secret, "value").ok_or_else(|| records::invalid(&secret, "missing key value"))?;
+        let kubeconfig_hash = allotment_pki::sha256(text.as_bytes());
+        let cached =
+            self.connections().get(&context.uid).filter(|known| known.kubeconfig_hash == kubeconfig_hash).cloned();
+        let connection = match cached {
+            Some(connection) => connection,
+            None => {
+                let unusable =
+                    |fault| ProviderError::Kubeconfig { whose: format!("Secret {PLANES_NAMESPACE}/{name}"), fault };
+                let kubeconfig = UntrustedKubeconfig::read(text).map_err(unusable)?;
+                let client = with_circuit_breaker(kubeconfig.client().map_err(unusable)?, Arc::default());
+                let connection = Connection { kubeconfig_hash, client, endpoint: kubeconfig.endpoint() };
+                self.connections().insert(context.uid.clone(), connection.clone());
+                connection
+            }
+        };
+        Ok(AdminAccess::foreign(connection.client, connection.endpoint))
+    }
+}
+
+fn absent(context: &ClusterContext) -> ProviderError {
+    ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() }
+}
