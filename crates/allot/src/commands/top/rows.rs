@@ -276,7 +276,10 @@ fn providers(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
     let count = |provider: &ProviderSummary| {
         snapshot.clusters_by_provider.as_ref().map(|counts| counts.get(&provider.name).copied().unwrap_or(0))
     };
-    let (sorted, omitted) = sort_and_limit(items, arguments.limit, |provider| {
+    // The overview leaves out a healthy opt-in provider until it is used. `allot top providers` always shows it.
+    let is_unused = |provider: &ProviderSummary| provider.opt_in && provider.ready && count(provider) == Some(0);
+    let items: Vec<_> = items.iter().filter(|provider| arguments.section.is_some() || !is_unused(provider)).collect();
+    let (sorted, omitted) = sort_and_limit(&items, arguments.limit, |provider| {
         let first = match arguments.sort {
             SortBy::Name => 0,
             SortBy::Health => i64::from(provider.ready),
@@ -413,6 +416,7 @@ mod tests {
                 message: "The provider is ready.".to_owned(),
                 package: "builtin:p".to_owned(),
                 profiles: vec!["q".to_owned()],
+                opt_in: false,
                 created: None,
             }]),
             access: Some([("uid-n/a".to_owned(), 2)].into()),

@@ -76,6 +76,8 @@ pub(super) struct ProviderSummary {
     pub(super) message: String,
     pub(super) package: String,
     pub(super) profiles: Vec<String>,
+    /// Whether the provider has profiles, and all of them are opt-in.
+    pub(super) opt_in: bool,
     pub(super) created: Option<Timestamp>,
 }
 
@@ -382,6 +384,7 @@ impl ProviderSummary {
             ready: status.ready,
             reason: status.reason,
             message: status.message,
+            opt_in: !status.profiles.is_empty() && status.profiles.iter().all(|profile| profile.opt_in_trait.is_some()),
             profiles: status.profiles.into_iter().map(|profile| profile.name).collect(),
             created: created(&provider),
             package: provider.spec.package,
