@@ -10,6 +10,7 @@ use rcgen::{
 };
 use rustls_pki_types::CertificateDer;
 
+use crate::issuer::with_exact_issuer;
 use crate::{CaBundle, Certificate, CertificatePair, PkiError, PrivateKey};
 
 /// Number of seconds by which `notBefore` is backdated, to tolerate clock skew.
@@ -133,7 +134,9 @@ impl CertificateAuthority {
         let issuer = Issuer::from_ca_cert_der(&issuer_der, self.pair.key())
             .map_err(crypto_error("reading the CA certificate"))?;
         let signed = params.signed_by(&key, &issuer).map_err(crypto_error("signing a certificate"))?;
-        CertificatePair::new(vec![Certificate::from_der(signed.der())?], key)
+        let der =
+            with_exact_issuer(signed.der(), &self.pair).ok_or(PkiError::Crypto { operation: "encoding the issuer" })?;
+        CertificatePair::new(vec![Certificate::from_der(&der)?], key)
     }
 }
 

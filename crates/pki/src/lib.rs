@@ -9,6 +9,7 @@ mod chain;
 mod deprecated;
 mod discovery;
 mod error;
+mod issuer;
 mod key;
 mod kubeconfig;
 mod token;

@@ -244,3 +244,15 @@ fn parse_errors_do_not_quote_input() {
         assert!(Certificate::from_pem(text).is_err(), "{text}");
     }
 }
+
+#[test]
+fn ca_with_repeated_subject_attributes_issues_valid_certificates() {
+    let key_pem = key().to_pem();
+    let args = ["req", "-x509", "-key", "ca.key", "-subj", "/DC=com/DC=example/OU=a/OU=b/CN=ca"];
+    let Some((success, pem)) = openssl(&args, &[("ca.key", key_pem.as_str())]) else { return skipped() };
+    assert!(success, "{pem}");
+    let ca = CertificateAuthority::from_pem(&pem, &key_pem).expect("a CA");
+    let now = ca.certificate().not_before();
+    let pair = ca.issue(&leaf(LeafUsage::Client, 60), key(), now).expect("a leaf");
+    assert_eq!(verify(&ca.bundle(), &pair, now), Ok(()));
+}

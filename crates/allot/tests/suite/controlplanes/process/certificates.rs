@@ -120,8 +120,8 @@ async fn supplied_ca_signs_and_repairs_leaves_and_then_works_without_its_key() {
     let env = TestEnv::new();
     let _server = start(&env, &assets()).await;
     let script = "
-        openssl req -x509 -newkey rsa:2048 -nodes -subj /O=Example/CN=own -addext keyUsage=critical,keyCertSign \
-            -keyout tls.key -out tls.crt
+        openssl req -x509 -newkey rsa:2048 -nodes -subj /DC=com/DC=example/CN=own \
+            -addext keyUsage=critical,keyCertSign -keyout tls.key -out tls.crt
         kubectl create secret generic a-ca --from-file tls.crt";
     shell(&env, script);
     let (plane, secrets) = (Plane::create(&env, "a", |_| json!({})).await, secrets(&env).await);
