@@ -62,3 +62,28 @@ fn node(ncp: &NestedControlPlane) -> Value {
         "children": status.components.iter().map(component).collect::<Vec<_>>(),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::render;
+    use super::*;
+
+    #[test]
+    fn nests_control_planes_by_cluster_uid() {
+        let cluster = json!({"metadata": {"name": "c", "namespace": "n", "uid": "new"},
+            "spec": {"clusterProviderRef": {"name": "p", "profile": "q"}, "purposes": ["mcp"]}});
+        let clusters: [Cluster; 1] = [serde_json::from_value(cluster).unwrap()];
+        let planes: [NestedControlPlane; 2] = ["old", "new"].map(|uid| {
+            let metadata = json!({"name": uid, "namespace": PLANES_NAMESPACE, "labels": {CLUSTER_UID: uid}});
+            serde_json::from_value(json!({"metadata": metadata, "spec": {}})).unwrap()
+        });
+        let text = |filter| {
+            let mut tree = json!([{"kind": "Cluster", "name": "n/c", "children": []}]);
+            attach(&mut tree, &planes, &clusters, filter);
+            render(&tree, filter, "")
+        };
+        let nested = "Cluster n/c\n└─ NestedControlPlane allot-planes/new";
+        assert_eq!(text(Some("n")), nested);
+        assert_eq!(text(None), format!("{nested}\nNestedControlPlane allot-planes/old"));
+    }
+}
