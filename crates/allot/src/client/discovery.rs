@@ -29,6 +29,16 @@ pub(crate) enum Discovered {
 
 /// Finds the platform. Other servers receive only one discovery request.
 pub(crate) async fn discover(target: &Target) -> anyhow::Result<Discovered> {
+    find(target, false).await
+}
+
+/// Finds the platform for a command that deletes or shares a cluster. Fails if `KUBECONFIG` selects anything else,
+/// because the local platform may have a different cluster with the same name.
+pub(crate) async fn discover_strictly(target: &Target) -> anyhow::Result<Discovered> {
+    find(target, true).await
+}
+
+async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
     let target = &follow(target);
     let is_explicit = target.kubeconfig.is_some() || target.context.is_some();
     let from_env = std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty());
@@ -36,6 +46,9 @@ pub(crate) async fn discover(target: &Target) -> anyhow::Result<Discovered> {
     let path = match locate(target) {
         Ok(path) if is_explicit || !has_no_context(&path) => path,
         Err(error) if is_explicit => return Err(error),
+        Ok(_) | Err(_) if from_env && is_strict => {
+            bail!("KUBECONFIG selects no cluster; unset it to use the local platform")
+        }
         Ok(_) | Err(_) => {
             if from_env {
                 note("KUBECONFIG selects no cluster; using the local platform.");
@@ -53,6 +66,9 @@ pub(crate) async fn discover(target: &Target) -> anyhow::Result<Discovered> {
         Ok(Some(platform)) => return Ok(Discovered::Configured(platform)),
         Ok(None) if is_explicit => {
             bail!("{source} is not an Allotment platform; omit --kubeconfig and --context to use the local platform")
+        }
+        Ok(None) if from_env && is_strict => {
+            bail!("{source} is not an Allotment platform; unset KUBECONFIG to use the local platform")
         }
         Ok(None) => note(&format!("Using the local platform, because {source} is not an Allotment platform.")),
         // The server may be a platform that is down. Falling back would act on the wrong clusters.

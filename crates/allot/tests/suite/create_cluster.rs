@@ -69,6 +69,14 @@ async fn administrator_creates_changes_and_deletes_clusters() {
     wait_for(&access, "dev", |access| access.status.as_ref().is_some_and(|status| status.reason == "Expired")).await;
     let dev = connect("dev --ttl 1d", "role view, TTL 24h").await;
     assert_eq!(can_list(&dev).await, [200, 403, 403]);
+    // A new TTL recreates the AccessRequest as the caller, who must not adopt rules that another user wrote.
+    let access = Api::<AccessRequest>::namespaced(client(&env.kubeconfig()).await, "default");
+    let rules = json!([{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]);
+    let patch = kube::api::Patch::Merge(json!({"spec": {"permissions": [{"rules": rules}]}}));
+    access.patch("dev", &Default::default(), &patch).await.expect("the patch succeeds");
+    check("create cluster dev --ttl 7h", 1, "pass --role");
+
+    check_as(&env, &env.path().join("mistyped"), "delete cluster dev", 1, "unset it to use the local platform");
     check("delete cluster dev", 0, "Deleted cluster dev");
     assert!(!can_list(&dev).await.contains(&200));
     assert!(Api::<Cluster>::all(admin).list(&ListParams::default()).await.expect("a list").items.is_empty());

@@ -14,7 +14,7 @@ use crate::output::note;
 
 /// Deletes the clusters, and returns when their access has ended.
 pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
-    let platform = client::discover(target).await?.connect().await?;
+    let platform = client::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     for name in &arguments.names {
         match scope.get::<ClusterRequest>(name).await? {

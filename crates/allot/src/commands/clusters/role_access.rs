@@ -39,7 +39,7 @@ impl RoleAccess<'_> {
     /// Creates or updates the AccessRequest, and waits for its credentials.
     pub(super) async fn ensure(&self, scope: &Scope) -> Result<Granted, Failure> {
         let grant = scope.grant(self.request).await?;
-        self.apply(scope, self.desired(scope, &grant).await).await?;
+        self.apply(scope, self.desired(scope, &grant).await, &grant.spec.prefix).await?;
         let access = access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
         if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
             let message = format!(
@@ -65,7 +65,7 @@ impl RoleAccess<'_> {
         access
     }
 
-    async fn apply(&self, scope: &Scope, mut desired: AccessRequest) -> anyhow::Result<()> {
+    async fn apply(&self, scope: &Scope, mut desired: AccessRequest, prefix: &str) -> anyhow::Result<()> {
         let existing = scope.ensure(&desired).await?;
         if !refers_to(&existing, self.request) || existing.spec.type_ == Some(AccessType::Oidc) {
             bail!(
@@ -88,6 +88,17 @@ impl RoleAccess<'_> {
         let is_expired = existing.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str());
         // A TTL counts from the first grant, so a new TTL needs a new AccessRequest.
         if is_obsolete || is_expired || spec.ttl != existing.spec.ttl {
+            // The caller becomes the requester, and may have a higher ceiling than the author of these permissions.
+            let is_denied =
+                !is_expired && existing.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
+            let is_inherited = !is_obsolete && self.role.is_none();
+            if is_inherited && (is_denied || roles::name_of(&spec.permissions, prefix) == "custom") {
+                bail!(
+                    "AccessRequest {}/{} has custom or denied permissions; pass --role to replace them",
+                    scope.namespace,
+                    self.name
+                );
+            }
             scope.delete(&existing).await?;
             scope.ensure(&desired).await?;
         } else if spec.permissions != existing.spec.permissions {

@@ -29,7 +29,7 @@ use crate::output::{self, note};
 
 /// Grants or revokes a colleague's access.
 pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
-    let platform = client::discover(target).await?.connect().await?;
+    let platform = client::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
     let (cluster, person) = (&arguments.object.name, &arguments.person);
     let selector = scope.arguments(cluster);
