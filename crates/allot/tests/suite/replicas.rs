@@ -164,7 +164,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
     let built_in = ["local", "existing", "kind"].map(|name| format!("{name}.cluster.openmcp.cloud"));
     let allotment_groups: Vec<&str> =
         ["cluster.openmcp.cloud"].into_iter().chain(built_in.iter().map(String::as_str)).collect();
-    let (mut catalog_rules, mut provider_rules) = (0, 0);
+    let (mut resource_rules, mut provider_rules) = (0, 0);
     for (rules, policy, bundle, conditions) in all {
         assert_eq!(policy.as_deref(), Some("Fail"));
         assert!(bundle.is_some_and(|bundle| bundle.0.starts_with(b"-----BEGIN CERTIFICATE-----")));
@@ -173,14 +173,15 @@ async fn webhook_rules_cover_only_allotment_groups() {
             if groups == allotment_groups {
                 continue;
             }
-            if groups == ["core.gardener.cloud"] {
-                // Gardener may serve other resources in this group.
+            let by_resource = ["core.gardener.cloud", "controlplane.cluster.x-k8s.io", "nested.cluster.openmcp.cloud"];
+            if by_resource.iter().any(|group| groups == [*group]) {
+                // Other systems may serve other resources in these groups.
                 let resources = rule.resources.expect("resources");
                 assert!(
                     !resources.is_empty() && !resources.iter().any(|resource| resource.starts_with('*')),
                     "{resources:?}"
                 );
-                catalog_rules += 1;
+                resource_rules += 1;
                 continue;
             }
             // In other groups, only writes by external providers are reviewed.
@@ -192,7 +193,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
             );
         }
     }
-    assert_eq!((catalog_rules, provider_rules), (2, 2));
+    assert_eq!((resource_rules, provider_rules), (6, 2));
 }
 
 #[tokio::test]
