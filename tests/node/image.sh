@@ -9,16 +9,16 @@ trap 'rm -rf "$build"' EXIT
 umask 022
 
 entry_point=/usr/local/bin/$(basename "$program")
-mkdir -p "$build/root/usr/local/bin"
-ln -s "$(realpath "$program")" "$build/root$entry_point"
+mkdir -p "$build/rootfs/usr/local/bin"
+ln -s "$(realpath "$program")" "$build/rootfs$entry_point"
 # ldd fails for static programs, and omits the loader for some Go programs that need it.
 for library in /lib64/ld-linux-x86-64.so.2 $(ldd "$program" 2> /dev/null | awk '$2 == "=>" { print $3 }'); do
-    mkdir -p "$build/root${library%/*}"
-    ln -sf "$library" "$build/root$library"
+    mkdir -p "$build/rootfs${library%/*}"
+    ln -sf "$library" "$build/rootfs$library"
 done
 
 cd "$build"
-digest=$(tar --create --dereference --mode=a+rX --directory=root . | tee layer | openssl sha256 -r)
+digest=$(tar --create --dereference --mode=a+rX --directory=rootfs . | tee layer | openssl sha256 -r)
 words=$(printf '"%s",' "$entry_point" "$@")
 printf '{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/usr/local/bin"], "Entrypoint": [%s]},
     "rootfs": {"type": "layers", "diff_ids": ["sha256:%s"]}}' "${words%,}" "${digest%% *}" > config
