@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::{AccessRequest, ClusterRequest, ExistingConfig};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ExistingConfig, Purpose};
 use allotment_testkit::issuer::Issuer;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
@@ -81,6 +81,10 @@ async fn oidc_user_has_requested_permissions_until_revoked() {
     allow_access_requests(&admin).await;
     let admin_kubeconfig = std::fs::read_to_string(kubernetes.kubeconfig()).expect("a kubeconfig");
     apply_example(&admin, &admin_kubeconfig).await;
+    // The example's ceiling is meant for tenants of a shared cluster. This test uses a dedicated one.
+    let patch = Patch::Merge(json!({"spec": {"permissionCeiling": null}}));
+    let purposes = Api::<Purpose>::all(admin.clone());
+    purposes.patch("team-workload", &PatchParams::default(), &patch).await.expect("patch succeeds");
     let oidc = json!({"issuer": issuer.url(), "clientID": CLIENT_ID, "usernamePrefix": CLUSTER_PREFIX,
         "requesterPrefix": PLATFORM_PREFIX, "extraScopes": ["email"]});
     let patch = Patch::Merge(json!({"spec": {"oidc": oidc}}));
