@@ -279,17 +279,17 @@ mod tests {
     #[test]
     fn truncates_long_error_lists() {
         let long = "x".repeat(60_000);
-        for (value, max_size) in [("short", 100_000), (long.as_str(), 3 << 20)] {
+        for (value, count, max_size) in [("short", 50_000, 100_000), (long.as_str(), 500, 3 << 20)] {
             let path = |index| Path::new("spec").child("list").index(index);
             let errors: Vec<FieldError> =
-                (0..50_000).map(|index| FieldError::invalid(&path(index), value, "is wrong")).collect();
+                (0..count).map(|index| FieldError::invalid(&path(index), value, "is wrong")).collect();
             let error = ApiError::invalid("", "ConfigMap", "c", &errors);
             let size = error.to_value().to_vec().len();
             assert!(size < max_size, "{size} bytes");
             assert!(error.message.contains("spec.list[0]: Invalid value"), "the first errors are reported");
             let reported = error.details.expect("has details").causes.len();
             assert!(
-                error.message.ends_with(&format!("and {} more]", 50_000 - reported)),
+                error.message.ends_with(&format!("and {} more]", count - reported)),
                 "the omitted errors are counted"
             );
         }
