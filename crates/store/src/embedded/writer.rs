@@ -402,14 +402,9 @@ impl Writer {
             return Ok(());
         };
         // If the truncation is durable, the write definitely did not happen.
-        let truncated = match self.log.truncate(self.len).await {
-            Ok(()) => self.log.sync().await,
-            Err(error) => Err(error),
-        };
+        let truncated = self.trim_log().await;
         let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
         if is_full && !fully_written && truncated.is_ok() && self.space.is_known() {
-            // The truncation removed the seal and released the preallocated space.
-            self.needs_seal = true;
             self.reserve(self.len).await;
             self.measure_space().await;
             return Err(StoreError::disk_full());
@@ -425,6 +420,13 @@ impl Writer {
         } else {
             StoreError::Unknown { reason }
         })
+    }
+
+    /// Durably removes everything after the last committed frame, including the seal and the preallocated space.
+    async fn trim_log(&mut self) -> io::Result<()> {
+        (self.needs_seal, self.reserved) = (true, self.len);
+        self.log.truncate(self.len).await?;
+        self.log.sync().await
     }
 
     /// Makes the store read-only and returns a reason for clients. `action` is only logged, because it can contain
@@ -463,6 +465,11 @@ impl Writer {
 
     /// Rotates the log and starts writing a snapshot of the current state in the background.
     async fn start_snapshot(&mut self, snapshot: Snapshot) {
+        // Recovery accepts a torn seal only in the last segment. This also frees the preallocated space.
+        if let Err(error) = self.trim_log().await {
+            self.fail("closing a segment", &error);
+            return;
+        }
         match create_segment(&*self.files, snapshot.revision + 1).await {
             Ok(log) => {
                 self.log = log;

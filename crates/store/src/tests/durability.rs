@@ -506,3 +506,32 @@ async fn writer_panic_is_reported_without_data_loss() {
     let reopened = Embedded::open_on(Arc::new(disk.after_exit()), options).await.expect("opens");
     assert!(reopened.get(&key("t", "n", "before")).await.expect("read succeeds").is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn power_cut_while_an_idle_store_reclaims_space_loses_nothing() {
+    let options = crate::Options { snapshot_after_bytes: 1 << 30, ..stress_options(HistoryLimits::default()) };
+    for cut in 1..16 {
+        let disk = Disk::default();
+        disk.set_size(1 << 30);
+        let store = Embedded::open_on(Arc::new(disk.clone()), options).await.expect("opens");
+        create_tenant(&store, "t").await;
+        let mut last = None;
+        for count in 0..40 {
+            let body = body(&"x".repeat(10_000 + count));
+            let put =
+                Write::Put { key: key("t", "n", "a"), expect: last.map_or(Expect::Absent, Expect::Revision), body };
+            last = Some(store.commit(put).await.expect("is written").revision);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        disk.set_size(650_000);
+        let cut_at = disk.operations() + cut;
+        disk.set_faults(DiskFaults { cut_at: Some(cut_at), ..DiskFaults::default() });
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(cut > 8 || disk.operations() >= cut_at, "the store reclaims no space");
+        for seed in 0..16 {
+            let reopened = Embedded::open_on(Arc::new(disk.after_power_cut(seed)), options).await.expect("opens");
+            let entry = reopened.get(&key("t", "n", "a")).await.expect("read succeeds");
+            assert_eq!(entry.map(|entry| entry.revision), last, "cut {cut}, seed {seed}");
+        }
+    }
+}

@@ -101,9 +101,6 @@ impl Writer {
             && available >= live + MIN_RECLAIM_BYTES
             && self.written_bytes().await >= live + MIN_RECLAIM_BYTES.max(live / 16)
         {
-            // Give the preallocated space to the snapshot. If that fails, the snapshot may still fit.
-            let _ = self.log.truncate(self.len).await;
-            self.reserved = self.len;
             let snapshot = Snapshot::capture(&self.shared.read()).without_history();
             self.start_snapshot(snapshot).await;
         } else if self.reserved == self.len {
