@@ -174,11 +174,27 @@ async fn check_release(admin: &Client, purpose: &str) {
     }
 }
 
+/// Releases a tenant that has no binding and no ServiceAccount other than `default`.
+async fn check_release_of_default_account(admin: &Client, purpose: &str) {
+    request_cluster(admin, "lone", json!({"purposes": [purpose], "prefix": "lone-"})).await;
+    let kubeconfig = grant_access(admin, "lone", "lone", everything(Some("lone-app"))).await;
+    let accounts = Api::<ServiceAccount>::namespaced(client_from(&kubeconfig).await, "lone-app");
+    eventually("the default account exists", async || code(accounts.get("default").await) == 200).await;
+    let issued = accounts.create_token_request("default", &PostParams::default(), &TokenRequest::default()).await;
+    let token = issued.expect("a token").status.and_then(|status| status.token).expect("a token");
+    let account = client_with_token(&kubeconfig, &token).await;
+    assert_eq!(code(account.list_api_groups().await), 200);
+    let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
+    requests.delete("lone", &DeleteParams::default()).await.expect("delete succeeds");
+    eventually("the token gets 401", async || code(account.list_api_groups().await) == 401).await;
+}
+
 #[tokio::test]
 async fn service_accounts_of_a_released_prefix_stop_working() {
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
     check_release(&admin, "workload").await;
+    check_release_of_default_account(&admin, "workload").await;
 }
 
 #[tokio::test]

@@ -30,7 +30,7 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between scans for quarantined prefixes. No watch covers them, and a scan lists all cluster-scoped objects.
 const PREFIX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum revocation passes per reconcile. The second normally finds nothing.
+/// Maximum revocation passes per reconcile. The second is normally the last.
 const MAX_REVOCATION_PASSES: usize = 4;
 
 pub(crate) struct CleanupController {
@@ -49,6 +49,9 @@ pub(crate) struct CleanupController {
 #[derive(Default)]
 struct History {
     swept: BTreeSet<String>,
+    /// The request UIDs of the former tenants whose revocation has completed. A restart repeats it, because a tenant
+    /// could forge a record in its own namespace.
+    revoked: BTreeMap<String, BTreeSet<String>>,
     /// The prefixes that the last scan found in use, and its time.
     scans: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
 }
@@ -91,6 +94,7 @@ impl CleanupController {
     fn forget(&self, uid: &str) {
         let mut history = self.history();
         history.swept.remove(uid);
+        history.revoked.remove(uid);
         history.scans.remove(uid);
         drop(history);
         self.prefix_policies.forget(uid);
@@ -149,9 +153,32 @@ impl CleanupController {
         if prefixes.is_empty() {
             return Ok(true);
         }
+        let uid = cluster.uid().unwrap_or_default();
+        let former: Vec<_> = cluster.spec.tenants.iter().filter(|tenant| prefixes.contains(&tenant.prefix)).collect();
+        let revoked = self.history().revoked.get(&uid).cloned().unwrap_or_default();
+        let pending: BTreeSet<String> = former
+            .iter()
+            .filter(|tenant| !revoked.contains(&tenant.request_uid))
+            .map(|tenant| tenant.prefix.clone())
+            .collect();
+        let is_complete = self.revoke_accounts(key, cluster, admin, &prefixes, &pending).await?;
+        if is_complete {
+            self.history().revoked.insert(uid, former.iter().map(|tenant| tenant.request_uid.clone()).collect());
+        }
+        Ok(is_complete)
+    }
+
+    async fn revoke_accounts(
+        &self,
+        key: &ObjectKey,
+        cluster: &Cluster,
+        admin: &AdminAccess,
+        prefixes: &BTreeSet<String>,
+        pending: &BTreeSet<String>,
+    ) -> Result<bool, ReconcileError> {
         for _ in 0..MAX_REVOCATION_PASSES {
             let (accounts, bindings) = released::read(&admin.client).await?;
-            let Some(plan) = decide_revocation(&prefixes, &accounts, &bindings) else { return Ok(true) };
+            let Some(plan) = decide_revocation(prefixes, pending, &accounts, &bindings) else { return Ok(true) };
             // A stale cache could show a prefix as released that already has a new tenant.
             let live = Api::<Cluster>::namespaced(self.client.clone(), &key.namespace).get(&key.name).await?;
             if live.uid() != cluster.uid() || !prefixes.is_subset(&released_prefixes(&live)) {
@@ -160,6 +187,9 @@ impl CleanupController {
             released::apply(&admin.client, &plan).await?;
             let (accounts, bindings) = (plan.accounts.len(), plan.bindings.len());
             info!(cluster = %key, accounts, bindings, "revoked the ServiceAccounts of former tenants");
+            if plan.is_last {
+                return Ok(true);
+            }
         }
         Ok(false)
     }

@@ -22,6 +22,8 @@ pub struct Revocation<'a> {
     pub accounts: Vec<&'a Value>,
     /// The bindings to update afterwards, each with its remaining subjects.
     pub bindings: Vec<(&'a Value, Vec<&'a Value>)>,
+    /// Whether these changes complete the revocation.
+    pub is_last: bool,
 }
 
 /// Returns the prefixes of former tenants. An unverified prefix is excluded: its namespaces may not be the tenant's.
@@ -30,8 +32,12 @@ pub fn released_prefixes(cluster: &Cluster) -> BTreeSet<String> {
 }
 
 /// Plans the revocation for `prefixes`, or returns `None` if it is complete.
+///
+/// `pending` is the subset whose revocation has not completed before. Their `default` accounts are deleted last, when
+/// no other account can request a token for the replacements.
 pub fn decide_revocation<'a>(
     prefixes: &BTreeSet<String>,
+    pending: &BTreeSet<String>,
     accounts: &'a [Value],
     bindings: &'a [Value],
 ) -> Option<Revocation<'a>> {
@@ -49,9 +55,15 @@ pub fn decide_revocation<'a>(
         let metadata = &account["metadata"];
         metadata["namespace"].as_str().is_some_and(is_released) && metadata["deletionTimestamp"].is_null()
     }));
-    // `default` always comes back, so delete it only along with other changes.
     let has_others = plan.accounts.iter().any(|account| account["metadata"]["name"] != "default");
-    (has_others || !plan.bindings.is_empty()).then_some(plan)
+    if has_others || !plan.bindings.is_empty() {
+        return Some(plan);
+    }
+    // `default` always comes back, so deleting it in every pass would never end.
+    let is_pending = |namespace: &str| pending.iter().any(|prefix| owns(prefix, namespace));
+    plan.accounts.retain(|account| account["metadata"]["namespace"].as_str().is_some_and(is_pending));
+    plan.is_last = true;
+    (!plan.accounts.is_empty()).then_some(plan)
 }
 
 /// Returns the namespace whose ServiceAccounts a subject names. A broad group counts for the binding's own namespace.
@@ -90,7 +102,8 @@ mod tests {
         ] {
             let other = json!({"kind": "User", "name": "operator"});
             let bindings = [json!({"metadata": {"namespace": namespace}, "subjects": [subject, other]})];
-            let remaining = decide_revocation(&prefixes(), &[], &bindings).map(|plan| plan.bindings[0].1.clone());
+            let remaining =
+                decide_revocation(&prefixes(), &BTreeSet::new(), &[], &bindings).map(|plan| plan.bindings[0].1.clone());
             assert_eq!(remaining, revoked.then(|| vec![&other]), "{subject} in {namespace:?}");
         }
     }
@@ -99,9 +112,9 @@ mod tests {
     fn recreated_default_account_is_a_steady_state() {
         let accounts = [("old-a", "ci"), ("old-a", "default"), ("new-a", "ci")]
             .map(|(namespace, name)| json!({"metadata": {"namespace": namespace, "name": name}}));
-        let plan = decide_revocation(&prefixes(), &accounts, &[]).expect("a plan");
+        let plan = decide_revocation(&prefixes(), &BTreeSet::new(), &accounts, &[]).expect("a plan");
         assert_eq!(plan.accounts, [&accounts[0], &accounts[1]]);
-        assert!(decide_revocation(&prefixes(), &accounts[1..], &[]).is_none());
+        assert!(decide_revocation(&prefixes(), &BTreeSet::new(), &accounts[1..], &[]).is_none());
     }
 
     #[test]
