@@ -207,6 +207,11 @@ impl Server {
         Server::start_with(env, &[]).await
     }
 
+    /// Starts a server that stays the leader on a busy machine. In external mode, replacing a killed one is slow.
+    pub(crate) async fn start_with_long_lease(env: &TestEnv) -> Server {
+        Server::start_with(env, if is_external() { &["--lease-duration", "15s"] } else { &[] }).await
+    }
+
     pub(crate) async fn start_with(env: &TestEnv, flags: &[&str]) -> Server {
         if is_external() {
             let server = Server::replica(env, "log", flags).await;

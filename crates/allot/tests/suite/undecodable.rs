@@ -128,8 +128,7 @@ async fn undecodable_objects_do_not_affect_others() {
     server.interrupt().await;
 
     // A leader that loses a short Lease on a busy machine would log each object again.
-    let flags: &[&str] = if crate::harness::is_external() { &["--lease-duration", "15s"] } else { &[] };
-    let server = Server::start_with(&env, flags).await;
+    let server = Server::start_with_long_lease(&env).await;
     let admin = client(&env.kubeconfig()).await;
     // Other profiles are still rendered and finalized, even in the same namespace.
     let private = Api::<PrivateCloudProfile>::namespaced(admin.clone(), "two");
