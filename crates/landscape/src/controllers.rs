@@ -13,6 +13,11 @@ impl CurrentControllers {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// Returns the controllers if their snapshot is complete.
+    pub(crate) fn with_complete_snapshot(&self) -> Option<Arc<Controllers>> {
+        self.get().filter(|controllers| controllers.has_snapshot())
+    }
+
     pub(crate) fn set(&self, controllers: Arc<Controllers>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(controllers);
     }

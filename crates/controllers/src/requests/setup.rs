@@ -82,6 +82,20 @@ impl Controllers {
             .is_none_or(|cache| cache.queues.providers.is_empty() && cache.queues.provisioning.is_empty())
     }
 
+    /// Returns whether the snapshot is complete: its kinds have been listed, and no cache update has panicked.
+    pub fn has_snapshot(&self) -> bool {
+        self.cache::<State>().is_some_and(|cache| cache.barrier.is_open() && cache.read_consistent().is_some())
+    }
+
+    /// Returns whether the ProviderConfig of a Cluster of the provider `local` sets `spec.simulateRollouts`.
+    pub fn simulates_rollouts(&self, cluster: &ObjectKey) -> bool {
+        let Some(state) = self.cache::<State>().and_then(|cache| cache.read_consistent()) else { return false };
+        state
+            .clusters
+            .get(cluster)
+            .is_some_and(|cluster| state.simulates_rollouts(&cluster.spec.cluster_provider_ref.profile))
+    }
+
     /// Calls `read` with the snapshot that decisions use. The snapshot is empty if the requests area is disabled.
     pub fn with_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> T {
         match self.cache::<State>() {

@@ -36,6 +36,11 @@ pub fn deny_purposes(snapshot: &Snapshot, key: &ObjectKey, purposes: &[String], 
     })
 }
 
+/// Returns whether one of these Purposes has a ceiling rule that a user in `groups` cannot use.
+pub fn has_reserved_rules(snapshot: &Snapshot, purposes: &[String], groups: &[String]) -> bool {
+    ceilings(snapshot, purposes, &[]).iter().flat_map(|ceiling| &ceiling.rules).any(|rule| !is_open_to(rule, groups))
+}
+
 pub(super) fn creator_groups(spec: &AccessRequestSpec) -> &[String] {
     spec.requested_by.as_ref().map_or(&[], |creator| &creator.groups)
 }

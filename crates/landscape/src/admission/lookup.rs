@@ -19,7 +19,7 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
 /// Timeout for one plugin's lookups in one stage: half of the webhook timeout.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit that stops rules which never run out of lookups. The current rules need at most four rounds.
 const MAX_ROUNDS: usize = 8;
 /// Objects per page of a list. One private profile can be a hundred kilobytes.

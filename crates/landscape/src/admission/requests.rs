@@ -1,18 +1,24 @@
 //! The admission plugin of the requests area.
 //!
-//! Its rules read `serde_json` values and the scheduler's snapshot, so the plugin converts objects and needs no
-//! lookups. New areas should follow the catalog plugin instead.
+//! Its rules read `serde_json` values and the scheduler's snapshot, so the plugin converts objects. It needs
+//! lookups only while there is no snapshot. New areas should follow the catalog plugin instead.
 
 use std::sync::Arc;
 
 use allotment_admission::{Denial, Request, RequiredStages, is_provider_restricted, mutate, required_stages, review};
 use allotment_api::names::{is_platform_group, provider_of_user};
+use allotment_api::requests::{AccessRequest, Purpose};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_core::access::reserved_rules::{deny_purposes, has_reserved_rules};
+use allotment_core::requests::{Object, Snapshot};
+use allotment_core::write::ObjectKey;
 use allotment_machinery::json;
 use async_trait::async_trait;
+use kube::Api;
 
 use super::context::{Context, caller, denial_error, operation, to_json};
+use super::lookup::{LOOKUP_TIMEOUT, LookupError, failed, for_each_object};
 
 /// Maximum nesting depth of an object.
 const MAX_DEPTH: usize = 120;
@@ -35,6 +41,28 @@ impl RequestsAdmission {
 
     fn stages(&self, request: &AdmissionRequest<'_>) -> RequiredStages {
         required_stages(&self.context.config, &caller(request.user), request.kind, request.subresource)
+    }
+
+    /// Checks a ClusterRequest's new Purposes against the stored AccessRequests, as the rules do with a snapshot.
+    async fn deny_purposes_uncached(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
+        let (purposes, groups) = (purposes_of(request.object), &request.user.groups);
+        if purposes.is_empty() || purposes == purposes_of(request.old) {
+            return Ok(None);
+        }
+        let client = self.context.client().ok_or(LookupError::NoClient)?;
+        let mut snapshot = Snapshot::new();
+        let add_purpose = |purpose: Purpose| snapshot.apply(Object::Purpose(Arc::new(purpose)));
+        for_each_object(&Api::all(client.clone()), add_purpose).await.map_err(failed("Purposes"))?;
+        if !has_reserved_rules(&snapshot, &purposes, groups) {
+            return Ok(None);
+        }
+        let add_referrer = |access: AccessRequest| {
+            if access.spec.request_ref.as_ref().is_some_and(|target| target.name == request.name) {
+                snapshot.apply(Object::Access(Arc::new(access)));
+            }
+        };
+        for_each_object(&Api::all(client.clone()), add_referrer).await.map_err(failed("AccessRequests"))?;
+        Ok(deny_purposes(&snapshot, &ObjectKey::new(request.namespace, request.name), &purposes, groups))
     }
 
     /// Converts the request and passes it to `rules`. Returns `None` if no rule applies to it.
@@ -89,18 +117,30 @@ impl InProcessAdmission for RequestsAdmission {
             return Ok(Vec::new());
         }
         let config = &self.context.config;
+        let controllers = self.context.controllers.with_complete_snapshot();
         let reviewed = self.run(request, |request| {
             if mutate(config, request)?.is_some() {
                 // Authorization relies on `spec.requestedBy`, so fail closed if the mutation was skipped or undone.
                 return Err(Denial::Forbidden(NOT_MUTATED.to_owned()));
             }
-            match self.context.controllers.get() {
+            match &controllers {
                 Some(controllers) => controllers.with_snapshot(|snapshot| review(config, Some(snapshot), request)),
                 None => review(config, None, request),
             }
         })?;
+        if controllers.is_none() && reviewed.is_some() && request.kind == "ClusterRequest" {
+            let denial = tokio::time::timeout(LOOKUP_TIMEOUT, self.deny_purposes_uncached(request)).await;
+            if let Some(message) = denial.unwrap_or(Err(LookupError::TimedOut))? {
+                return Err(denial_error(Denial::Forbidden(message), request));
+            }
+        }
         Ok(reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default())
     }
+}
+
+fn purposes_of(object: &json::Value) -> Vec<String> {
+    let purposes = object.at(&["spec", "purposes"]).and_then(json::Value::as_array).unwrap_or_default();
+    purposes.iter().filter_map(json::Value::as_str).map(str::to_owned).collect()
 }
 
 /// Converts an object without its `managedFields`, which are large and which no rule reads.
