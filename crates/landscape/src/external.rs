@@ -248,7 +248,7 @@ impl ExternalLandscape {
     /// # Errors
     /// Fails if the API server rejects a request.
     pub async fn install_webhooks(&self, client: &Client) -> Result<(), LandscapeError> {
-        retry(|| self.ensure_webhooks(client)).await
+        retry(|| self.ensure_webhooks(client, true)).await
     }
 
     /// Installs the CRDs, waits until the webhooks are in effect, then installs roles and default objects. The leader
@@ -299,7 +299,7 @@ impl ExternalLandscape {
                 }
                 () = sleep(RESYNC_INTERVAL) => changed = 0,
             }
-            if let Err(error) = with_timeout(self.ensure_webhooks(client)).await {
+            if let Err(error) = with_timeout(self.ensure_webhooks(client, false)).await {
                 log_failure(&self.throttle, "failed to reconcile webhooks, retrying", &error);
             }
             if let Err(error) = with_timeout(installer.crds()).await {
@@ -315,14 +315,16 @@ impl ExternalLandscape {
         }
     }
 
-    async fn ensure_webhooks(&self, client: &Client) -> Result<(), LandscapeError> {
+    async fn ensure_webhooks(&self, client: &Client, is_takeover: bool) -> Result<(), LandscapeError> {
         // Read this before any write. In an initialized landscape, a missing configuration was deleted.
         let is_initialized = self.installer(client).is_initialized().await?;
         let bundle = self.ca_store(client.clone()).ensure().await?;
         let (address, user) = (&self.address, self.user.as_str());
         let (env, term, areas) = (&self.env, self.identity.as_str(), &self.areas);
         let (manager, bundle) = (FIELD_MANAGER, bundle.as_str());
-        Configurations { client, env, manager, term, address, user, bundle, areas, is_initialized }.apply().await
+        Configurations { client, env, manager, term, address, user, bundle, areas, is_initialized, is_takeover }
+            .apply()
+            .await
     }
 
     fn ca_store(&self, client: Client) -> CaStore {

@@ -14,8 +14,8 @@ use k8s_openapi::api::admissionregistration::v1::{
     ValidatingWebhook, ValidatingWebhookConfiguration, WebhookClientConfig,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube::api::{ApiResource, ObjectMeta};
-use kube::{Api, Client, Resource};
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -31,6 +31,8 @@ pub const VALIDATE_PATH: &str = "/validate";
 
 /// Annotation with the identity of the leader that last wrote a configuration.
 const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
+/// Annotation with the [`digest`] of the webhooks that the leader wrote. Version 0.1 did not set it.
+const DIGEST_ANNOTATION: &str = "cluster.openmcp.cloud/webhooks-digest";
 /// Name of both configurations.
 pub(crate) const NAME: &str = "allotment";
 const CLIENT_CONFIG: &str = "clientConfig";
@@ -107,6 +109,8 @@ pub(crate) struct Configurations<'a> {
     pub(crate) areas: &'a [Area],
     /// Whether the landscape was installed before, in which case a missing configuration was deleted.
     pub(crate) is_initialized: bool,
+    /// Whether an earlier leader wrote the stored configurations. It may have had another version or other areas.
+    pub(crate) is_takeover: bool,
 }
 
 impl Configurations<'_> {
@@ -126,13 +130,14 @@ impl Configurations<'_> {
             kind: "webhook configuration",
             source: Box::new(error),
         };
-        let object = serde_json::to_value(desired).map_err(invalid)?;
+        let mut object = serde_json::to_value(desired).map_err(invalid)?;
+        object["metadata"]["annotations"][DIGEST_ANNOTATION] = digest(&object["webhooks"]).into();
         let api = Api::all_with(self.client.clone(), &ApiResource::erase::<K>(&()));
         let target = DesiredObject { object: &object, members: &["webhooks"], manager: self.manager };
         let outcome =
             target.ensure(&api).await.map_err(|error| call_failed(format!("reconcile {plural} {NAME}"), error))?;
         let (subject, text) = match outcome {
-            EnsureOutcome::Mended(repaired) if was_tampered(&repaired.before.data["webhooks"], &object["webhooks"]) => {
+            EnsureOutcome::Mended(repaired) if self.is_suspect(&repaired.before, &object["webhooks"]) => {
                 (repaired.after, TAMPERED_MESSAGE)
             }
             EnsureOutcome::Made(created) if self.is_initialized => (*created, DELETED_MESSAGE),
@@ -142,6 +147,12 @@ impl Configurations<'_> {
         let subject: K = serde_json::to_value(&subject).and_then(serde_json::from_value).map_err(invalid)?;
         let emitted = emit_warning(self.client, self.env, &subject, EventReason::Repaired, text).await;
         emitted.map_err(|error| call_failed(format!("emit an event for {plural} {NAME}"), error))
+    }
+
+    /// Returns whether a client other than a leader changed the stored configuration in a way that matters.
+    fn is_suspect(&self, stored: &DynamicObject, desired: &Value) -> bool {
+        let (before, recorded) = (&stored.data["webhooks"], stored.annotations().get(DIGEST_ANNOTATION));
+        was_tampered(before, desired) && !(self.is_takeover && is_intact(before, recorded.map(String::as_str), desired))
     }
 
     fn mutating(&self, rules: Vec<RuleWithOperations>) -> MutatingWebhookConfiguration {
@@ -218,6 +229,30 @@ fn was_tampered(before: &Value, desired: &Value) -> bool {
         before == *desired
     };
     before.len() != desired.len() || !before.iter().zip(desired).all(same)
+}
+
+/// Returns whether the webhooks are as an earlier leader left them. Without a recorded digest, its rules are unknown,
+/// so only the other fields are compared.
+fn is_intact(before: &Value, recorded: Option<&str>, desired: &Value) -> bool {
+    if let Some(recorded) = recorded {
+        return digest(before) == recorded;
+    }
+    let (Some(webhooks), Some(desired)) = (before.as_array(), desired.as_array()) else { return false };
+    let expected = webhooks.iter().filter_map(|webhook| {
+        let mut expected = desired.iter().find(|desired| desired["name"] == webhook["name"])?.clone();
+        for field in ["rules", "matchConditions"] {
+            expected[field] = webhook[field].clone();
+        }
+        Some(expected)
+    });
+    !webhooks.is_empty() && !was_tampered(before, &expected.collect())
+}
+
+/// Returns the SHA-256 digest of the webhooks in hexadecimal.
+fn digest(webhooks: &Value) -> String {
+    let mut canonical = webhooks.clone();
+    canonical.sort_all_objects();
+    allotment_pki::sha256(canonical.to_string().as_bytes()).map(|byte| format!("{byte:02x}")).concat()
 }
 
 /// Returns whether only the platform could have responded: the address is the same, or the path is the same and only
@@ -314,5 +349,25 @@ mod tests {
             was_tampered(&Value::from(Vec::<Value>::new()), &desired) && was_tampered(&Value::Null, &desired),
             "none"
         );
+    }
+
+    #[test]
+    fn tells_an_upgrade_from_tampering() {
+        let webhook = |name: &str, rule: &str, policy: &str| {
+            serde_json::json!({"name": name, "rules": [rule], "matchConditions": [], "failurePolicy": policy,
+                "clientConfig": {"url": "https://127.0.0.1/validate"}})
+        };
+        let desired = Value::from(vec![webhook("a", "new", "Fail"), webhook("b", "new", "Fail")]);
+        let written = digest(&Value::from(vec![webhook("a", "old", "Fail")]));
+        for (stored, recorded, expected) in [
+            (webhook("a", "old", "Fail"), Some(written.as_str()), true),
+            (webhook("a", "narrowed", "Fail"), Some(written.as_str()), false),
+            (webhook("a", "old", "Fail"), None, true),
+            (webhook("a", "old", "Ignore"), None, false),
+            (webhook("foreign", "old", "Fail"), None, false),
+        ] {
+            let stored = Value::from(vec![stored]);
+            assert_eq!(is_intact(&stored, recorded, &desired), expected, "{stored}");
+        }
     }
 }
