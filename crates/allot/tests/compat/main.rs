@@ -5,7 +5,8 @@ mod rust_api;
 mod superset;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Api;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::{Api, ResourceExt as _};
 use serde_json::Value;
 
 use crate::fixture::Fixture;
@@ -50,7 +51,10 @@ async fn routes_serve_the_recorded_resources_and_objects() {
 #[tokio::test]
 async fn commands_keep_their_exit_codes_and_json_output() {
     let fixture = Fixture::start().await;
-    for case in json_lines(include_str!("v0.1/commands.jsonl")) {
+    for mut case in json_lines(include_str!("v0.1/commands.jsonl")) {
+        if case["command"] == "version -o json" {
+            case["stdout"]["version"] = env!("CARGO_PKG_VERSION").into();
+        }
         let command = case["command"].as_str().expect("a command");
         let output = fixture.run(command);
         assert_eq!(output.status.code().map(i64::from), case["exitCode"].as_i64(), "allot {command}: {output:?}");
@@ -59,6 +63,22 @@ async fn commands_keep_their_exit_codes_and_json_output() {
             assert_eq!(check_superset(recorded, &current), Ok(()), "allot {command}");
         }
     }
+}
+
+/// Version 0.1 replaces CRDs that have its own version. After a rollback, that would prune `requesterGroups`.
+#[tokio::test]
+async fn upgraded_crds_are_marked_as_newer() {
+    let fixture = Fixture::start().await;
+    let crds = Api::<CustomResourceDefinition>::all(fixture.client("admin").await);
+    let crd = crds.get_metadata("purposes.cluster.openmcp.cloud").await.expect("the CRD");
+    let version = &crd.annotations()["cluster.openmcp.cloud/installed-by"];
+    assert!(version == env!("CARGO_PKG_VERSION") && version != "0.1.0", "{version}");
+}
+
+#[test]
+fn sample_deployment_names_this_version() {
+    let deployment = include_str!("../../../../deploy/controllers/deployment.yaml");
+    assert!(deployment.contains(concat!("image: allot:", env!("CARGO_PKG_VERSION"), "\n")));
 }
 
 #[test]

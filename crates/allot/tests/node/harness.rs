@@ -88,7 +88,7 @@ pub(crate) fn report_skip(reason: &str) {
 
 /// Follows the documented installation without retries: one apply must suffice, and Ready must mean usable.
 fn deploy_controllers() {
-    import_image("allot:0.1.0", Path::new(ALLOT));
+    import_image(concat!("allot:", env!("CARGO_PKG_VERSION")), Path::new(ALLOT));
     let system = Kubectl { namespace: "allot-system", kubeconfig: None };
     system.run("apply -f deploy/controllers");
     system.run("rollout status deployment/allot-controllers --timeout=5m --request-timeout=0");
