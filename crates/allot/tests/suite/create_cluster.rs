@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -93,6 +93,13 @@ async fn administrator_creates_changes_and_deletes_clusters() {
     let spec = json!({"requestRef": {"name": "denied"}, "permissions": rules});
     create(&access, json!({"metadata": {"name": "denied"}, "spec": spec})).await;
     check("access denied --wait --timeout 1m", 2, "UnknownPurpose");
+
+    check("create cluster early -p later", 2, "UnknownPurpose");
+    let purposes = Api::<Purpose>::all(client(&env.kubeconfig()).await);
+    create(&purposes, json!({"metadata": {"name": "later"}, "spec": {"dedicated": true}})).await;
+    let requests = Api::<ClusterRequest>::default_namespaced(purposes.into_client());
+    wait_for(&requests, "early", crate::requests::is_ready).await;
+    connect("early -p later", "Created cluster early").await;
 }
 
 #[tokio::test]

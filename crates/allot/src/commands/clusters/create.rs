@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
-use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
 use allotment_core::conditions;
 use allotment_pki::KubeconfigUser;
 use anyhow::{anyhow, bail};
@@ -49,6 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let name = arguments.object.name.as_str();
     let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args)).await?;
     let request = wait_until_ready(&scope, name).await?;
+    let is_new = is_new || is_unfinished(&scope, &request).await?;
     let desired = RoleAccess {
         name,
         request: &request,
@@ -110,7 +111,16 @@ async fn ensure_request(scope: &Scope, name: &str, flags: ClusterRequestSpec) ->
 
 /// Returns whether an earlier run of this command was denied. Such a request has no cluster, so it can be replaced.
 fn is_failed_attempt(request: &ClusterRequest) -> bool {
-    request_status::denial(request).is_some() && request.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1)
+    request_status::denial(request).is_some() && is_managed(request)
+}
+
+fn is_managed(request: &ClusterRequest) -> bool {
+    request.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1)
+}
+
+/// Returns whether an earlier run of this command was denied or interrupted before it requested access.
+async fn is_unfinished(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
+    Ok(is_managed(request) && scope.get::<AccessRequest>(&request.name_any()).await?.is_none())
 }
 
 /// Creates a missing namespace if the user may. Otherwise, creating the request reports the problem.
