@@ -1,4 +1,4 @@
-//! `allot up`: runs the API server, controllers and `local` provider in one process.
+//! `allot up`: runs the API server, controllers and built-in providers in one process.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -129,8 +129,7 @@ fn announce(platform: &Platform, elapsed: std::time::Duration) {
         if platform.is_loopback() { "only this machine can reach it" } else { "other machines can reach it" }
     ));
     note(&format!("  data         {}  (store and keys; readable only by you)", platform.data_dir().display()));
-    note("  controllers  scheduler, clusters, access, providers, catalog");
-    note("  provider     local: logical clusters, served at the same address");
+    note("  providers    local (logical clusters), nested (control planes); see `allot top providers`");
     note(&format!("  kubeconfig   {kubeconfig}"));
     note(&format!("ready in {}; press Ctrl-C to stop", crate::duration::human(elapsed)));
     note(&format!("\n  export KUBECONFIG={kubeconfig}\n  allot create cluster dev\n"));
