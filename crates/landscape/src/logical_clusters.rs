@@ -162,7 +162,8 @@ impl LogicalClusters {
     /// Sets the controllers whose cache the name prefix policy and the quotas use.
     pub fn set_controllers(&self, controllers: &Arc<Controllers>) {
         self.prefixes.set_controllers(controllers.clone());
-        self.quotas.controllers.set(controllers.clone());
+        self.workloads.controllers.set(controllers.clone());
+        self.quotas.set_controllers(controllers.clone());
     }
 
     /// Returns the API server.

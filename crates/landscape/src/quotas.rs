@@ -5,10 +5,11 @@ use std::sync::{Arc, OnceLock};
 
 use allotment_api::requests::{Cluster, Tenant};
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
+use allotment_controllers::Controllers;
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
 use allotment_store::{Store, StoreError, Template, Tenant as StorageTenant, Usage};
 
-use crate::cluster_index::ClusterIndex;
+use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::controllers::CurrentControllers;
 
 /// Maximum number of quotas in a report. Even with the longest names, the report then fits into a ConfigMap.
@@ -23,7 +24,9 @@ pub(crate) struct Quotas {
     index: Arc<ClusterIndex>,
     /// The size of the default roles and bindings. All clusters share one copy, so it does not count.
     bootstrap: Usage,
-    pub(crate) controllers: CurrentControllers,
+    controllers: CurrentControllers,
+    /// The stopped controllers. No prefix is assigned until their successors have synced, so their cache still applies.
+    previous: CurrentControllers,
     pub(crate) defaults: OnceLock<TenantLimits>,
 }
 
@@ -31,7 +34,31 @@ impl Quotas {
     pub(crate) fn new(index: Arc<ClusterIndex>, template: &Template) -> Self {
         let bytes = template.entries.iter().map(|entry| entry.body.bytes.len() as u64).sum();
         let bootstrap = Usage { objects: template.entries.len() as u64, bytes };
-        Quotas { index, bootstrap, controllers: CurrentControllers::default(), defaults: OnceLock::new() }
+        Quotas {
+            index,
+            bootstrap,
+            controllers: CurrentControllers::default(),
+            previous: CurrentControllers::default(),
+            defaults: OnceLock::new(),
+        }
+    }
+
+    /// Sets the controllers whose cache provides the tenants and limits once it has synced.
+    pub(crate) fn set_controllers(&self, controllers: Arc<Controllers>) {
+        if let Some(previous) = self.controllers.with_complete_snapshot() {
+            self.previous.set(previous);
+        }
+        self.controllers.set(controllers);
+    }
+
+    /// Returns the latest controllers that have synced, and frees the cache of their predecessors.
+    fn synced_controllers(&self) -> Option<Arc<Controllers>> {
+        let previous = self.previous.get();
+        let Some(current) = self.controllers.with_complete_snapshot() else { return previous };
+        if previous.is_some_and(|previous| !Arc::ptr_eq(&previous, &current)) {
+            self.previous.clear();
+        }
+        Some(current)
     }
 
     /// Returns the default limits, with an optional override of the size.
@@ -40,10 +67,23 @@ impl Quotas {
         TenantLimits { max_bytes: max_bytes.unwrap_or(defaults.max_bytes), ..defaults }
     }
 
+    /// Returns a nested control plane's limits and the setting that raises them. Its Cluster's Purposes override the
+    /// defaults, but never exceed the NestedEtcd's own limit.
+    fn nested_limits(&self, nested: &NestedOwner) -> (TenantLimits, &'static str) {
+        let own = self.limits(nested.max_bytes);
+        let of_cluster = nested.cluster.as_ref().and_then(|key| {
+            self.synced_controllers()?
+                .try_with_snapshot(|snapshot| Some(own.for_cluster(snapshot, snapshot.cluster(key)?)))?
+        });
+        let mut limits = of_cluster.unwrap_or(own);
+        limits.max_bytes = limits.max_bytes.min(nested.max_bytes.unwrap_or(u64::MAX));
+        (limits, if limits == own { NESTED_SETTING } else { PURPOSE_SETTING })
+    }
+
     /// Calls `read` with the cached Cluster of a logical cluster and its limits.
     fn with_cluster<T>(&self, id: &str, read: impl FnOnce(&Cluster, TenantLimits) -> T) -> Option<T> {
         let (key, uid) = self.index.get(id)?;
-        self.controllers.get()?.try_with_snapshot(|snapshot| {
+        self.synced_controllers()?.try_with_snapshot(|snapshot| {
             let cluster = snapshot.cluster(&key).filter(|cluster| cluster.metadata.uid.as_ref() == Some(&uid))?;
             Some(read(cluster, self.limits(None).for_cluster(snapshot, cluster)))
         })?
@@ -53,7 +93,7 @@ impl Quotas {
     pub(crate) fn usage(&self, store: &dyn Store, storage: &StorageTenant) -> Option<Vec<QuotaUsage>> {
         let id = storage.as_str();
         if let Some(nested) = self.index.nested(id) {
-            let limits = self.limits(nested.max_bytes);
+            let (limits, _) = self.nested_limits(&nested);
             return Some(vec![row(&nested.key.to_string(), None, store.usage(storage, &[]) - self.bootstrap, limits)]);
         }
         let name = self.index.get(id)?.0.to_string();
@@ -67,7 +107,7 @@ impl Quotas {
 }
 
 impl QuotaPolicy for Quotas {
-    fn quota(&self, tenant: &StorageTenant, prefix: Option<&str>) -> Quota {
+    fn quota(&self, tenant: &StorageTenant, prefix: Option<&str>) -> Option<Quota> {
         let of_cluster = self.with_cluster(tenant.as_str(), |cluster, limits| {
             let scope = match prefix.filter(|prefix| has_own_quota(cluster, prefix)) {
                 Some(prefix) => QuotaScope::Prefix(prefix.to_owned()),
@@ -76,13 +116,17 @@ impl QuotaPolicy for Quotas {
             (scope, limits, PURPOSE_SETTING)
         });
         let everything = QuotaScope::AllExcept(Vec::new());
-        let (scope, limits, setting) = of_cluster.unwrap_or_else(|| match self.index.nested(tenant.as_str()) {
-            Some(nested) => (everything, self.limits(nested.max_bytes), NESTED_SETTING),
-            // The controllers are restarting.
-            None => (everything, self.limits(None), PURPOSE_SETTING),
-        });
+        let (scope, limits, setting) = of_cluster.or_else(|| match self.index.nested(tenant.as_str()) {
+            Some(nested) => {
+                let (limits, setting) = self.nested_limits(&nested);
+                Some((everything, limits, setting))
+            }
+            // The Cluster is not cached, as after a panic. The defaults could be too high or too low for it.
+            None if self.index.get(tenant.as_str()).is_some() => None,
+            None => Some((everything, self.limits(None), PURPOSE_SETTING)),
+        })?;
         let exempt = if matches!(scope, QuotaScope::Prefix(_)) { Usage::default() } else { self.bootstrap };
-        Quota { scope, exempt, limit: Usage { objects: limits.max_objects, bytes: limits.max_bytes }, setting }
+        Some(Quota { scope, exempt, limit: Usage { objects: limits.max_objects, bytes: limits.max_bytes }, setting })
     }
 
     fn report(&self, server: &ApiServer, store_health: Result<(), StoreError>) -> Vec<u8> {

@@ -41,7 +41,7 @@ pub(crate) use managed_fields::manager_name;
 pub(crate) use options::Propagation;
 pub(crate) use pods::wait_for_default_account;
 pub(crate) use route::negotiate;
-pub(crate) use store::api_error;
+pub(crate) use store::{MAX_OBJECT_BYTES, api_error};
 
 /// A request to a registered resource.
 pub(crate) struct Call<'a> {

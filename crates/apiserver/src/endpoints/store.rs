@@ -16,7 +16,7 @@ use crate::server::Context;
 use crate::status::{ApiError, Cause, Details, ErrorSubject};
 
 /// Maximum size of a stored object. It equals etcd's default limit, so objects can move to other API servers.
-const MAX_OBJECT_BYTES: usize = 1_572_864;
+pub(crate) const MAX_OBJECT_BYTES: usize = 1_572_864;
 
 /// A stored object that is decompressed lazily and at most once.
 pub(super) struct LazyObject<'a> {

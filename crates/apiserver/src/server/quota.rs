@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use allotment_store::{Key, Store, StoreError, Tenant, Usage};
 use tokio::sync::Notify;
 
-use super::{ApiServer, Context};
+use super::{ApiServer, Context, TenantState};
 use crate::endpoints::api_error;
 use crate::status::{ApiError, ErrorSubject};
 
@@ -20,7 +20,9 @@ const MIN_AVAILABLE_BYTES: u64 = 128 << 10;
 /// The source of the quotas of logical clusters.
 pub trait QuotaPolicy: Debug + Send + Sync + 'static {
     /// Returns the quota for an object with this [`Key::prefix`]. It runs for every write that adds data.
-    fn quota(&self, tenant: &Tenant, prefix: Option<&str>) -> Quota;
+    ///
+    /// `None` means that the quota is temporarily unknown. The client then gets 503 and retries.
+    fn quota(&self, tenant: &Tenant, prefix: Option<&str>) -> Option<Quota>;
 
     /// Returns the JSON document that the platform serves at `/usage`.
     fn report(&self, server: &ApiServer, store_health: Result<(), StoreError>) -> Vec<u8>;
@@ -120,39 +122,58 @@ impl Context {
     /// In-process users are exempt, so that the platform can always grant and revoke access.
     ///
     /// # Errors
-    /// 403 if the write exceeds a quota, and 507 if the disk is full.
+    /// 403 if the write exceeds a quota, 503 if the quota is unknown, and 507 if the disk is full.
     pub(crate) async fn acquire_quota(&self, key: &Key, old: Usage, len: usize) -> Result<QuotaPermit<'_>, ApiError> {
         if self.user.is_in_process() {
             return Ok(QuotaPermit::default());
         }
+        self.server.acquire_quota(&self.tenant, key, old, len).await
+    }
+}
+
+impl ApiServer {
+    /// Reserves room like [`Context::acquire_quota`], with no exemption.
+    pub(crate) async fn acquire_quota<'a>(
+        &'a self,
+        tenant: &'a TenantState,
+        key: &Key,
+        old: Usage,
+        len: usize,
+    ) -> Result<QuotaPermit<'a>, ApiError> {
         let new = Usage { objects: 1, bytes: len as u64 };
-        let quota = self.claim_growth(key, new - old).await?;
+        let quota = self.claim_growth(tenant, key, new - old).await?;
         // An update in the platform can revoke access even if it adds bytes.
         let is_cleanup = new.bytes < old.bytes || (old.objects > 0 && key.tenant.is_platform());
         Ok(QuotaPermit { _quota: quota, _disk: Some(self.claim_disk(new, is_cleanup).await?) })
     }
 
-    async fn claim_growth(&self, key: &Key, growth: Usage) -> Result<Option<Claim<'_>>, ApiError> {
+    async fn claim_growth<'a>(
+        &self,
+        tenant: &'a TenantState,
+        key: &Key,
+        growth: Usage,
+    ) -> Result<Option<Claim<'a>>, ApiError> {
         let applies = growth.bytes > 0 && !key.tenant.is_platform();
-        let Some(policy) = self.server.shared.quota_policy.get().filter(|_| applies) else { return Ok(None) };
-        let quota = policy.quota(&key.tenant, key.prefix());
+        let Some(policy) = self.shared.quota_policy.get().filter(|_| applies) else { return Ok(None) };
+        let unknown = || ApiError::unavailable("the storage limits are unknown while the controllers restart; retry");
+        let quota = policy.quota(&key.tenant, key.prefix()).ok_or_else(unknown)?;
         let prefix = match &quota.scope {
             QuotaScope::Prefix(prefix) => prefix.as_str(),
             QuotaScope::AllExcept(_) => "",
         };
         let fits = |pending| {
-            let used = quota.usage(self.server.store().as_ref(), &key.tenant);
+            let used = quota.usage(self.store().as_ref(), &key.tenant);
             if !quota.allows(used, growth) {
                 return Err(quota.exceeded(key, used, growth));
             }
             Ok(quota.allows(used + pending, growth))
         };
-        self.tenant.pending_growth.claim(prefix, growth, fits).await.map(Some)
+        tenant.pending_growth.claim(prefix, growth, fits).await.map(Some)
     }
 
     async fn claim_disk(&self, size: Usage, is_cleanup: bool) -> Result<Claim<'_>, ApiError> {
         let fits = |pending: Usage| {
-            let Some(space) = self.server.store().disk_space() else { return Ok(true) };
+            let Some(space) = self.store().disk_space() else { return Ok(true) };
             // The reserve covers one write of any size. New data is thus rejected exactly while `/readyz` fails.
             let needed = if is_cleanup { MIN_AVAILABLE_BYTES + size.bytes } else { space.reserved };
             if space.available < needed {
@@ -161,7 +182,7 @@ impl Context {
             // An object takes space in the log and in the next snapshot.
             Ok(space.available >= needed + 2 * pending.bytes)
         };
-        self.server.shared.pending_writes.claim("", size, fits).await
+        self.shared.pending_writes.claim("", size, fits).await
     }
 }
 

@@ -17,18 +17,18 @@ const NAMESPACES: &str = "/clusters/c/api/v1/namespaces";
 const FOO: &str = "/clusters/c/api/v1/namespaces/foo-app/configmaps";
 const BAR: &str = "/clusters/c/api/v1/namespaces/bar-app/configmaps";
 
-/// A policy that gives every prefix the same limit.
+/// A policy that gives every prefix the same limit. The quota of other objects is unknown.
 #[derive(Debug)]
 struct PerPrefix(Usage);
 
 impl QuotaPolicy for PerPrefix {
-    fn quota(&self, _: &Tenant, prefix: Option<&str>) -> Quota {
-        Quota {
-            scope: QuotaScope::Prefix(prefix.expect("a prefix").to_owned()),
+    fn quota(&self, _: &Tenant, prefix: Option<&str>) -> Option<Quota> {
+        Some(Quota {
+            scope: QuotaScope::Prefix(prefix?.to_owned()),
             limit: self.0,
             exempt: Usage::default(),
             setting: "the limit",
-        }
+        })
     }
 
     fn report(&self, _: &ApiServer, _: Result<(), StoreError>) -> Vec<u8> {
@@ -175,4 +175,42 @@ async fn writes_resume_when_another_program_frees_the_disk() {
     for (name, code) in [("old", 404), ("lost", 404), ("kept", 200)] {
         assert_eq!(fixture.get(&format!("{FOO}/{name}")).await.code, code, "{name}");
     }
+}
+
+#[tokio::test]
+async fn unknown_quota_rejects_only_growth() {
+    let fixture = serve(&Disk::default()).await;
+    fixture.server.set_quota_policy(Arc::new(PerPrefix(Usage::default())));
+    let maps = format!("{NAMESPACES}/default/configmaps");
+    fixture.create(&maps, config_map("old", "x")).await;
+    assert_eq!(send(&fixture, "POST", &maps, config_map("new", "x")).await.code, 503);
+    assert_eq!(send(&fixture, "DELETE", &format!("{maps}/old"), Value::Null).await.code, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn aggregated_role_over_the_limit_only_loses_rules() {
+    const ROLES: &str = "/clusters/c/apis/rbac.authorization.k8s.io/v1/clusterroles";
+    let fixture = serve(&Disk::default()).await;
+    fixture.server.set_quota_policy(Arc::new(PerPrefix(Usage { objects: 100, bytes: 100_000 })));
+    let rule = |len: usize| json!({"verbs": ["get"], "apiGroups": [""], "resources": [("x".repeat(len))]});
+    let part = |name: &str, len| json!({"metadata": {"name": name, "labels": {"a": "b"}}, "rules": [(rule(len))]});
+    let wait_for_rules = async |lens: &[usize]| {
+        let rules = Value::Array(lens.iter().copied().map(rule).collect());
+        fixture.wait_for(&format!("{ROLES}/foo-all"), |role| role.body.get("rules") == Some(&rules)).await;
+    };
+    let aggregation = json!({"clusterRoleSelectors": [{"matchLabels": {"a": "b"}}]});
+    fixture.create(ROLES, json!({"metadata": {"name": "foo-all"}, "aggregationRule": aggregation})).await;
+    fixture.create(ROLES, part("foo-kept", 1)).await;
+    fixture.create(ROLES, part("foo-revoked", 2)).await;
+    wait_for_rules(&[1, 2]).await;
+
+    fixture.create(FOO, config_map("filler", &"x".repeat(40_000))).await;
+    fixture.create(ROLES, part("foo-large", 40_000)).await;
+    fixture.delete(&format!("{ROLES}/foo-revoked")).await;
+    wait_for_rules(&[1]).await;
+    assert!(usage(&fixture).bytes <= 100_000);
+
+    fixture.delete(&format!("{FOO}/filler")).await;
+    tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+    wait_for_rules(&[1, 40_000]).await;
 }

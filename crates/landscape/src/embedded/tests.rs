@@ -12,10 +12,14 @@ use allotment_store::{HistoryLimits, Memory};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::*;
 
+const PURPOSES: &str = "/apis/cluster.openmcp.cloud/v1alpha1/purposes";
+const REQUESTS: &str = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces/default/clusterrequests";
+const ACCESS: &str = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces/default/accessrequests";
 const NOW: i64 = 1_767_225_600;
 
 #[derive(Debug, Default)]
@@ -52,6 +56,14 @@ async fn landscape() -> Landscape {
     landscape
 }
 
+fn settings() -> Settings {
+    Settings {
+        access_token_lifetime: Duration::from_secs(3600),
+        provisioning_deadline: Duration::from_secs(3600),
+        without_catalog: false,
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn panic_restarts_controllers_while_api_stays_available() {
     let landscape = landscape().await;
@@ -59,13 +71,8 @@ async fn panic_restarts_controllers_while_api_stays_available() {
         (landscape.readiness.clone(), landscape.client().clone(), landscape.server().clone());
     let (tasks, task_sets) = (Tasks::default(), Arc::<Mutex<Vec<Tasks>>>::default());
     let started = task_sets.clone();
-    let settings = Settings {
-        access_token_lifetime: Duration::from_secs(3600),
-        provisioning_deadline: Duration::from_secs(3600),
-        without_catalog: false,
-    };
     landscape
-        .supervise_with(&tasks, settings, move |set| started.lock().expect("not poisoned").push(set.clone()))
+        .supervise_with(&tasks, settings(), move |set| started.lock().expect("not poisoned").push(set.clone()))
         .await;
     assert_eq!(readiness.check().await, Ok(()));
 
@@ -90,4 +97,77 @@ async fn panic_restarts_controllers_while_api_stays_available() {
     assert_eq!((task_sets.lock().expect("not poisoned").len(), tasks.failure_signal().reason()), (2, None));
     tasks.stop().await;
     server.stop().await;
+}
+
+/// Returns a client for a member of `group`.
+fn member(landscape: &Landscape, tenant: &Tenant, group: &str) -> Client {
+    let user = UserInfo { name: "user".to_owned(), groups: vec![group.to_owned()], ..UserInfo::default() };
+    crate::client_of(landscape.server(), tenant, user)
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+async fn post(client: &Client, path: &str, object: Value) -> Result<(), String> {
+    let request = http::Request::post(path).header("content-type", "application/json");
+    let response = client.request_text(request.body(object.to_string().into_bytes()).expect("a request")).await;
+    response.map(drop).map_err(|error| error.to_string())
+}
+
+/// Starts controllers whose lists never return.
+fn start_unsynced(landscape: &Landscape, tasks: &Tasks) {
+    let stalled = tower::service_fn(|_: http::Request<kube::client::Body>| {
+        std::future::pending::<Result<http::Response<kube::client::Body>, tower::BoxError>>()
+    });
+    landscape.start_controllers(tasks, &Client::new(stalled, "default"), &settings());
+}
+
+#[tokio::test(start_paused = true)]
+async fn administrators_access_cannot_be_borrowed_without_a_snapshot() {
+    let (landscape, tasks) = (landscape().await, Tasks::default());
+    let [admin, user] = ["system:masters", "team"].map(|group| member(&landscape, &Tenant::platform(), group));
+    let binding = json!({"metadata": {"name": "team"}, "subjects": [{"kind": "Group", "name": "team"}],
+        "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"}});
+    post(&admin, "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings", binding).await.unwrap();
+    let rules = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]);
+    let spec = json!({"requestRef": {"name": "target"}, "permissions": [{"rules": rules}]});
+    post(&admin, ACCESS, object("AccessRequest", "admin", &spec)).await.unwrap();
+
+    let request = |name: &str| object("ClusterRequest", name, &json!({"purposes": ["onboarding"]}));
+    for phase in ["stopped", "syncing"] {
+        if phase == "syncing" {
+            start_unsynced(&landscape, &tasks);
+        }
+        let error = post(&user, REQUESTS, request("target")).await.expect_err(phase);
+        assert!(error.contains("AccessRequest default/admin refers to"), "{phase}: {error}");
+        post(&user, REQUESTS, request(phase)).await.expect("other names are admitted");
+    }
+    post(&admin, REQUESTS, request("target")).await.unwrap();
+    tasks.stop().await;
+    landscape.server().stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn tenants_keep_their_quotas_while_the_controllers_restart() {
+    let (landscape, first, second) = (landscape().await, Tasks::default(), Tasks::default());
+    let admin = member(&landscape, &Tenant::platform(), "system:masters");
+    let purpose = json!({"dedicated": false, "tenantMaxObjects": 1});
+    post(&admin, PURPOSES, object("Purpose", "tiny", &purpose)).await.unwrap();
+    let request = json!({"purposes": ["tiny"], "prefix": "shop-"});
+    post(&admin, REQUESTS, object("ClusterRequest", "shop", &request)).await.unwrap();
+    landscape.start_controllers(&first, landscape.client(), &settings());
+    // The paused clock advances only when the controllers are idle.
+    sleep(Duration::from_secs(10)).await;
+    first.stop().await;
+    start_unsynced(&landscape, &second);
+
+    let cluster = landscape.server().tenants().into_iter().find(|state| !state.tenant.is_platform());
+    let client = member(&landscape, &cluster.expect("a logical cluster").tenant, "system:masters");
+    let create = async |name: &str| post(&client, "/api/v1/namespaces", json!({"metadata": {"name": name}})).await;
+    create("shop-a").await.unwrap();
+    let error = create("shop-b").await.unwrap_err();
+    assert!(error.contains("the tenant with the prefix") && error.contains("limit of 1 objects"), "{error}");
+    second.stop().await;
+    landscape.server().stop().await;
 }
