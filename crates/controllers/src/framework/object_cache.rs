@@ -23,7 +23,9 @@ pub struct Change<K> {
 ///
 /// # Guarantees
 /// An object never reverts to an older state, and a late write response does not restore an object whose deletion the
-/// watch has reported. Resource versions are compared as numbers, which Kubernetes allows since 1.35 (KEP-5504). If
+/// watch has reported. A lagging watch does not restore the earlier states of an evicted object either.
+///
+/// Resource versions are compared as numbers, which Kubernetes allows since 1.35 (KEP-5504). If
 /// they are not numeric, only the watch updates the cache.
 ///
 /// # Caveats
@@ -36,12 +38,23 @@ pub struct ObjectCache<K> {
     incoming: Option<BTreeMap<ObjectKey, Arc<K>>>,
     /// The highest resource version that the watch has delivered.
     watch_version: u64,
+    /// The last known versions of the objects that were evicted ahead of the watch.
+    tombstones: BTreeMap<ObjectKey, u64>,
+    /// The highest version in `tombstones`.
+    tombstone_version: u64,
     synced: bool,
 }
 
 impl<K> Default for ObjectCache<K> {
     fn default() -> Self {
-        ObjectCache { objects: BTreeMap::new(), incoming: None, watch_version: 0, synced: false }
+        ObjectCache {
+            objects: BTreeMap::new(),
+            incoming: None,
+            watch_version: 0,
+            tombstones: BTreeMap::new(),
+            tombstone_version: 0,
+            synced: false,
+        }
     }
 }
 
@@ -52,6 +65,10 @@ fn without_managed_fields<K: Resource>(mut object: K) -> Arc<K> {
 
 fn version<K: Resource>(object: &K) -> u64 {
     object.meta().resource_version.as_deref().and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+fn is_finalized<K: Resource>(object: &K) -> bool {
+    object.meta().deletion_timestamp.is_some() && object.meta().finalizers.as_ref().is_none_or(Vec::is_empty)
 }
 
 impl<K: Resource> ObjectCache<K> {
@@ -106,7 +123,7 @@ impl<K: Resource> ObjectCache<K> {
 
     /// Stores an object that the watch reported as added or modified.
     pub fn apply(&mut self, object: K) -> Option<Change<K>> {
-        self.watch_version = self.watch_version.max(version(&object));
+        self.advance_watch(version(&object));
         self.store(object)
     }
 
@@ -115,12 +132,10 @@ impl<K: Resource> ObjectCache<K> {
         if version(&object) <= self.watch_version {
             return None;
         }
-        let finished =
-            object.meta().deletion_timestamp.is_some() && object.meta().finalizers.as_ref().is_none_or(Vec::is_empty);
-        if finished {
+        if is_finalized(&object) {
             // Removing the last finalizer returns the object even though it no longer exists.
             let key = ObjectKey::of(object.meta());
-            return self.remove(&key);
+            return self.evict(&key, version(&object));
         }
         self.store(object)
     }
@@ -128,8 +143,11 @@ impl<K: Resource> ObjectCache<K> {
     /// Removes an object that the watch reported as deleted.
     pub fn delete(&mut self, object: &K) -> Option<Change<K>> {
         let at = version(object);
-        self.watch_version = self.watch_version.max(at);
+        self.advance_watch(at);
         let key = ObjectKey::of(object.meta());
+        if self.tombstones.get(&key).is_some_and(|last| *last <= at) {
+            self.tombstones.remove(&key);
+        }
         match self.objects.get(&key) {
             // The object was recreated, and the create response arrived before this event.
             Some(current) if at != 0 && version(current.as_ref()) > at => None,
@@ -141,7 +159,8 @@ impl<K: Resource> ObjectCache<K> {
     /// Removes an object that is known to be deleted, ahead of the watch, if its UID matches.
     pub fn forget(&mut self, key: &ObjectKey, uid: &str) -> Option<Change<K>> {
         let cached = self.objects.get(key)?;
-        if cached.meta().uid.as_deref() == Some(uid) { self.remove(key) } else { None }
+        let last = version(cached.as_ref());
+        if cached.meta().uid.as_deref() == Some(uid) { self.evict(key, last) } else { None }
     }
 
     /// Starts a relist.
@@ -160,7 +179,7 @@ impl<K: Resource> ObjectCache<K> {
     pub fn end_reset(&mut self) -> Vec<Change<K>> {
         let incoming = self.incoming.take().unwrap_or_default();
         let newest = incoming.values().map(|object| version(object.as_ref())).max().unwrap_or(0);
-        self.watch_version = self.watch_version.max(newest);
+        self.advance_watch(newest);
         let mut changes = Vec::new();
         let deleted: Vec<ObjectKey> = self
             .objects
@@ -176,12 +195,42 @@ impl<K: Resource> ObjectCache<K> {
         changes
     }
 
+    fn advance_watch(&mut self, version: u64) {
+        self.watch_version = self.watch_version.max(version);
+        if self.watch_version > self.tombstone_version {
+            self.tombstones.clear();
+        }
+    }
+
+    /// Removes an object that was deleted at or after version `last`, unless it has been recreated.
+    fn evict(&mut self, key: &ObjectKey, last: u64) -> Option<Change<K>> {
+        if self.objects.get(key).is_some_and(|cached| version(cached.as_ref()) > last) {
+            return None;
+        }
+        if last > self.watch_version {
+            self.tombstones.insert(key.clone(), last);
+            self.tombstone_version = self.tombstone_version.max(last);
+        }
+        self.remove(key)
+    }
+
+    /// Returns whether this state precedes the object's eviction.
+    fn is_evicted(&self, key: &ObjectKey, object: &K) -> bool {
+        // Namespaces and Pods keep terminating without finalizers. The watch then repeats the state that evicted them.
+        self.tombstones
+            .get(key)
+            .is_some_and(|&last| version(object) < last || (version(object) == last && !is_finalized(object)))
+    }
+
     fn store(&mut self, object: K) -> Option<Change<K>> {
         self.store_shared(without_managed_fields(object))
     }
 
     fn store_shared(&mut self, object: Arc<K>) -> Option<Change<K>> {
         let key = ObjectKey::of(object.meta());
+        if self.is_evicted(&key, &object) {
+            return None;
+        }
         let before = self.objects.get(&key).cloned();
         if let Some(before) = &before {
             let (old, new) = (version(before.as_ref()), version(object.as_ref()));
@@ -311,5 +360,38 @@ mod tests {
             Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(jiff::Timestamp::UNIX_EPOCH));
         assert!(cache.apply_response(last).is_some_and(|change| change.after.is_none()));
         assert!(cache.is_empty());
+    }
+
+    fn finalized(name: &str, version: u64) -> ConfigMap {
+        let mut object = object(name, version);
+        object.metadata.deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH.into());
+        object
+    }
+
+    #[test]
+    fn lagging_watch_does_not_restore_evicted_objects() {
+        let mut cache = ObjectCache::default();
+        let mut forgotten = object("a", 5);
+        forgotten.metadata.uid = Some("u".to_owned());
+        cache.apply_response(forgotten.clone());
+        cache.forget(&ObjectKey::new("n", "a"), "u");
+        cache.apply_response(object("b", 7));
+        cache.apply_response(finalized("b", 7));
+        for event in [forgotten, object("b", 6), object("b", 7)] {
+            assert!(cache.apply(event).is_none());
+        }
+        cache.delete(&object("b", 8));
+        assert!(cache.is_empty() && cache.tombstones.is_empty());
+    }
+
+    #[test]
+    fn eviction_spares_recreated_and_terminating_objects() {
+        let mut cache = ObjectCache::default();
+        cache.apply_response(finalized("recreated", 6));
+        cache.apply_response(object("recreated", 9));
+        cache.apply_response(finalized("recreated", 6));
+        cache.apply_response(finalized("terminating", 5));
+        cache.apply(finalized("terminating", 5));
+        assert_eq!(names(&cache), [("recreated".to_owned(), 9), ("terminating".to_owned(), 5)]);
     }
 }
