@@ -55,7 +55,9 @@ async fn relax_shoot_schema(admin: &Client) {
     };
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
     let anything = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    let patch = serde_json::from_value(json!([{"op": "replace", "path": path, "value": anything}])).expect("a patch");
+    let operations = json!([{"op": "replace", "path": path, "value": anything},
+        {"op": "add", "path": "/spec/versions/0/selectableFields", "value": []}]);
+    let patch = serde_json::from_value(operations).expect("a patch");
     let crds: Api<DynamicObject> = Api::all_with(admin.clone(), &kind);
     let patched = Patch::<()>::Json(patch);
     crds.patch("shoots.core.gardener.cloud", &PatchParams::default(), &patched).await.expect("the write succeeds");
