@@ -9,6 +9,9 @@ use super::{Document, DuplicateKey, MAX_EXPANSION, YamlError, resolve};
 use crate::field::MAX_ERRORS;
 use crate::json::{self, MAX_DEPTH, Map, Value};
 
+/// Most mappings have so few keys that a scan finds a duplicate faster than an index does.
+const MAX_SCANNED_KEYS: usize = 16;
+
 /// Parses concatenated JSON values. Returns `None` if the input is not JSON.
 pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
     let mut documents = Vec::new();
@@ -102,7 +105,8 @@ enum Content {
 #[derive(Default)]
 struct Mapping {
     entries: Vec<(String, Value)>,
-    seen: BTreeSet<String>,
+    /// The keys after the first [`MAX_SCANNED_KEYS`].
+    indexed: BTreeSet<String>,
     key: Option<Key>,
     merged: Vec<Map>,
 }
@@ -228,9 +232,9 @@ impl Reader {
                 let Some(key) = key_text(value) else {
                     return self.error("map key must be a string, number or boolean");
                 };
-                let duplicate = !mapping.seen.insert(key.clone());
-                mapping.key = Some(Key::Name(key.clone()));
-                if duplicate && self.duplicates.len() < MAX_ERRORS {
+                let duplicate = mapping.contains(&key).then(|| key.clone());
+                mapping.key = Some(Key::Name(key));
+                if let Some(key) = duplicate.filter(|_| self.duplicates.len() < MAX_ERRORS) {
                     let path = self.path();
                     self.duplicates.push(DuplicateKey { line, key, path });
                 }
@@ -241,7 +245,7 @@ impl Reader {
                 };
                 mapping.merged.extend(maps);
             }
-            Some(Key::Name(key)) => mapping.entries.push((key, value)),
+            Some(Key::Name(key)) => mapping.push(key, value),
         }
         Ok(())
     }
@@ -266,6 +270,17 @@ impl Reader {
 }
 
 impl Mapping {
+    fn contains(&self, key: &str) -> bool {
+        self.entries.iter().take(MAX_SCANNED_KEYS).any(|(name, _)| name == key) || self.indexed.contains(key)
+    }
+
+    fn push(&mut self, key: String, value: Value) {
+        if self.entries.len() >= MAX_SCANNED_KEYS {
+            self.indexed.insert(key.clone());
+        }
+        self.entries.push((key, value));
+    }
+
     /// Builds the map. Explicit keys override merged ones, and earlier merges override later ones.
     fn finish(self) -> Map {
         if self.merged.is_empty() {
