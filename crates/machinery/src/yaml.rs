@@ -6,10 +6,12 @@
 //!
 //! The parser limits input size, nesting depth ([`crate::json::MAX_DEPTH`]) and alias expansion.
 
+mod file;
 mod read;
 mod resolve;
 mod write;
 
+pub use file::{DocumentError, EncodingError, decode, list_items, parse_each};
 pub use write::{to_string, write};
 
 use crate::json::Value;

@@ -19,13 +19,13 @@ pub(super) fn text(path: &Path) -> anyhow::Result<String> {
 }
 
 fn read_limited(source: impl Read, max_bytes: usize) -> anyhow::Result<String> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     // Read one extra byte to detect input that exceeds the limit.
-    source.take(max_bytes as u64 + 1).read_to_string(&mut text)?;
-    if text.len() > max_bytes {
+    source.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > max_bytes {
         bail!("the input exceeds {max_bytes} bytes");
     }
-    Ok(text)
+    Ok(yaml::decode(&bytes)?.into_owned())
 }
 
 /// Returns the name to use for an input file in messages.

@@ -93,42 +93,13 @@ pub(super) fn read_any(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<
 /// Parses the objects of the given kinds from one file's text.
 pub(super) fn parse_file(file: &str, text: &str, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
     let documents = yaml::parse_stream(text).map_err(|error| anyhow!("{file} is neither YAML nor JSON: {error}"))?;
-    let objects = documents.into_iter().flat_map(objects);
+    let objects = documents.into_iter().flat_map(yaml::list_items);
     Ok(objects.filter_map(|document| Document::parse(file, document, kinds)).collect())
 }
 
 /// Joins file names for messages.
 pub(super) fn display_names(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| display_name(path)).collect::<Vec<_>>().join(", ")
-}
-
-/// Expands a List, as printed by kubectl, into its items. Returns any other document unchanged.
-fn objects(document: yaml::Document) -> Vec<yaml::Document> {
-    let text = |value: &Value, field: &str| value.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let (group, kind) = (text(&document.value, "apiVersion"), text(&document.value, "kind"));
-    let is_supported = group == "v1" && kind == "List" || group.split('/').next() == Some(GROUP);
-    let Some(item_kind) = kind.strip_suffix("List").filter(|_| is_supported) else { return vec![document] };
-    let yaml::Document { number, line, mut value, duplicates } = document;
-    let Some(Value::Array(items)) = value.get_mut("items").map(|items| std::mem::replace(items, Value::Null)) else {
-        return Vec::new();
-    };
-    let item = |(index, mut value): (usize, Value)| {
-        if let Some(fields) = value.as_object_mut().filter(|_| !item_kind.is_empty()) {
-            // Items of a typed list may omit `apiVersion` and `kind`.
-            for (field, inherited) in [("apiVersion", group.as_str()), ("kind", item_kind)] {
-                if fields.get(field).is_none() {
-                    fields.insert(field, Value::from(inherited));
-                }
-            }
-        }
-        let item_prefix = format!("items[{index}].");
-        let item_duplicates = duplicates.iter().filter_map(|key| {
-            let path = key.path.strip_prefix(&item_prefix)?.to_owned();
-            Some(yaml::DuplicateKey { path, ..key.clone() })
-        });
-        yaml::Document { number, line, value, duplicates: item_duplicates.collect() }
-    };
-    items.into_iter().enumerate().map(item).collect()
 }
 
 impl Document {
