@@ -13,5 +13,6 @@ pub mod decisions;
 pub mod metadata;
 pub mod providers;
 pub mod quota;
+pub mod releases;
 pub mod requests;
 pub mod write;

@@ -6,6 +6,7 @@ mod catalog;
 mod clusters;
 mod enqueue;
 mod opt_in;
+mod payloads;
 mod properties;
 mod scheduling;
 mod spares;

@@ -1,0 +1,47 @@
+//! OpenShift's baseline capability sets. A payload may also use capabilities of its own.
+
+use std::collections::BTreeSet;
+
+use super::SelectorError;
+
+/// The names of the baseline sets. Each one contains those before it.
+pub const CAPABILITY_SETS: [&str; 10] =
+    ["None", "v4.11", "v4.12", "v4.13", "v4.14", "v4.15", "v4.16", "v4.17", "v4.18", CURRENT];
+const CURRENT: &str = "vCurrent";
+
+/// The capabilities that each set adds.
+const ADDITIONS: &[(&str, &[&str])] = &[
+    ("v4.11", &["MachineAPI", "baremetal", "marketplace", "openshift-samples"]),
+    ("v4.12", &["CSISnapshot", "Console", "Insights", "Storage"]),
+    ("v4.13", &["NodeTuning"]),
+    ("v4.14", &["Build", "DeploymentConfig", "ImageRegistry"]),
+    ("v4.15", &["CloudCredential", "OperatorLifecycleManager"]),
+    ("v4.16", &["CloudControllerManager", "Ingress"]),
+    ("v4.18", &["OperatorLifecycleManagerV1"]),
+    (CURRENT, &["ClusterAPI", "CompatibilityRequirements"]),
+];
+
+/// Resolves a ClusterVersion's `spec.capabilities`. The baseline defaults to `vCurrent`, and an unknown one is an error.
+pub fn enabled_capabilities(baseline: Option<&str>, additional: &[String]) -> Result<BTreeSet<String>, SelectorError> {
+    let baseline = baseline.filter(|name| !name.is_empty()).unwrap_or(CURRENT);
+    let mut enabled = members(baseline).ok_or_else(|| SelectorError::CapabilitySet(baseline.to_owned()))?;
+    enabled.extend(additional.iter().cloned());
+    Ok(enabled)
+}
+
+/// Resolves a list in which each entry names a capability or a baseline set.
+pub fn expand_capabilities(names: &[String]) -> BTreeSet<String> {
+    let names = names.iter().map(|name| name.trim()).filter(|name| !name.is_empty());
+    names.flat_map(|name| members(name).unwrap_or_else(|| BTreeSet::from([name.to_owned()]))).collect()
+}
+
+/// Returns the capabilities of all baseline sets.
+pub fn known_capabilities() -> BTreeSet<String> {
+    members(CURRENT).unwrap_or_default()
+}
+
+fn members(set: &str) -> Option<BTreeSet<String>> {
+    let position = CAPABILITY_SETS.iter().position(|name| *name == set)?;
+    let contained = ADDITIONS.iter().filter(|(name, _)| CAPABILITY_SETS[..=position].contains(name));
+    Some(contained.flat_map(|(_, added)| added.iter().map(ToString::to_string)).collect())
+}
