@@ -8,6 +8,7 @@ mod duration;
 mod exit;
 mod output;
 mod paths;
+mod payload;
 mod platform;
 mod progress;
 

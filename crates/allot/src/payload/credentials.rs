@@ -1,0 +1,70 @@
+//! Finds a registry's credentials in the files that `podman login` and `docker login` write.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use docker_credential::{CredentialRetrievalError, DockerCredential};
+use oci_client::Reference;
+use oci_client::secrets::RegistryAuth;
+use serde_json::Value;
+
+/// The key under which Docker stores the credentials for `docker.io`.
+const DOCKER_HUB_KEY: &str = "https://index.docker.io/v1/";
+
+/// The credentials for one repository.
+pub(super) struct Credentials {
+    pub(super) auth: RegistryAuth,
+    /// The explanation to show if the registry denies access.
+    pub(super) origin: String,
+}
+
+/// Returns the first credentials that match. A file that is unusable does not prevent pulling a public image.
+pub(super) fn find(image: &Reference) -> Credentials {
+    let mut origin = "no credentials were found".to_owned();
+    for file in files() {
+        match read(&file, image) {
+            Ok(Some(auth)) => {
+                return Credentials { auth, origin: format!("the credentials are from {}", file.display()) };
+            }
+            Ok(None) => {}
+            Err(error) => origin = format!("cannot use {}: {error:#}", file.display()),
+        }
+    }
+    Credentials { auth: RegistryAuth::Anonymous, origin }
+}
+
+fn files() -> Vec<PathBuf> {
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    if let Some(file) = variable("REGISTRY_AUTH_FILE") {
+        return vec![file];
+    }
+    let or_home = |name: &str, default: &str| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
+    let containers = [variable("XDG_RUNTIME_DIR"), or_home("XDG_CONFIG_HOME", ".config")];
+    let docker = or_home("DOCKER_CONFIG", ".docker").map(|directory| directory.join("config.json"));
+    containers.into_iter().flatten().map(|directory| directory.join("containers/auth.json")).chain(docker).collect()
+}
+
+fn read(file: &Path, image: &Reference) -> Result<Option<RegistryAuth>> {
+    let bytes = match std::fs::read(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        bytes => bytes?,
+    };
+    let config: Value = serde_json::from_slice(&bytes).context("invalid JSON")?;
+    match docker_credential::get_credential_from_reader(bytes.as_slice(), &key(&config, image)) {
+        Ok(DockerCredential::UsernamePassword(user, password)) => Ok(Some(RegistryAuth::Basic(user, password))),
+        Ok(DockerCredential::IdentityToken(_)) => bail!("identity tokens are not supported, only passwords"),
+        Err(CredentialRetrievalError::NoCredentialConfigured) => Ok(None),
+        // The program's output may contain secrets.
+        Err(CredentialRetrievalError::HelperFailure { helper, .. }) => bail!("{helper} returned no credentials"),
+        Err(error) => Err(anyhow!(error)),
+    }
+}
+
+/// Returns the most specific key in `auths`, which may name a repository or one of its parents, or else the registry.
+fn key(config: &Value, image: &Reference) -> String {
+    let repository = format!("{}/{}", image.registry(), image.repository());
+    let scopes = std::iter::successors(Some(repository.as_str()), |scope| Some(scope.rsplit_once('/')?.0));
+    let mut keys = scopes.chain((image.registry() == "docker.io").then_some(DOCKER_HUB_KEY));
+    keys.find(|key| config["auths"].get(key).is_some()).unwrap_or(image.registry()).to_owned()
+}

@@ -1,0 +1,85 @@
+//! Chooses the source for a payload reference.
+
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+
+use allotment_controllers::releases::{PayloadSource, SourceError};
+use allotment_core::releases::Payload;
+use anyhow::{Context as _, Result, bail, ensure};
+use async_trait::async_trait;
+
+use super::files::{self, Files};
+use super::layers::Layers;
+use super::layout::{INDEX, Layout};
+use super::{directory, registry};
+
+/// The [`PayloadSource`] of the binary. It uses the files and registry credentials of the process's user.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Loader;
+
+#[async_trait]
+impl PayloadSource for Loader {
+    async fn load(&self, reference: &str) -> Result<Arc<Payload>, SourceError> {
+        let owned = reference.to_owned();
+        let task = tokio::task::spawn_blocking(move || read(&owned).map(|(image, files)| files::parse(&image, files)));
+        let reference = reference.to_owned();
+        match task.await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(Ok(payload)) => Ok(Arc::new(payload)),
+            Ok(Err(error)) => Err(SourceError::Invalid { reference, error }),
+            Err(cause) => Err(SourceError::Unavailable { reference, cause: format!("{cause:#}") }),
+        }
+    }
+}
+
+/// Returns whether a payload came from the file system rather than a registry.
+pub(crate) fn is_local(payload: &Payload) -> bool {
+    payload.info.image.starts_with('/') || payload.info.image.starts_with("oci:/")
+}
+
+/// Returns the files, with a reference to them that depends on no working directory or registry tag.
+fn read(reference: &str) -> Result<(String, Files)> {
+    if Path::new(reference).try_exists()? {
+        return read_path(reference, None);
+    }
+    match reference.split_once(':') {
+        Some(("docker" | "oci" | "https" | "http", rest)) if rest.starts_with("//") => {
+            registry::pull(&rest[2..], reference.starts_with("http:"))
+        }
+        Some(("oci" | "oci-archive", rest)) => match rest.split_once(':') {
+            Some((path, tag)) => read_path(path, Some(tag)),
+            None => read_path(rest, None),
+        },
+        _ if is_image_reference(reference) => registry::pull(reference, false),
+        _ => bail!("no such file or directory; for an image, use HOST/REPOSITORY:TAG or HOST/REPOSITORY@DIGEST"),
+    }
+}
+
+/// Requires a host and a tag or digest, so that a mistyped path is not sent to a registry.
+fn is_image_reference(text: &str) -> bool {
+    text.split_once('/').is_some_and(|(host, rest)| {
+        (host == "localhost" || host.contains(['.', ':'])) && !host.starts_with('.') && rest.contains(':')
+    })
+}
+
+fn read_path(path: &str, tag: Option<&str>) -> Result<(String, Files)> {
+    let path = Path::new(path).canonicalize()?;
+    ensure!(path.is_dir() || path.is_file(), "it is neither a directory nor a regular file");
+    let files = match Layout::open(&path)? {
+        Some(layout) => layout.read(tag)?,
+        None if tag.is_some() => bail!("it is not an OCI layout, so it has no tags"),
+        None if path.is_dir() => directory::read(&path)?,
+        None => read_archive(&path)?,
+    };
+    let path = path.to_str().context("the path is not UTF-8")?;
+    Ok((tag.map_or_else(|| path.to_owned(), |tag| format!("oci:{path}:{tag}")), files))
+}
+
+/// Reads a tar file that contains the payload's files directly.
+fn read_archive(path: &Path) -> Result<Files> {
+    let mut layers = Layers::default();
+    layers.add(File::open(path)?)?;
+    let files = layers.into_files();
+    ensure!(!files.contains_key(INDEX), "it is a compressed OCI layout; decompress it with gunzip");
+    Ok(files)
+}

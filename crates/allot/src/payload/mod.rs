@@ -1,0 +1,15 @@
+//! Reads release payloads from directories, archives and registries.
+//!
+//! Every source yields the payload's files in memory. No archive entry is ever written to disk.
+
+mod credentials;
+mod digest;
+mod directory;
+mod files;
+mod image;
+mod layers;
+mod layout;
+mod loader;
+mod registry;
+
+pub(crate) use loader::{Loader, is_local};
