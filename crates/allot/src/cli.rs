@@ -11,6 +11,7 @@ mod limits;
 mod local;
 #[cfg(test)]
 mod reference;
+mod release;
 mod requests;
 
 use std::net::SocketAddr;
@@ -30,6 +31,12 @@ pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
+pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
+pub(crate) use release::{
+    CreateManifests, PayloadArg, Release, ReleaseDiff, ReleaseExplain, ReleaseLint, ReleaseList, ReleaseRender,
+    SelectorArgs,
+};
+pub(crate) use release_cluster::{InstallArgs, ReleaseApply, ReleaseRun, ReleaseStatus};
 pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
 };
@@ -60,8 +67,10 @@ pub(crate) struct Target {
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a cluster and write its kubeconfig
-    #[command(subcommand, override_usage = "allot create cluster [OPTIONS] <NAME>")]
+    /// Create a cluster, or the manifests for one
+    #[command(subcommand)]
+    #[command(override_usage = "allot create cluster [OPTIONS] <NAME>\n       \
+                                allot create manifests [OPTIONS] --dir <DIR> <PAYLOAD>")]
     Create(Create),
     /// List clusters
     #[command(subcommand)]
@@ -106,6 +115,9 @@ pub(crate) enum Command {
     /// Render, lint and compare cloud profiles
     #[command(subcommand)]
     Catalog(Catalog),
+    /// Inspect release payloads and apply them to clusters
+    #[command(subcommand)]
+    Release(Release),
     /// Check or repair the store of a stopped server
     #[command(subcommand)]
     Store(Store),

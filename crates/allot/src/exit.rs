@@ -11,9 +11,11 @@ Exit codes:
        `status`: the platform is not ready.
        `catalog lint`: the files have errors.
        `catalog diff --exit-code`: the profiles differ.
-    2  `create`, `share`, `request --wait`, `access --wait`: the request was denied.
+       `release lint`, `release diff`: there are errors or differences.
+    2  `create`, `share`, `request --wait`, `access --wait`, `shoot migrate`: the request was denied.
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
-   64  Usage error (`catalog lint` and `catalog diff --exit-code` use 2).
+       `release lint`, `release diff`: the check could not run.
+   64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
 For `up`, `down`, `create`, `controllers` and `store`:

@@ -63,6 +63,10 @@ fn with_purpose_tip(mut error: clap::Error) -> clap::Error {
 /// Returns the exit code for a usage error. Checks use 2 for every failure to run.
 fn usage_code() -> Code {
     let matches = Cli::command().ignore_errors(true).try_get_matches().ok();
+    let release = matches.as_ref().and_then(|matches| matches.subcommand_matches("release"));
+    if matches!(release.and_then(|release| release.subcommand_name()), Some("lint" | "diff")) {
+        return Code::Denied;
+    }
     let catalog = matches.as_ref().and_then(|matches| matches.subcommand_matches("catalog"));
     match catalog.and_then(|catalog| catalog.subcommand()) {
         Some(("lint", _)) => Code::Denied,

@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::{Format, ObjectArgs, SpecArgs, namespace, object_name};
+use super::{CreateManifests, Format, InstallArgs, ObjectArgs, SpecArgs, namespace, object_name};
 use crate::duration;
 
 /// `allot create`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Create {
     /// Request a cluster and access to it, and write a kubeconfig
-    Cluster(CreateCluster),
+    Cluster(Box<CreateCluster>),
+    /// Write the manifests that a release profile includes to a directory
+    #[command(alias = "manifest")]
+    Manifests(CreateManifests),
 }
 
 /// `allot get`

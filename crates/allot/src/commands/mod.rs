@@ -21,6 +21,7 @@ mod manifests;
 mod merge;
 mod profiles;
 mod provider_guard;
+mod release;
 mod request;
 mod request_spec;
 mod request_status;
@@ -43,7 +44,9 @@ use crate::exit::Outcome;
 pub(crate) async fn run(cli: Cli) -> Outcome {
     let target = &cli.target;
     match cli.command {
-        Command::Create(Create::Cluster(arguments)) => clusters::create::run(target, arguments).await,
+        Command::Create(Create::Cluster(arguments)) => clusters::create::run(target, *arguments).await,
+        Command::Create(Create::Manifests(arguments)) => release::create_manifests(&arguments).await,
+        Command::Release(command) => release::run(target, command).await,
         Command::Get(Get::Clusters(arguments)) | Command::List(arguments) => {
             clusters::get::run(target, arguments).await
         }

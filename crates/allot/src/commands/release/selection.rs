@@ -1,0 +1,81 @@
+//! The steps that release commands share: resolving the flags, loading the payload and printing a report.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use allotment_controllers::releases::PayloadSource as _;
+use allotment_core::releases::{Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities};
+use serde::Serialize;
+
+use crate::cli::{ExplainFormat, SelectorArgs};
+use crate::exit::{Code, Failure, Outcome};
+use crate::output;
+use crate::payload::Loader;
+use crate::progress::Progress;
+
+const PROFILE_VARIABLE: &str = "CLUSTER_PROFILE";
+const INSTALLER_VARIABLE: &str = "OPENSHIFT_INSTALL_EXPERIMENTAL_CLUSTER_PROFILE";
+const EXCLUDE_VARIABLE: &str = "EXCLUDE_MANIFESTS";
+
+impl SelectorArgs {
+    /// Combines the flags with the environment.
+    pub(crate) fn resolve(&self) -> Result<(Selector, ProfileChoice), Failure> {
+        self.resolve_with(PROFILE_VARIABLE)
+    }
+
+    /// Resolves the flags of `allot create`, where the installer's variable takes the place of `CLUSTER_PROFILE`.
+    pub(crate) fn resolve_for_installer(&self) -> Result<(Selector, ProfileChoice), Failure> {
+        let (selector, choice) = self.resolve_with(INSTALLER_VARIABLE)?;
+        if choice.origin != ProfileOrigin::Environment {
+            return self.resolve();
+        }
+        output::note(&format!("warning: {INSTALLER_VARIABLE} is experimental; using the profile {}", choice.value));
+        Ok((selector, choice))
+    }
+
+    fn resolve_with(&self, profile_variable: &str) -> Result<(Selector, ProfileChoice), Failure> {
+        let variable = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
+        let flag = self.profile.as_deref().filter(|flag| !flag.is_empty());
+        let choice = ProfileChoice::resolve(None, flag, variable(profile_variable).as_deref()).map_err(|error| {
+            Failure::new(Code::Usage, format!("{}: {error}", flag.map_or(profile_variable, |_| "--profile")))
+        })?;
+        let gates: BTreeMap<_, _> = self.feature_gates.iter().cloned().collect();
+        let selector = Selector {
+            profile: choice.value.clone(),
+            feature_set: self.feature_set,
+            feature_gates: gates.into_iter().filter_map(|(name, enabled)| enabled.then_some(name)).collect(),
+            exclude: self.exclude_manifests.clone().or_else(|| variable(EXCLUDE_VARIABLE)).filter(|id| !id.is_empty()),
+            capabilities: self.capabilities.as_deref().map(expand_capabilities),
+            overrides: Vec::new(),
+        };
+        Ok((selector, choice))
+    }
+}
+
+/// Loads a payload, with a spinner on a terminal.
+pub(crate) async fn load(reference: &str) -> Result<Arc<Payload>, Failure> {
+    let progress = Progress::start();
+    progress.hint(format!("loading {}", output::sanitize(reference)));
+    let payload = Loader.load(reference).await;
+    progress.end();
+    Ok(payload?)
+}
+
+/// Prints a report as JSON or YAML, or else prints the result of `text`.
+pub(super) fn print(format: ExplainFormat, report: &impl Serialize, text: impl FnOnce() -> String) -> Outcome {
+    let text = match format {
+        ExplainFormat::Json => output::json(report)?,
+        ExplainFormat::Yaml => output::yaml(report)?,
+        ExplainFormat::Text => text(),
+    };
+    if text.is_empty() { Ok(()) } else { output::data(&text) }
+}
+
+/// Maps the number of findings to the exit codes of a check: 0 for none, 1 for some, and 2 if it could not run.
+pub(super) fn check_outcome(findings: Result<usize, Failure>) -> Outcome {
+    match findings {
+        Ok(0) => Ok(()),
+        Ok(_) => Err(Failure::silent(Code::Failed)),
+        Err(failure) => Err(Failure { code: Code::Denied, ..failure }),
+    }
+}
