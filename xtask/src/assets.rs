@@ -75,6 +75,7 @@ pub(crate) fn show() -> Result<()> {
         programs.iter().for_each(|(version, path)| info(&format!("{name} {version} {}", path.display())));
     }
     info(&format!("kube-apiserver, kube-controller-manager, etcd, etcdctl in {}", kubernetes()?.display()));
+    info(&format!("docker-registry {}", node::registry()?.display()));
     Ok(())
 }
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allotment_pki::{
-    CertificateAuthority, ISSUER_DISCOVERY_PATH, JWKS_PATH, KeySource as _, Leaf, LeafUsage, RandomKeys,
-    ServiceAccountKeys, SubjectName, issuer_metadata, jwks,
+    CertificateAuthority, CertificatePair, ISSUER_DISCOVERY_PATH, JWKS_PATH, KeySource as _, Leaf, LeafUsage,
+    RandomKeys, ServiceAccountKeys, SubjectName, issuer_metadata, jwks,
 };
 use anyhow::{Context as _, Result};
 use rustls::ServerConfig;
@@ -109,8 +109,8 @@ fn url(address: SocketAddr) -> String {
     format!("https://{address}")
 }
 
-/// Returns a TLS acceptor and its CA certificate as PEM.
-fn certificates() -> Result<(TlsAcceptor, String)> {
+/// Returns a serving certificate for 127.0.0.1 and its CA certificate as PEM.
+pub(crate) fn loopback_certificate() -> Result<(CertificatePair, String)> {
     let (now, keys) = (jiff::Timestamp::now().as_second(), RandomKeys);
     let ca = CertificateAuthority::new("issuer", keys.generate()?, now, LIFETIME)?;
     let leaf = Leaf {
@@ -120,14 +120,19 @@ fn certificates() -> Result<(TlsAcceptor, String)> {
         names: vec![SubjectName::from("127.0.0.1")],
         lifetime_secs: LIFETIME,
     };
-    let pair = ca.issue(&leaf, keys.generate()?, now)?;
+    Ok((ca.issue(&leaf, keys.generate()?, now)?, ca.certificate().to_pem()))
+}
+
+/// Returns a TLS acceptor and its CA certificate as PEM.
+fn certificates() -> Result<(TlsAcceptor, String)> {
+    let (pair, ca_pem) = loopback_certificate()?;
     let chain = pair.chain().iter().map(|certificate| CertificateDer::from(certificate.der().to_vec())).collect();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pair.key().pkcs8().to_vec()));
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, key)?;
-    Ok((TlsAcceptor::from(Arc::new(config)), ca.certificate().to_pem()))
+    Ok((TlsAcceptor::from(Arc::new(config)), ca_pem))
 }
 
 /// Serves one request and closes the connection.

@@ -15,12 +15,15 @@ pub mod generate;
 pub mod issuer;
 mod known_differences;
 pub mod kubernetes;
+pub mod payload;
 pub mod ports;
 mod process;
+pub mod registry;
 mod rng;
 pub mod run;
 pub mod scenario;
 pub mod sequence;
+pub mod shared_data;
 pub mod shrink;
 pub mod target;
 

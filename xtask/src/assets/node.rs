@@ -29,6 +29,17 @@ pub(crate) fn shellcheck() -> Result<PathBuf> {
     Ok(dir.join("bin/shellcheck"))
 }
 
+/// Unpacks the OCI registry if it is missing, and returns its path. Installing the package would start a service.
+pub(crate) fn registry() -> Result<PathBuf> {
+    if let Some(program) = std::env::var_os("ALLOTMENT_REGISTRY") {
+        return Ok(program.into());
+    }
+    let dir = assets_dir()?.join("registry");
+    ensure_installed(&dir, &["docker-registry"], unpack_debian)
+        .context("cannot unpack Debian's docker-registry; set ALLOTMENT_REGISTRY to the path of a registry binary")?;
+    Ok(dir.join("usr/bin/docker-registry"))
+}
+
 fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, &[&str]) -> Result<()>) -> Result<()> {
     let (stamp, expected) = (dir.join("packages"), packages.join(", "));
     if fs::read_to_string(&stamp).is_ok_and(|installed| installed == expected) {

@@ -27,6 +27,7 @@ mod kube_rs;
 mod local_platform;
 mod merge;
 mod oidc;
+mod payloads;
 mod permissions;
 mod policy;
 mod prefix_enforcement;

@@ -1,0 +1,4 @@
+resources:
+- ../../base
+commonAnnotations:
+  include.release.openshift.io/self-managed-high-availability: "true"
