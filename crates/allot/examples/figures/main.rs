@@ -3,13 +3,14 @@
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
 //! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `watches`,
-//! `logical`, `quota`, `spare`, `landscape` or `catalog`.
+//! `apply`, `logical`, `quota`, `payload`, `fleet`, `groups`, `spare`, `placement`, `landscape` or `catalog`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod catalog;
 mod create;
 mod logical;
+mod payload;
 mod pods;
 mod process;
 mod requests;
@@ -65,6 +66,8 @@ async fn main() -> Result<()> {
         "request" => request(binary).await,
         "spare" => spare::run(binary).await,
         "tenants" => tenants(binary).await,
+        "payload" => payload::run(binary),
+        "placement" => placement::run(binary).await,
         "pods" => pods::run(binary).await,
         "memory" => memory(binary).await,
         "definitions" => crds(binary).await,
