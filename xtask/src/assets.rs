@@ -88,6 +88,11 @@ pub(crate) fn kubernetes() -> Result<PathBuf> {
     go::build(&assets_dir()?.join("kubernetes"))
 }
 
+/// Adds the programs that only a soak run needs to the directory of [`kubernetes`].
+pub(crate) fn build_for_soak() -> Result<()> {
+    go::build_for_soak(&kubernetes()?)
+}
+
 fn assets_dir() -> Result<PathBuf> {
     let dir = target_dir().join("assets");
     std::fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;

@@ -26,6 +26,7 @@ const SCRIPTS: &[(&str, ClientSet)] = &[
     ("prefixes.sh", ClientSet::OldestAndNewestKubectl),
     ("documents.py", ClientSet::NewestKubectl),
     ("helm.sh", ClientSet::EveryHelm),
+    ("rollouts.sh", ClientSet::EveryHelm),
     ("python_client.py", ClientSet::NewestKubectl),
     ("python_dynamic.py", ClientSet::NewestKubectl),
     ("kopf_operator.py", ClientSet::NewestKubectl),

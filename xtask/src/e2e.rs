@@ -5,8 +5,7 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::assets;
-use crate::run::{cargo, run};
+use crate::{artifacts, assets, node};
 
 /// The API server that stores the platform's objects during the tests.
 #[derive(Clone, Copy)]
@@ -24,15 +23,21 @@ pub(crate) fn run_suite(mode: Mode) -> Result<()> {
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&inherited)))?;
 
-    let mut command = cargo();
-    command.envs(assets.kubectl.last().map(|(_, path)| ("KUBECTL", path)));
-    command.env("PATH", path).env("ALLOTMENT_KUBERNETES", assets::kubernetes()?);
-    command.args(["test", "--locked", "--no-fail-fast", "-p", "allot", "--bin", "allot", "--test", "suite"]);
-    // A starting kube-apiserver uses most of a core.
-    command.args(["--", "--test-threads=2"]);
-    match mode {
-        Mode::Embedded => command.arg("--ignored").env_remove("ALLOTMENT_BESIDE"),
-        Mode::External => command.arg("--include-ignored").env("ALLOTMENT_BESIDE", "1"),
-    };
-    run(&mut command)
+    let kubernetes = assets::kubernetes()?;
+    let registry = assets::node::registry()?;
+    let has_packages = cfg!(all(target_os = "linux", target_arch = "x86_64")) && node::is_installed("micromamba");
+    let packaged = has_packages.then(assets::node::packaged_kubernetes).transpose()?;
+
+    let tests = [artifacts::test("crates/allot/src/main.rs")?, artifacts::test("crates/allot/tests/suite/main.rs")?];
+    artifacts::run_tests(&tests, |command| {
+        command.envs(assets.kubectl.last().map(|(_, path)| ("KUBECTL", path)));
+        command.env("PATH", &path).env("ALLOTMENT_KUBERNETES", &kubernetes).env("ALLOTMENT_REGISTRY", &registry);
+        command.envs(packaged.as_ref().map(|dir| ("ALLOTMENT_PACKAGED_KUBERNETES", dir)));
+        // A starting kube-apiserver uses most of a core.
+        command.arg("--test-threads=2");
+        match mode {
+            Mode::Embedded => command.arg("--ignored").env_remove("ALLOTMENT_BESIDE"),
+            Mode::External => command.arg("--include-ignored").env("ALLOTMENT_BESIDE", "1"),
+        };
+    })
 }

@@ -27,6 +27,7 @@ const AREAS: &[&str] = &[
     "errors",
     "events",
     "fieldvalidation",
+    "found",
     "generation",
     "leases",
     "limits",

@@ -7,9 +7,9 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 use tempfile::TempDir;
 
-use crate::assets;
-use crate::run::{cargo, root, run, server_dir, target_dir};
+use crate::run::{root, run, server_dir};
 use crate::server::build;
+use crate::{artifacts, assets};
 
 /// Seed and number of sequences for the soak test.
 const SOAK: [&str; 4] = ["--seed", "2", "--count", "10000"];
@@ -64,9 +64,8 @@ pub(crate) fn run_live<A: Into<OsString>>(arguments: impl IntoIterator<Item = A>
 /// Builds `live` and returns its command and temporary directory.
 fn live(name: &str) -> Result<(Command, TempDir)> {
     let programs = assets::kubernetes()?;
-    run(cargo().args(["build", "--quiet", "--locked", "-p", "allotment-testkit"]))?;
     let dir = server_dir(name)?;
-    let mut command = Command::new(target_dir().join("debug/live"));
+    let mut command = Command::new(artifacts::program("live")?);
     command.arg("--programs").arg(programs).arg("--dir").arg(dir.path());
     Ok((command, dir))
 }

@@ -1,5 +1,6 @@
 //! Build and check tasks. CI runs `cargo xtask verify`.
 
+mod artifacts;
 mod assets;
 mod clients;
 mod e2e;

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
-use crate::assets;
-use crate::run::{cargo, info, output, root, run, target_dir};
+use crate::run::{info, output, root, run, target_dir};
+use crate::{artifacts, assets};
 
 const SCRIPTS: &str = "tests/node";
 
@@ -27,13 +27,11 @@ pub(crate) fn test(soak: bool) -> Result<()> {
         info(&format!("skipping the tests on a real kubelet: {reason:#}"));
         return Ok(());
     }
-    let tests = ["test", "--locked", "-p", "allot", "--test", "node"];
-    // The cluster has no outside network, so build first.
-    run(cargo().args(tests).arg("--no-run"))?;
+    let tests = artifacts::test("crates/allot/tests/node/main.rs")?;
     let mut node = node()?;
-    node.current_dir(root()).envs(soak.then_some(("ALLOTMENT_SOAK", "1")));
+    node.current_dir(tests.package_dir()).envs(soak.then_some(("ALLOTMENT_SOAK", "1")));
     // The tests share one Deployment of the controllers, and one test restarts it.
-    run(node.arg(cargo().get_program()).args(tests).args(["--offline", "--", "--include-ignored", "--test-threads=1"]))
+    run(node.arg(&tests.executable).args(["--include-ignored", "--test-threads=1"]))
 }
 
 /// Runs ShellCheck on the node's scripts.
@@ -87,6 +85,6 @@ fn check_machine() -> Result<()> {
     Ok(())
 }
 
-fn is_installed(program: &str) -> bool {
+pub(crate) fn is_installed(program: &str) -> bool {
     std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(program).is_file())
 }

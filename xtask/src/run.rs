@@ -1,5 +1,6 @@
 //! Helpers for running commands and reporting progress.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
@@ -30,6 +31,30 @@ pub(crate) fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     command
+}
+
+/// Returns a command that gets only the CPU time that other processes leave.
+pub(crate) fn low_priority(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new("nice");
+    command.args(["-n", "19"]).arg(program).current_dir(root());
+    command
+}
+
+/// Like [`cargo`], at [`low_priority`].
+pub(crate) fn low_priority_cargo() -> Command {
+    low_priority(cargo().get_program())
+}
+
+/// Runs two tasks at the same time and waits for both.
+pub(crate) fn concurrently(
+    first: impl FnOnce() -> Result<()> + Send,
+    second: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    std::thread::scope(|scope| {
+        let first = scope.spawn(first);
+        let second = second();
+        first.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).and(second)
+    })
 }
 
 /// Runs a command with inherited output and fails if it exits unsuccessfully.

@@ -8,7 +8,8 @@ use anyhow::{Context, Result, bail};
 use base64::Engine as _;
 use tempfile::TempDir;
 
-use crate::run::{cargo, output, root, run, server_dir, target_dir};
+use crate::artifacts;
+use crate::run::{output, root, run, server_dir};
 
 /// Time allowed for the server to write its kubeconfig, generous enough for slow machines.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,8 +45,7 @@ pub(crate) struct Tenant {
 
 /// Builds `allot` and returns its path.
 pub(crate) fn build() -> Result<PathBuf> {
-    run(cargo().args(["build", "--quiet", "--locked", "-p", "allot"]))?;
-    Ok(target_dir().join("debug/allot"))
+    artifacts::program("allot")
 }
 
 impl Server {
@@ -109,8 +109,7 @@ impl Server {
         for name in ["ca.crt", "ca.key"] {
             std::fs::write(dir.join(name), entry(name)?)?;
         }
-        let mut issue = cargo();
-        issue.args(["run", "--quiet", "--locked", "-p", "allotment-pki", "--example", "client_certificate", "--"]);
+        let mut issue = Command::new(artifacts::program("client_certificate")?);
         run(issue.arg(&dir).args(["admin", "system:masters"]))?;
         let id = String::from_utf8(entry("tenant")?)?;
         Ok(Tenant { prefix: format!("/clusters/{id}"), client: (dir.join("client.crt"), dir.join("client.key")) })

@@ -1,56 +1,31 @@
-//! The steps of `cargo xtask verify`, cheapest first.
+//! The steps of `cargo xtask verify`.
 
 use anyhow::Result;
 
-use crate::run::{cargo, run, step};
-use crate::{assets, clients, e2e, edges, generate, golden, live, node, openapi, tidy};
+use crate::run::{cargo, concurrently, low_priority_cargo, run, step};
+use crate::{artifacts, assets, clients, e2e, edges, generate, golden, live, node, openapi, tidy};
 
 /// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
-    step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
-    step("tidy", tidy::check)?;
-    step("edges", edges::check)?;
-    step("lints", || {
-        run(cargo().args(["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]))
-    })?;
-    step("tests", || run(cargo().args(["test", "--locked", "--workspace", "--no-fail-fast"])))
+    check_sources()?;
+    clippy()?;
+    rust_tests()?;
+    doc_tests()
 }
 
 /// Runs all checks, including the long-running ones if `soak` is set.
+///
+/// Tests often wait for timers and other processes. The Go build and the lints run meanwhile, at low priority.
 pub(crate) fn full(soak: bool) -> Result<()> {
-    quick()?;
-    step("docs", || {
-        run(cargo()
-            .args(["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"])
-            .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
-    })?;
+    check_sources()?;
     step("shell scripts", node::lint_scripts)?;
     step("generated files", || generate::types(true))?;
-    step("golden scenarios", || golden::check(false))?;
-    step("OpenAPI", openapi::check)?;
-    step("clients", || clients::check(&[]))?;
-    step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded))?;
-    step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External))?;
-    step("guides, external", live::check_guides)?;
-    step("end-to-end tests, real kubelet", || node::test(soak))?;
+    concurrently(|| step("Kubernetes programs", || assets::kubernetes().map(drop)), tests_without_kubernetes)?;
     if soak {
-        step("small stacks", || {
-            // Only optimized builds fit the stack sizes that these tests set.
-            let test = |package: &str, target: &str| {
-                run(cargo().args(["test", "--release", "--locked", "-p", package, "--test", target]))
-            };
-            test("allotment-machinery", "hostile")?;
-            test("allotment-apiserver", "api")
-        })?;
-        step("soak", || {
-            let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
-            let programs = assets::kubernetes()?;
-            let kubectl = assets::install()?.kubectl.pop().map(|(_, path)| ("KUBECTL", path));
-            run(cargo().args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
-        })?;
-        step("comparison with kube-apiserver", live::soak)?;
+        step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
     }
-    Ok(())
+    concurrently(lints, || tests_with_kubernetes(soak))?;
+    if soak { soak_tests() } else { Ok(()) }
 }
 
 /// Formats the code and updates generated files.
@@ -60,4 +35,67 @@ pub(crate) fn fix() -> Result<()> {
     step("CLI reference", || {
         run(cargo().args(["test", "-p", "allot", "--bin", "allot"]).env("ALLOTMENT_UPDATE_GENERATED", "1"))
     })
+}
+
+fn check_sources() -> Result<()> {
+    step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
+    step("tidy", tidy::check)?;
+    step("edges", edges::check)
+}
+
+fn clippy() -> Result<()> {
+    let arguments = ["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
+    step("lints", || run(low_priority_cargo().args(arguments)))
+}
+
+fn lints() -> Result<()> {
+    clippy()?;
+    // This also checks that the libraries compile without the features that only tests enable.
+    step("docs", || {
+        run(low_priority_cargo()
+            .args(["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"])
+            .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
+    })
+}
+
+fn rust_tests() -> Result<()> {
+    step("build", || artifacts::build().map(drop))?;
+    step("tests", || artifacts::run_tests(&artifacts::tests()?, |_| ()))
+}
+
+fn doc_tests() -> Result<()> {
+    step("doc tests", || run(cargo().args(["test", "--locked", "--workspace", "--doc"])))
+}
+
+fn tests_without_kubernetes() -> Result<()> {
+    rust_tests()?;
+    doc_tests()?;
+    step("golden scenarios", || golden::check(false))?;
+    step("OpenAPI", openapi::check)
+}
+
+fn tests_with_kubernetes(soak: bool) -> Result<()> {
+    step("clients", || clients::check(&[]))?;
+    step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded))?;
+    step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External))?;
+    step("guides, external", live::check_guides)?;
+    step("end-to-end tests, real kubelet", || node::test(soak))
+}
+
+fn soak_tests() -> Result<()> {
+    step("small stacks", || {
+        // Only optimized builds fit the stack sizes that these tests set.
+        let test = |package: &str, target: &str| {
+            run(cargo().args(["test", "--release", "--locked", "-p", package, "--test", target]))
+        };
+        test("allotment-machinery", "hostile")?;
+        test("allotment-apiserver", "api")
+    })?;
+    step("soak", || {
+        let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
+        let programs = assets::kubernetes()?;
+        let kubectl = assets::install()?.kubectl.pop().map(|(_, path)| ("KUBECTL", path));
+        run(cargo().args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
+    })?;
+    step("comparison with kube-apiserver", live::soak)
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::run::{info, output, root, run};
+use crate::run::{info, low_priority, output, root, run};
 
 /// A Go module in `tests/kube`.
 struct Module {
@@ -35,6 +35,11 @@ const MODULES: &[Module] = &[
             ("kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
         ],
     },
+];
+
+/// The modules that only a soak run builds.
+const SOAK_MODULES: &[Module] = &[
+    CLUSTER_API,
     Module {
         dir: "kube-1.35",
         versioned: "k8s.io/kubernetes",
@@ -45,6 +50,12 @@ const MODULES: &[Module] = &[
     },
 ];
 
+const CLUSTER_API: Module = Module {
+    dir: "cluster-api",
+    versioned: "sigs.k8s.io/cluster-api",
+    programs: &[("cluster-api/manager", "sigs.k8s.io/cluster-api/core")],
+};
+
 /// Builds missing or outdated binaries into `dir` and returns `dir`.
 pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -52,6 +63,23 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
         module.build(dir)?;
     }
     Ok(dir.to_owned())
+}
+
+/// Adds the previous Kubernetes release, and Cluster API's core controller with its CRDs, to `dir`.
+pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
+    SOAK_MODULES.iter().try_for_each(|module| module.build(dir))?;
+    let mut go = CLUSTER_API.go(&root().join("tests/kube").join(CLUSTER_API.dir));
+    let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", CLUSTER_API.versioned]))?;
+    let crds = dir.join("cluster-api/crds");
+    std::fs::create_dir_all(&crds)?;
+    for file in
+        Path::new(module.trim()).join("core/config/crd/bases").read_dir().context("cannot find Cluster API's CRDs")?
+    {
+        // A copy would be read-only, like everything in Go's module cache.
+        let file = file?;
+        std::fs::write(crds.join(file.file_name()), std::fs::read(file.path())?)?;
+    }
+    Ok(())
 }
 
 impl Module {
@@ -79,7 +107,7 @@ impl Module {
     }
 
     fn go(&self, sources: &Path) -> Command {
-        let mut command = Command::new("go");
+        let mut command = low_priority("go");
         // A parent `go.work` file or the user's flags could select different sources.
         command.current_dir(sources).env("GOWORK", "off").env("GOFLAGS", "");
         command

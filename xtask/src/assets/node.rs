@@ -22,6 +22,15 @@ pub(crate) fn install() -> Result<PathBuf> {
     Ok(dir)
 }
 
+/// Installs two consecutive releases of Kubernetes for the upgrade test, and returns the parent of their directories.
+pub(crate) fn packaged_kubernetes() -> Result<PathBuf> {
+    let dir = assets_dir()?.join("packaged-kubernetes");
+    for version in ["1.33.4", "1.34.3"] {
+        ensure_installed(&dir.join(version), &[&format!("kubernetes-server={version}")], unpack_conda)?;
+    }
+    Ok(dir)
+}
+
 /// Installs ShellCheck if it is missing, and returns its path.
 pub(crate) fn shellcheck() -> Result<PathBuf> {
     let dir = assets_dir()?.join("shellcheck");
