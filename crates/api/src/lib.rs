@@ -14,6 +14,7 @@ mod deprecated;
 pub mod names;
 pub mod reasons;
 mod reference;
+pub mod releases;
 pub mod requests;
 pub mod traits;
 

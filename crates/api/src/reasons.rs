@@ -220,6 +220,28 @@ string_enums! {
         NotApplied,
         /// Control plane kinds: reconciliation is paused. Present only when true.
         Paused,
+        /// ClusterVersion: a release is being installed or updated. The message reports the progress.
+        Progressing,
+        /// ClusterVersion: the last pass over the release failed.
+        Failing,
+        /// ClusterVersion: the requested payload was loaded and may be applied.
+        ReleaseAccepted,
+        /// ClusterVersion: nothing stands in the way of a complete update.
+        Upgradeable,
+        /// The requested cluster profile differs from the recorded one, which stays in force.
+        ProfileMismatch,
+        /// Cluster: the Cluster runs the release of its ProviderConfig. Present only if there is one.
+        ReleaseApplied,
+        /// SeedBinding: the selector matches at least one Seed.
+        SeedsSelected,
+        /// SeedBinding: an older binding reserves a Seed that this one would reserve. Present only when true.
+        Conflict,
+        /// SeedBinding: an older binding has the same name. Present only when true.
+        NameTaken,
+        /// ProjectGroup: a project has its own object with the name of a shared one. Present only when true.
+        NameConflict,
+        /// ProjectGroup: another group lists one of its projects too. Present only when true.
+        MembershipConflict,
     }
 
     /// Reasons for the `Ready` condition of a ClusterRequest.
@@ -448,6 +470,84 @@ string_enums! {
         UnsupportedByRuntime,
         /// An annotation or the owning Cluster pauses reconciliation.
         Paused,
+    }
+
+    /// Reasons for the conditions of a ClusterVersion.
+    UpdaterReason {
+        /// Nothing needs attention.
+        AsExpected,
+        /// The release has not been applied completely yet.
+        Applying,
+        /// The payload cannot be read, has errors or selects no manifest. Run `allot release lint` on it.
+        PayloadInvalid,
+        /// The requested profile differs from the recorded one. Request the recorded profile.
+        ProfileMismatch,
+        /// The payload lacks the updater's Deployment under this profile. Add it, or pass `--external-updater`.
+        UpdaterNotInPayload,
+        /// Neither the cluster nor the payload has a CRD or Namespace that a manifest needs. Create it.
+        PrerequisiteMissing,
+        /// A request failed, or an object reported a failure. The message names the manifest.
+        ApplyFailed,
+        /// The pass ran out of time. The message names the objects that are not ready.
+        TimedOut,
+        /// The inventory cannot be decoded, or another updater has changed it.
+        InventoryConflict,
+        /// An update would skip the unmanaged objects in `spec.overrides`.
+        ClusterVersionOverridesSet,
+        /// Deleted objects still exist. Check their finalizers.
+        ResourceDeletesInProgress,
+    }
+
+    /// Values of `status.phase` in a Project or ProjectGroup.
+    ProjectPhase {
+        /// The namespace is not usable. The `Ready` condition says why.
+        Pending,
+        /// The namespace and the roles exist.
+        Ready,
+        /// The object is being deleted.
+        Terminating,
+    }
+
+    /// Values of `status.projects[].state` in a ProjectGroup.
+    MembershipState {
+        /// The project has a copy of each shared object.
+        Ready,
+        /// Copies are missing, or the project belongs to another group.
+        Pending,
+        /// The project was deleted. A manifest that still lists it gets a warning.
+        Gone,
+    }
+
+    /// Reasons for the conditions and Events of Projects, ProjectGroups and SeedBindings.
+    TenancyReason {
+        /// The object is in effect.
+        Reconciled,
+        /// The namespace lacks the labels for adoption, or belongs to an older Project or ProjectGroup.
+        NamespaceConflict,
+        /// The namespace is being deleted.
+        NamespaceTerminating,
+        /// The deletion of the Project waits for its Shoots. Delete them.
+        ShootsRemain,
+        /// The deletion of the group waits for its tainting bindings. Ask an operator to delete them.
+        TaintingBindingsRemain,
+        /// The group's copies, tolerations and taints are being removed.
+        Unsharing,
+        /// Two groups list a project. The older membership applies. Remove the project from one group.
+        ProjectInTwoGroups,
+        /// Another object has the name. Recreate one of them with a different name.
+        NameTaken,
+        /// The selector matches Seeds.
+        SeedsSelected,
+        /// The selector matches no Seed. Correct it, or ask an operator to label a Seed.
+        BindingSelectsNoSeed,
+        /// An older binding reserves a selected Seed.
+        SeedReserved,
+        /// Shoots run on Seeds that the bindings no longer select. An operator can migrate them.
+        OutOfPolicy,
+        /// Other projects' Shoots run on the reserved Seeds. An operator can migrate them.
+        ExclusivityViolated,
+        /// Event: the binding now applies to another project.
+        ProjectJoined,
     }
 
     /// Reasons for the Events that the platform emits.

@@ -41,7 +41,7 @@ fn reasons_page() -> String {
 }
 
 fn api_page() -> String {
-    let crds = crate::crds();
+    let crds = [crate::crds(), vec![crate::releases::cluster_version_crd()]].concat();
     let mut out = header("API reference");
     out += "This page lists the fields of each kind. Standard Kubernetes types, such as `Condition`, are not expanded. \
             A field is marked as required if the schema requires it; admission applies further rules. See the \
