@@ -12,4 +12,5 @@ mod scheduling;
 mod spares;
 mod status;
 mod store;
+mod updater;
 mod what_if;
