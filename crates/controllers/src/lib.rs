@@ -13,6 +13,7 @@ mod deprecated;
 mod error;
 pub mod framework;
 pub mod providers;
+pub mod releases;
 mod remote;
 mod requests;
 pub mod runtimes;

@@ -84,7 +84,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Sends the operation for the object `name` in the collection at `url_path`.
-    pub(super) async fn send_to<K>(
+    pub(crate) async fn send_to<K>(
         &self,
         client: &Client,
         manager: &str,

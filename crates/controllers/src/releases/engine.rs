@@ -1,0 +1,222 @@
+//! Applies a payload to a cluster once: accepts it, records the intent, runs the tasks and records the result.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use allotment_api::reasons::UpdaterReason;
+use allotment_core::releases::apply::{
+    Accepted, ApplyError, ClusterRecord, Inventory, ObjectState, Phase, Plan, Progress, StatusInputs, UpdaterRule,
+    decide_status,
+};
+use allotment_core::releases::{ObjectId, Payload, ProfileChoice, ProfileOrigin, Selector};
+use kube::Client;
+use serde::Serialize;
+use tokio::time::sleep;
+use tracing::debug;
+
+use super::pass::Pass;
+use super::record::Recorder;
+use super::{discovery, fingerprint};
+use crate::framework::Env;
+
+/// The interval between calls of the progress callback.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// The shortest interval between two writes of the progress to the ClusterVersion.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The settings of a pass.
+#[derive(Clone, Debug, Default)]
+pub struct ApplyOptions {
+    /// The requested manifests. The recorded profile and the ClusterVersion's spec take precedence.
+    pub selector: Selector,
+    /// The source of the requested profile. `None` means a flag. A defaulted profile never causes a mismatch.
+    pub origin: Option<ProfileOrigin>,
+    /// Wait only for the CRDs that other manifests need.
+    pub no_wait: bool,
+    /// Delete orphaned objects after all tasks have succeeded.
+    pub prune: bool,
+    /// Start even if CRDs or Namespaces are missing, because the release's operators create them.
+    pub allow_missing: bool,
+    /// The time that the tasks have.
+    pub timeout: Option<Duration>,
+}
+
+/// The result of a successful pass.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    /// The version of the release. Empty for a plain directory.
+    pub version: String,
+    /// The profile in force.
+    pub profile: ProfileChoice,
+    /// An explanation, if another profile was requested.
+    pub mismatch: Option<String>,
+    /// The number of selected manifests.
+    pub total: usize,
+    /// The number of objects that were applied or deleted.
+    pub written: usize,
+    /// The objects that only earlier releases included.
+    pub orphaned: Vec<ObjectId>,
+    /// The orphaned objects that this pass deleted.
+    pub pruned: Vec<ObjectId>,
+    /// The deleted objects that still exist.
+    pub deleting: Vec<ObjectId>,
+}
+
+/// Applies a payload. Repeating the call sends no write.
+///
+/// The future can be dropped at any point. The release then stays incomplete, and the next call resumes it.
+///
+/// # Errors
+/// Fails if the cluster rejects the release, in which case nothing is written, or if a task fails or times out.
+pub async fn apply(
+    client: &Client,
+    env: &Env,
+    payload: &Payload,
+    options: &ApplyOptions,
+    on_progress: &(dyn Fn(&Progress) + Send + Sync),
+) -> Result<Report, ApplyError> {
+    let rule = UpdaterRule::RequiredIfRecorded;
+    let engine = Engine { client, env, options, on_progress, rule, is_continuous: false };
+    Box::pin(engine.apply(Recorder::observe(client).await?, payload, None)).await
+}
+
+pub(super) struct Engine<'a> {
+    pub(super) client: &'a Client,
+    pub(super) env: &'a Env,
+    pub(super) options: &'a ApplyOptions,
+    pub(super) on_progress: &'a (dyn Fn(&Progress) + Send + Sync),
+    pub(super) rule: UpdaterRule,
+    /// Whether another pass follows, so that an update that outlasts this one is not failing.
+    pub(super) is_continuous: bool,
+}
+
+impl Engine<'_> {
+    pub(super) fn accept(&self, record: &ClusterRecord, payload: &Payload) -> Result<Accepted, ApplyError> {
+        record.accept(payload, &self.options.selector, self.options.origin.unwrap_or(ProfileOrigin::Flag), self.rule)
+    }
+
+    /// Runs one pass. `rejection` is the reason why the cluster does not get another, requested release.
+    pub(super) async fn apply(
+        &self,
+        mut recorder: Recorder<'_>,
+        payload: &Payload,
+        rejection: Option<&ApplyError>,
+    ) -> Result<Report, ApplyError> {
+        let accepted = self.accept(&recorder.record, payload)?;
+        let stored = recorder.record.inventory.clone().unwrap_or_default();
+        let plan = self.plan(&accepted, &stored).await?;
+        let hash = &accepted.record.hash;
+        let intent = stored.begin(&accepted, &plan.tasks, &plan.kinds, |task| fingerprint::of_manifest(task, hash))?;
+
+        recorder.save_inventory(&intent).await?;
+        let generation = recorder.ensure_cluster_version().await?;
+        let inputs = StatusInputs { accepted: &accepted, inventory: &intent, rejection, generation };
+        let pass = Pass::new(self.client, &plan, intent.clone(), self.options.no_wait);
+        self.report(&mut recorder, inputs, Phase::Running, &pass.progress()).await?;
+
+        let unmanaged = recorder.record.unmanaged();
+        let result = tokio::select! {
+            biased;
+            result = self.run(&pass, &unmanaged) => result,
+            never = self.show_progress(&pass) => match never {},
+            never = self.report_progress(&mut recorder, inputs, &pass) => match never {},
+        };
+
+        let mut state = std::mem::take(&mut *pass.state());
+        (self.on_progress)(&state.progress);
+        state.inventory.release.complete |= result.is_ok();
+        state.inventory.release.installed |= result.is_ok();
+        let inputs = StatusInputs { inventory: &state.inventory, ..inputs };
+        let recorded = self.record_result(&mut recorder, inputs, &state.progress, &result).await;
+        result.and(recorded)?;
+        Ok(Report {
+            version: accepted.record.version,
+            profile: accepted.profile,
+            mismatch: accepted.mismatch,
+            total: plan.tasks.len(),
+            written: state.written,
+            orphaned: state.inventory.in_state(ObjectState::Orphaned),
+            pruned: state.pruned,
+            deleting: state.inventory.in_state(ObjectState::Deleting),
+        })
+    }
+
+    async fn plan(&self, accepted: &Accepted, stored: &Inventory) -> Result<Plan, ApplyError> {
+        let groups = api_groups(accepted, stored);
+        let kinds = discovery::observe_kinds(self.client, &groups).await?;
+        let namespaces = discovery::observe_namespaces(self.client).await?;
+        let mut seed = [0; 8];
+        self.env.entropy.fill(&mut seed);
+        let plan = Plan::new(&accepted.release, accepted.mode(u64::from_le_bytes(seed)), kinds, namespaces.as_ref())?;
+        debug!(mode = ?plan.mode, tasks = plan.tasks.len(), "planned a pass");
+        if !self.options.allow_missing {
+            plan.kinds.unavailable.first().map_or(Ok(()), |group| Err(discovery::unavailable(group)))?;
+            plan.check_prerequisites()?;
+        }
+        Ok(plan)
+    }
+
+    async fn run(&self, pass: &Pass<'_>, unmanaged: &[ObjectId]) -> Result<(), ApplyError> {
+        let work = async {
+            pass.run().await?;
+            pass.sweep(self.options.prune, unmanaged).await
+        };
+        let Some(limit) = self.options.timeout else { return work.await };
+        tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
+            Err(ApplyError::new(UpdaterReason::TimedOut, format!("timed out with {}", pass.progress().detailed())))
+        })
+    }
+
+    async fn show_progress(&self, pass: &Pass<'_>) -> Infallible {
+        loop {
+            (self.on_progress)(&pass.progress());
+            sleep(PROGRESS_INTERVAL).await;
+        }
+    }
+
+    async fn report_progress(
+        &self,
+        recorder: &mut Recorder<'_>,
+        inputs: StatusInputs<'_>,
+        pass: &Pass<'_>,
+    ) -> Infallible {
+        loop {
+            sleep(STATUS_INTERVAL).await;
+            if let Err(error) = self.report(recorder, inputs, Phase::Running, &pass.progress()).await {
+                debug!(%error, "failed to report the progress");
+            }
+        }
+    }
+
+    async fn record_result(
+        &self,
+        recorder: &mut Recorder<'_>,
+        inputs: StatusInputs<'_>,
+        progress: &Progress,
+        result: &Result<(), ApplyError>,
+    ) -> Result<(), ApplyError> {
+        let continues = self.is_continuous && !inputs.inventory.release.complete;
+        let phase = match result {
+            Err(error) if error.reason != UpdaterReason::TimedOut || !continues => Phase::Failed(error),
+            _ => Phase::Ended,
+        };
+        recorder.save_inventory(inputs.inventory).await?;
+        self.report(recorder, inputs, phase, progress).await
+    }
+
+    async fn report(
+        &self,
+        recorder: &mut Recorder<'_>,
+        inputs: StatusInputs<'_>,
+        phase: Phase<'_>,
+        progress: &Progress,
+    ) -> Result<(), ApplyError> {
+        recorder.save_status(|old| decide_status(old, inputs, phase, progress, self.env.now())).await
+    }
+}
+
+fn api_groups(accepted: &Accepted, stored: &Inventory) -> BTreeSet<String> {
+    let included = accepted.release.manifests.iter().map(|manifest| &manifest.id);
+    included.chain(&accepted.release.unmanaged).chain(stored.objects.keys()).map(|id| id.group.clone()).collect()
+}

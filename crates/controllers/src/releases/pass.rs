@@ -1,0 +1,242 @@
+//! Runs the tasks of a plan: writes the objects that have changed, and waits for them.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use allotment_api::reasons::UpdaterReason;
+use allotment_core::releases::ObjectId;
+use allotment_core::releases::apply::{ApplyError, Inventory, Plan, Progress, Readiness, ReadinessCheck, Task, Wait};
+use allotment_core::releases::graph::Mode;
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use kube::Client;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+use super::body::render_body;
+use super::objects::Object;
+use super::{fingerprint, version_crd};
+use crate::framework::{Operation, is_conflict};
+
+/// The number of requests in flight. Watches do not count.
+const MAX_CONCURRENCY: usize = 16;
+/// The number of chains that run at once while reconciling.
+const RECONCILE_WORKERS: usize = 2;
+
+/// One pass over a plan.
+pub(super) struct Pass<'a> {
+    pub(super) client: &'a Client,
+    pub(super) plan: &'a Plan,
+    no_wait: bool,
+    requests: Semaphore,
+    /// Signals that each task has finished.
+    finished: Vec<CancellationToken>,
+    /// Signals the first failure. The other chains of the stage continue until they would have to wait.
+    failed: CancellationToken,
+    state: Mutex<PassState>,
+}
+
+/// The results of a pass so far.
+#[derive(Default)]
+pub(super) struct PassState {
+    pub(super) inventory: Inventory,
+    pub(super) progress: Progress,
+    /// The number of objects that were applied or deleted.
+    pub(super) written: usize,
+    pub(super) pruned: Vec<ObjectId>,
+    errors: Vec<(usize, ApplyError)>,
+    /// The checks that run after the last stage.
+    deferred: Vec<(usize, ReadinessCheck)>,
+}
+
+/// The reason why a task did not finish.
+enum Stop {
+    Failed(ApplyError),
+    OtherTaskFailed,
+}
+
+impl From<ApplyError> for Stop {
+    fn from(error: ApplyError) -> Self {
+        Stop::Failed(error)
+    }
+}
+
+impl<'a> Pass<'a> {
+    pub(super) fn new(client: &'a Client, plan: &'a Plan, inventory: Inventory, no_wait: bool) -> Self {
+        let progress = Progress { total: plan.tasks.len(), ..Progress::default() };
+        Pass {
+            client,
+            plan,
+            no_wait,
+            requests: Semaphore::new(MAX_CONCURRENCY),
+            finished: plan.tasks.iter().map(|_| CancellationToken::new()).collect(),
+            failed: CancellationToken::new(),
+            state: Mutex::new(PassState { inventory, progress, ..PassState::default() }),
+        }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, PassState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        self.state().progress.clone()
+    }
+
+    /// Runs all stages. The error lists every task that failed in the last stage that ran.
+    pub(super) async fn run(&self) -> Result<(), ApplyError> {
+        for stage in &self.plan.graph.stages {
+            let workers = if self.is_reconciling() { RECONCILE_WORKERS } else { stage.len() };
+            let chains: Vec<_> = stage.iter().map(|chain| self.run_chain(chain)).collect();
+            stream::iter(chains).buffer_unordered(workers).collect::<()>().await;
+            self.check_errors()?;
+        }
+        let deferred = std::mem::take(&mut self.state().deferred);
+        let wait = |(index, check): (usize, ReadinessCheck)| async move {
+            if let Err(stop) = self.finish(index, Some(check)).await {
+                self.record_stop(index, stop);
+            }
+        };
+        join_all(deferred.into_iter().map(wait)).await;
+        self.check_errors()
+    }
+
+    async fn run_chain(&self, chain: &[usize]) {
+        for &index in chain {
+            if let Err(stop) = self.run_task(index).await {
+                return self.record_stop(index, stop);
+            }
+        }
+    }
+
+    async fn run_task(&self, index: usize) -> Result<(), Stop> {
+        let task = &self.plan.tasks[index];
+        for &prerequisite in &task.prerequisites {
+            self.unless_failed(self.finished[prerequisite].cancelled()).await?;
+        }
+        let was_applied = self.write(task).await?;
+        let check = ReadinessCheck::of(&task.manifest, self.plan.mode, &self.state().inventory.release.version);
+        let is_barrier = task.is_prerequisite || (task.is_job() && was_applied);
+        match check.filter(|_| task.is_prerequisite || !self.no_wait) {
+            // An unhealthy workload must not keep the few workers from repairing other objects.
+            Some(check) if self.is_reconciling() && !is_barrier => {
+                self.state().deferred.push((index, check));
+                Ok(())
+            }
+            check => self.finish(index, check).await,
+        }
+    }
+
+    /// Brings the object in line with its manifest. Returns whether the manifest had to be applied.
+    async fn write(&self, task: &Task) -> Result<bool, ApplyError> {
+        let _permit = self.requests.acquire().await;
+        if task.manifest.is_delete() {
+            return self.delete(&task.id).await.map(|()| false);
+        }
+        let object = self.object(task)?;
+        let applied = match task.manifest.is_create_only() {
+            true => create(task, &object).await,
+            false => self.apply(task, &object).await,
+        };
+        let applied = applied.map_err(|error| object.error("apply", &error))?;
+        self.state().written += usize::from(applied);
+        Ok(applied)
+    }
+
+    async fn apply(&self, task: &Task, object: &Object<'_>) -> Result<bool, kube::Error> {
+        let recorded = self.state().inventory.objects.get(&task.id).map(|entry| entry.fingerprint.clone());
+        if let Some(recorded) = recorded.filter(|recorded| !recorded.is_empty())
+            && object.metadata().await?.is_some_and(|live| fingerprint::of_applied(&live) == recorded)
+        {
+            return Ok(false);
+        }
+        let body = render_body(task).map_err(kube::Error::SerdeError)?;
+        let live = match task.id == version_crd::id() {
+            true => version_crd::apply(object, body).await?,
+            false => object.write(Operation::Apply(&body.to_string())).await?,
+        };
+        if let Some(entry) = self.state().inventory.objects.get_mut(&task.id) {
+            entry.fingerprint = fingerprint::of_applied(&live);
+        }
+        Ok(true)
+    }
+
+    /// Waits until the object passes `check`, and marks the task as finished.
+    async fn finish(&self, index: usize, check: Option<ReadinessCheck>) -> Result<(), Stop> {
+        if let Some(check) = check {
+            let waited = self.wait(index, &check).await;
+            self.state().progress.waiting.remove(&index);
+            waited?;
+        }
+        self.state().progress.done += 1;
+        self.finished[index].cancel();
+        Ok(())
+    }
+
+    async fn wait(&self, index: usize, check: &ReadinessCheck) -> Result<(), Stop> {
+        let task = &self.plan.tasks[index];
+        let object = self.object(task)?;
+        let on_wait = |reason: String| {
+            let wait = Wait { component: task.component().to_owned(), detail: format!("{}: {reason}", task.id) };
+            self.state().progress.waiting.insert(index, wait);
+        };
+        let permit = self.requests.acquire().await;
+        let readiness = object.readiness(check).await.map_err(|error| object.error("read", &error))?;
+        drop(permit);
+        match readiness {
+            Readiness::Ready => Ok(()),
+            Readiness::Failed(cause) => Err(ApplyError::failed(format!("{}: {cause}", task.id)).into()),
+            Readiness::Waiting(reason) => {
+                on_wait(reason);
+                Ok(self.unless_failed(object.wait(check, on_wait)).await??)
+            }
+        }
+    }
+
+    fn object<'t>(&'t self, task: &'t Task) -> Result<Object<'t>, ApplyError> {
+        let kind = self.plan.kinds.get(&task.id).ok_or_else(|| {
+            let message = format!("{} needs the {}", task.id, task.missing.join(" and the "));
+            ApplyError::new(UpdaterReason::PrerequisiteMissing, message)
+        })?;
+        Ok(Object::new(self.client, &task.id, task.manifest.version(), &kind.plural))
+    }
+
+    async fn unless_failed<T>(&self, wait: impl Future<Output = T>) -> Result<T, Stop> {
+        tokio::select! {
+            biased;
+            result = wait => Ok(result),
+            () = self.failed.cancelled() => Err(Stop::OtherTaskFailed),
+        }
+    }
+
+    fn record_stop(&self, index: usize, stop: Stop) {
+        if let Stop::Failed(error) = stop {
+            self.state().errors.push((index, error));
+            self.failed.cancel();
+        }
+    }
+
+    fn check_errors(&self) -> Result<(), ApplyError> {
+        let mut errors = std::mem::take(&mut self.state().errors);
+        errors.sort_by_key(|(index, _)| *index);
+        let Some((_, first)) = errors.first() else { return Ok(()) };
+        let lines =
+            errors.iter().map(|(index, error)| format!("{}: {error}", self.plan.tasks[*index].manifest.location));
+        Err(ApplyError::new(first.reason, lines.collect::<Vec<_>>().join("\n")))
+    }
+
+    fn is_reconciling(&self) -> bool {
+        matches!(self.plan.mode, Mode::Reconciling { .. })
+    }
+}
+
+/// Creates the object unless it exists. Returns whether it was created.
+async fn create(task: &Task, object: &Object<'_>) -> Result<bool, kube::Error> {
+    if object.metadata().await?.is_some() {
+        return Ok(false);
+    }
+    let body = render_body(task).map_err(kube::Error::SerdeError)?.to_string();
+    match object.write(Operation::Create(&body)).await {
+        Err(error) if is_conflict(&error) => Ok(false),
+        created => created.map(|_| true),
+    }
+}

@@ -1,0 +1,164 @@
+//! Reads and writes a cluster's inventory and ClusterVersion.
+
+use allotment_api::reasons::UpdaterReason;
+use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, INVENTORY, NAMESPACE};
+use allotment_api::releases::{ClusterVersion, ClusterVersionSpec, ClusterVersionStatus};
+use allotment_core::releases::apply::{ApplyError, ClusterRecord, Inventory};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use kube::api::ObjectMeta;
+use kube::{Api, Client};
+use serde_json::json;
+
+use super::objects::{cannot, has_code, optional, retry};
+use super::version_crd;
+use crate::framework::{ObjectKey, Operation, Writer, is_conflict, with_timeout};
+
+const WRITER: Writer = Writer::new(FIELD_MANAGER);
+/// The owner of `spec.clusterID`. Under the updater's manager, a payload's ClusterVersion would remove the field.
+const CLUSTER_ID_MANAGER: &str = "allot-cluster-id";
+const MAX_CONFLICTS: usize = 5;
+
+/// Reads the record of a cluster's release.
+///
+/// # Errors
+/// Fails if a request fails or the inventory is damaged.
+pub async fn observe_record(client: &Client) -> Result<ClusterRecord, ApplyError> {
+    Ok(Recorder::observe(client).await?.record)
+}
+
+/// A cluster's record, as last read or written. Updates are conditional, and are skipped if nothing changes.
+#[derive(Clone)]
+pub(super) struct Recorder<'a> {
+    pub(super) client: &'a Client,
+    config_map: Option<ConfigMap>,
+    pub(super) record: ClusterRecord,
+}
+
+impl<'a> Recorder<'a> {
+    pub(super) async fn observe(client: &'a Client) -> Result<Self, ApplyError> {
+        // The inventory is written first and read last, so that a new status is never seen without it.
+        let cluster_version = observe_cluster_version(client).await?;
+        let config_map = with_timeout(Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE).get(INVENTORY)).await;
+        let config_map = optional(config_map).map_err(cannot("read the inventory"))?;
+        let inventory = config_map.as_ref().map(Inventory::decode).transpose()?;
+        Ok(Recorder { client, config_map, record: ClusterRecord { cluster_version, inventory } })
+    }
+
+    /// Stores the inventory. Of several updaters that create it at once, only one succeeds and sets the profile.
+    ///
+    /// Two writers of the same release do not conflict, because a release can start its own updater.
+    pub(super) async fn save_inventory(&mut self, inventory: &Inventory) -> Result<(), ApplyError> {
+        let own = &inventory.release;
+        for _ in 0..MAX_CONFLICTS {
+            if self.record.inventory.as_ref() == Some(inventory) || self.write_inventory(inventory).await? {
+                return Ok(());
+            }
+            *self = Recorder::observe(self.client).await?;
+            match self.record.inventory.as_ref().map(|stored| &stored.release) {
+                Some(other) if other.is_same(own) && own.complete => {}
+                Some(other) if other.is_same(own) => return Ok(()),
+                _ => break,
+            }
+        }
+        Err(lost_race(self.record.profile(), &own.profile))
+    }
+
+    /// Writes the inventory once. Returns `false` if another writer came first.
+    async fn write_inventory(&mut self, inventory: &Inventory) -> Result<bool, ApplyError> {
+        let api = Api::namespaced(self.client.clone(), NAMESPACE);
+        let desired = inventory.encode(self.config_map.clone().unwrap_or_default());
+        let written = match &self.config_map {
+            Some(stored) => WRITER.update(&api, stored, &desired).await.map(|written| written.unwrap_or(desired)),
+            None => {
+                ensure_namespace(self.client).await?;
+                WRITER.create(&api, &desired).await
+            }
+        };
+        if written.as_ref().is_err_and(is_conflict) {
+            return Ok(false);
+        }
+        self.config_map = Some(written.map_err(cannot("write the inventory"))?);
+        self.record.inventory = Some(inventory.clone());
+        Ok(true)
+    }
+
+    /// Creates the ClusterVersion and its CRD if they are missing. Returns the object's generation.
+    pub(super) async fn ensure_cluster_version(&mut self) -> Result<i64, ApplyError> {
+        if self.record.cluster_version.is_none() {
+            version_crd::ensure(self.client).await?;
+            // The inventory's UID is the same for every updater, and outlives a deleted ClusterVersion.
+            let cluster_id = self.config_map.as_ref().and_then(|map| map.metadata.uid.clone()).unwrap_or_default();
+            let spec = ClusterVersionSpec { cluster_id, ..ClusterVersionSpec::default() };
+            let body = json!(ClusterVersion::new(CLUSTER_VERSION, spec)).to_string();
+            // kube-apiserver delays a POST by two seconds if the CRD is new, but not an apply.
+            let (operation, key) = (Operation::Apply(&body), ObjectKey::cluster_wide(CLUSTER_VERSION));
+            let created = retry(|| operation.send::<ClusterVersion>(self.client, CLUSTER_ID_MANAGER, &key)).await;
+            self.record.cluster_version = created.map_err(cannot("create the ClusterVersion"))?;
+        }
+        Ok(self.record.cluster_version.as_ref().and_then(|it| it.metadata.generation).unwrap_or(1))
+    }
+
+    /// Replaces the status with the result of `decide`, if the ClusterVersion exists.
+    pub(super) async fn save_status(
+        &mut self,
+        decide: impl Fn(&ClusterVersionStatus) -> ClusterVersionStatus,
+    ) -> Result<(), ApplyError> {
+        let key = ObjectKey::cluster_wide(CLUSTER_VERSION);
+        for _ in 0..MAX_CONFLICTS {
+            let Some(mut object) = self.record.cluster_version.clone() else { return Ok(()) };
+            let old = object.status.take().unwrap_or_default();
+            let new = decide(&old);
+            let lacks_only_profile = old == ClusterVersionStatus { cluster_profile: None, ..new.clone() };
+            if new == old || (lacks_only_profile && version_crd::drops_profile(self.client).await) {
+                return Ok(());
+            }
+            object.status = Some(new);
+            let body = json!(object).to_string();
+            match Operation::ReplaceStatus(&body).send(self.client, FIELD_MANAGER, &key).await {
+                Err(error) if is_conflict(&error) => {}
+                written => {
+                    self.record.cluster_version = written.map_err(cannot("write the ClusterVersion's status"))?;
+                    return Ok(());
+                }
+            }
+            self.record.cluster_version = observe_cluster_version(self.client).await?;
+        }
+        Err(ApplyError::failed("the ClusterVersion keeps changing; check whether another updater is running"))
+    }
+}
+
+/// Creates the updater's namespace if it is known to be missing.
+pub(super) async fn ensure_namespace(client: &Client) -> Result<(), ApplyError> {
+    let api = Api::<Namespace>::all(client.clone());
+    let metadata = ObjectMeta { name: Some(NAMESPACE.to_owned()), ..ObjectMeta::default() };
+    let result = match with_timeout(api.get(NAMESPACE)).await {
+        Err(error) if has_code(&error, 403) => return Ok(()),
+        Err(error) if has_code(&error, 404) => {
+            WRITER.create(&api, &Namespace { metadata, ..Namespace::default() }).await
+        }
+        result => result,
+    };
+    match result {
+        Err(error) if !is_conflict(&error) => Err(cannot("create the updater's namespace")(error)),
+        _ => Ok(()),
+    }
+}
+
+async fn observe_cluster_version(client: &Client) -> Result<Option<ClusterVersion>, ApplyError> {
+    let api = Api::<ClusterVersion>::all(client.clone());
+    optional(with_timeout(api.get(CLUSTER_VERSION)).await).map_err(cannot("read the ClusterVersion"))
+}
+
+fn lost_race(recorded: Option<&str>, own: &str) -> ApplyError {
+    match recorded {
+        Some(recorded) if recorded != own => {
+            let message =
+                format!("another updater has recorded the profile {recorded}, which cannot be changed to {own}");
+            ApplyError::new(UpdaterReason::ProfileMismatch, message)
+        }
+        _ => {
+            let message = "another updater has changed the inventory; let it finish, then apply again";
+            ApplyError::new(UpdaterReason::InventoryConflict, message)
+        }
+    }
+}
