@@ -7,6 +7,7 @@ pub(crate) mod catalog;
 pub(crate) mod controlplanes;
 mod descriptor;
 mod rbac;
+pub(crate) mod releases;
 pub(crate) mod requests;
 
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::admission::{Chain, Context};
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 
 /// All areas, in the order in which their admission plugins run.
-pub(crate) const ALL: &[Area] = &[requests::AREA, catalog::AREA, controlplanes::AREA];
+pub(crate) const ALL: &[Area] =
+    &[requests::AREA, catalog::AREA, tenancy::AREA, controlplanes::AREA, gardener::AREA, releases::AREA];
 
 /// The marker of the requests area's default objects. Every installed landscape has it.
 pub(crate) const INITIALIZED_MARKER: &str = "landscape-made";
