@@ -12,6 +12,7 @@ mod local;
 #[cfg(test)]
 mod reference;
 mod release;
+mod release_cluster;
 mod requests;
 
 use std::net::SocketAddr;

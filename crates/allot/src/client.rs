@@ -108,6 +108,23 @@ pub(crate) async fn connect_external(target: &Target) -> anyhow::Result<kube::Cl
     }
 }
 
+/// Connects to the cluster that kubectl would use, and never to the platform that granted it.
+pub(crate) async fn connect_cluster(target: &Target) -> anyhow::Result<kube::Client> {
+    let mut target = target.clone();
+    if target.kubeconfig.is_none() && std::env::var_os("KUBECONFIG").is_none_or(|list| list.is_empty()) {
+        target.kubeconfig = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
+    }
+    connect_external(&target).await
+}
+
+/// Builds a client for a granted cluster from the text of its kubeconfig.
+pub(crate) async fn connect_granted(kubeconfig: &str) -> anyhow::Result<kube::Client> {
+    let options = KubeConfigOptions::default();
+    let mut config = kube::Config::from_custom_kubeconfig(Kubeconfig::from_yaml(kubeconfig)?, &options).await?;
+    config.proxy_url = None;
+    kube::Client::try_from(config).context("cannot create the API client")
+}
+
 /// Returns a client for the selected API server if it is on this machine. The server may not be running.
 pub(crate) async fn connect_loopback(target: &Target) -> Option<kube::Client> {
     let target = &discovery::follow(target);

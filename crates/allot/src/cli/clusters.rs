@@ -47,6 +47,7 @@ pub(crate) enum Share {
 Examples:
   allot create cluster dev
   allot create cluster dev --merge
+  allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
   allot create cluster shop -n team-a --purpose workload --prefix shop- --role edit --ttl 8h
 
@@ -78,6 +79,8 @@ pub(crate) struct CreateCluster {
     /// Accepted as in `allot request`. This command always waits
     #[arg(long = "wait", hide = true)]
     _wait: bool,
+    #[command(flatten)]
+    pub(crate) install: InstallArgs,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

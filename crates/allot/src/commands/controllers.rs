@@ -68,10 +68,15 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
 /// Validates the flags before anything starts.
 fn check(arguments: &Controllers) -> Result<(), Failure> {
     check_lifetimes(arguments.lifetimes)?;
-    if !(MIN_LEASE_DURATION..=MAX_LEASE_DURATION).contains(&arguments.lease_duration) {
+    check_lease_duration(arguments.lease_duration)?;
+    arguments.pid_file.as_ref().map_or(Ok(()), |path| check_output_path("--pid-file", path))
+}
+
+pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
+    if !(MIN_LEASE_DURATION..=MAX_LEASE_DURATION).contains(&duration) {
         return Err(Failure::new(Code::Usage, "--lease-duration must be between 3s and 10m"));
     }
-    if arguments.lease_duration.subsec_nanos() > 0 {
+    if duration.subsec_nanos() > 0 {
         return Err(Failure::new(Code::Usage, "--lease-duration must be a whole number of seconds"));
     }
     arguments.pid_file.as_ref().map_or(Ok(()), |path| check_output_path("--pid-file", path))

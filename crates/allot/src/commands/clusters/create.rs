@@ -21,6 +21,7 @@ use super::role_access::{Granted, RoleAccess};
 use super::scope::{Scope, post_params};
 use crate::cli::{CreateCluster, Role, Target};
 use crate::client::{self, Discovered};
+use crate::commands::release::Installation;
 use crate::commands::up::shell_quote;
 use crate::commands::{access, local, merge, request_spec, request_status};
 use crate::exit::{Code, Failure, Outcome};
@@ -41,6 +42,13 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         }
         kubeconfig_file::check(path)?;
     }
+    if arguments.install.payload.is_some() && !matches!(arguments.role, None | Some(Role::ClusterAdmin)) {
+        return Err(Failure::new(
+            Code::Usage,
+            "--payload is applied with your access, so it needs --role cluster-admin",
+        ));
+    }
+    let installation = Installation::prepare(&arguments.install).await?;
     let discovered = client::discover(target).await?;
     if let Discovered::Local(daemon) = &discovered {
         local::ensure_running(daemon).await?;
@@ -67,15 +75,22 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         false => format!("Cluster {name} already exists and is ready ({details})."),
     });
     notes.iter().for_each(|line| note(line));
+    let release = match installation {
+        Some(installation) => Some(installation.apply(&connect(&scope, &granted).await?, scope.remaining()).await?),
+        None => None,
+    };
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     if arguments.output.is_none() {
         return Ok(());
     }
-    let result = json!({
+    let mut result = json!({
         "name": name, "namespace": scope.namespace, "role": granted.role(), "prefix": granted.grant.spec.prefix,
         "server": access::text(&granted.secret, access_secret::HOST)?, "context": scope.context_name(name),
         "kubeconfig": path.as_deref().map(Path::to_string_lossy),
     });
+    if let Some(release) = release {
+        result["release"] = json!(release);
+    }
     output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
 }
 
@@ -159,6 +174,15 @@ fn is_lost(request: &ClusterRequest) -> bool {
     let ready = request.status.as_ref().and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
     let reason = ready.and_then(|ready| RequestReadyReason::from_text(&ready.reason));
     matches!(reason, Some(RequestReadyReason::ClusterLost | RequestReadyReason::ClusterDeleting))
+}
+
+/// Connects to the new cluster with the user's access, to apply a release.
+async fn connect(scope: &Scope, granted: &Granted) -> anyhow::Result<kube::Client> {
+    if granted.namespace().is_some() {
+        bail!("cannot apply --payload, because the cluster is shared; request a dedicated one");
+    }
+    let user = KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into());
+    client::connect_granted(&granted.kubeconfig(scope, user)?.to_yaml()).await
 }
 
 /// Writes or merges the kubeconfig. Returns the file, unless it was only merged.

@@ -1,0 +1,76 @@
+//! `allot release run`: the updater of one cluster.
+
+use std::time::Duration;
+
+use allotment_controllers::framework::{LeaseTiming, Tasks};
+use allotment_controllers::releases::{ApplyOptions, Updater};
+use anyhow::Context as _;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::load;
+use super::metrics::Metrics;
+use crate::cli::{ReleaseRun, Target};
+use crate::client;
+use crate::commands::controllers::check_lease_duration;
+use crate::commands::up::stop_signal;
+use crate::exit::{Code, Failure, Outcome};
+use crate::payload::Loader;
+use crate::platform::system_env;
+
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs the updater until it receives a stop signal.
+pub(super) async fn run(target: &Target, arguments: &ReleaseRun) -> Outcome {
+    let options = options(arguments)?;
+    let payload = match &arguments.payload {
+        Some(reference) => Some(load(reference).await?),
+        None => None,
+    };
+    let (client, env) = (client::connect_external(target).await?, system_env());
+    let (tasks, metrics, stop) = (Tasks::default(), Metrics::default(), CancellationToken::new());
+    if let Some(address) = arguments.metrics_listen {
+        let listener =
+            TcpListener::bind(address).await.with_context(|| format!("cannot use --metrics-listen {address}"))?;
+        info!("serving metrics on http://{}/metrics", listener.local_addr()?);
+        metrics.serve(&tasks, listener, &client);
+    }
+    let (stopped, on_signal) = (stop_signal()?, stop.clone());
+    tasks.spawn(async move {
+        stopped.await;
+        on_signal.cancel();
+    });
+    let identity = format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), env.entropy.uid());
+    let updater = Updater {
+        client,
+        env,
+        source: &Loader,
+        payload,
+        options,
+        is_external: arguments.external_updater,
+        interval: arguments.interval,
+        on_progress: &|progress| metrics.set_progress(progress),
+        on_error: &|_| metrics.count_error(),
+    };
+    let result = updater.run(identity, LeaseTiming::new(arguments.lease_duration), &stop).await;
+    tasks.stop().await;
+    Ok(result?)
+}
+
+fn options(arguments: &ReleaseRun) -> Result<ApplyOptions, Failure> {
+    check_lease_duration(arguments.lease_duration)?;
+    if arguments.interval.min(arguments.timeout) < MIN_INTERVAL {
+        return Err(Failure::new(Code::Usage, "--interval and --timeout must be at least 1s"));
+    }
+    let (selector, profile) = arguments.selector.resolve()?;
+    info!(profile = %profile.value, origin = %profile.origin, "starting the updater");
+    Ok(ApplyOptions {
+        selector,
+        origin: Some(profile.origin),
+        no_wait: arguments.pass.no_wait,
+        prune: arguments.pass.prune,
+        allow_missing: true,
+        timeout: Some(arguments.timeout),
+    })
+}
