@@ -22,14 +22,18 @@ for folder in ("examples", "deploy"):
 (here / "platform.kubeconfig").symlink_to(os.environ["KUBECONFIG"])
 env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(here / "platform.kubeconfig")}
 
-DOCUMENTS = {"docs/operations/apply-releases.md": 7,
+DOCUMENTS = {"docs/tasks/use-the-gardener-provider.md": 7,
+             "docs/operations/apply-releases.md": 7,
              "README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/tasks/use-manifests.md": 12,
              "docs/release-profiles.md": 6,
              "docs/tasks/omit-control-plane-operators.md": 12, "docs/tasks/run-operators-on-workers.md": 8,
              "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25,
              "docs/tasks/run-a-control-plane.md": 20}
 # These documents start their own platform, each in an empty home directory.
-STANDALONE = {"README.md", "docs/tasks/create-a-cluster.md", "docs/tasks/run-a-control-plane.md"}
+STANDALONE = {"docs/tasks/use-the-gardener-provider.md",
+              "docs/operations/apply-releases.md",
+              "docs/tasks/omit-control-plane-operators.md", "docs/tasks/run-operators-on-workers.md",
+              "README.md", "docs/tasks/create-a-cluster.md", "docs/tasks/run-a-control-plane.md"}
 # What has to run already where a document begins.
 BEFORE = {}
 if sys.argv[2:] == ["beside"]:

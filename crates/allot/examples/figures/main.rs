@@ -7,6 +7,7 @@
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
+mod apply;
 mod catalog;
 mod create;
 mod logical;
@@ -61,6 +62,7 @@ async fn main() -> Result<()> {
     let binary = Path::new(binary);
     match name.as_str() {
         "ready" => ready(binary).await,
+        "apply" => apply::run(binary).await,
         "create" => create::create(binary).await,
         "many" => many(binary).await,
         "request" => request(binary).await,

@@ -40,4 +40,5 @@ mod requests;
 mod revocation;
 mod steady_state;
 mod undecodable;
+mod updater;
 mod volumes;

@@ -1,0 +1,7 @@
+//! `allot release apply|status|run`, on logical clusters and on kube-apiserver.
+
+mod fixture;
+mod handoff;
+mod kubernetes;
+mod objects;
+mod profiles;

@@ -1,0 +1,149 @@
+//! What installing, reconciling, updating and pruning do to objects.
+
+use serde_json::{Value, json};
+
+use super::fixture::{Cluster, VERSION, column, config_map, config_map_path, crd, manifest, marked, payload};
+use crate::harness::{Server, TestEnv, embedded_only};
+
+const SECRET: &str = "/api/v1/namespaces/shop/secrets/token";
+const OPERATOR: &str = "/apis/config.openshift.io/v1/clusteroperators/shop/status";
+
+#[tokio::test]
+async fn manages_objects_on_a_logical_cluster() {
+    embedded_only!("the audit log test runs the same steps on kube-apiserver");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    manage_objects(&Cluster::logical(&env, &[]).await).await;
+}
+
+pub(super) async fn manage_objects(cluster: &Cluster<'_>) {
+    let first = first_release(cluster.env);
+    assert_eq!(cluster.run(&["apply", &first])["written"], 10);
+    assert_eq!(cluster.run(&["apply", &first])["written"], 0);
+    corrects_drift(cluster, &first).await;
+    let second = second_release(cluster.env);
+    updates_and_keeps_orphans(cluster, &second).await;
+    deletes_only_once(cluster, &second).await;
+    prunes_only_what_is_safe(cluster, &second).await;
+    waits_for_an_operator(cluster).await;
+    stops_at_a_failure(cluster).await;
+}
+
+/// Returns a release whose Namespace and CRD come after the objects that need them.
+fn first_release(env: &TestEnv) -> String {
+    let manifests = [
+        ("10_a", manifest("shop.example/v1", "Cart", "shop/cart", json!({}))),
+        ("10_b", config_map("shop/settings", json!({"kept": "1", "dropped": "1"}))),
+        ("10_b", marked("create-only", config_map("shop/initial", json!({"key": "1"})))),
+        ("10_b", config_map("shop/obsolete", json!({}))),
+        ("10_b", config_map("shop/unmanaged", json!({}))),
+        ("10_b", config_map("shop/reused", json!({}))),
+        ("10_b", manifest("v1", "Secret", "shop/token", json!({"stringData": {"key": "abc"}}))),
+        ("10_c", aggregated_role("stray/shop")),
+        ("20_a", manifest("v1", "Namespace", "shop", json!({}))),
+        ("20_a", crd("shop.example", "Cart", "Namespaced")),
+    ];
+    payload(env, "1.0.0", &manifests)
+}
+
+fn second_release(env: &TestEnv) -> String {
+    let manifests = [
+        ("10_a", manifest("shop.example/v1", "Cart", "shop/cart", json!({}))),
+        ("10_b", config_map("shop/settings", json!({"kept": "2"}))),
+        ("10_b", marked("delete", config_map("shop/obsolete", json!({})))),
+        ("10_b", marked("delete", manifest("gone.example/v1", "Unknown", "any", json!({})))),
+        ("10_c", aggregated_role("shop")),
+    ];
+    payload(env, "2.0.0", &manifests)
+}
+
+fn aggregated_role(name: &str) -> Value {
+    let rule =
+        json!({"clusterRoleSelectors": [{"matchLabels": {"rbac.authorization.k8s.io/aggregate-to-view": "true"}}]});
+    // The server would reject this rule, which has no verbs.
+    manifest("rbac.authorization.k8s.io/v1", "ClusterRole", name, json!({"aggregationRule": rule, "rules": [{}]}))
+}
+
+async fn corrects_drift(cluster: &Cluster<'_>, release: &str) {
+    let (settings, initial) = (config_map_path("shop/settings"), config_map_path("shop/initial"));
+    cluster.send("PATCH", &settings, json!({"data": {"kept": null, "own": "x"}})).await;
+    cluster.send("PATCH", &initial, json!({"data": {"key": "edited"}})).await;
+    cluster.send("PATCH", SECRET, json!({"data": {"key": "eHl6"}})).await;
+    cluster.send("DELETE", &config_map_path("shop/obsolete"), Value::Null).await;
+    assert_eq!(cluster.run(&["apply", release])["written"], 3);
+    assert_eq!(cluster.get(&settings).await["data"], json!({"kept": "1", "dropped": "1", "own": "x"}));
+    assert_eq!(cluster.get(&settings).await["metadata"]["ownerReferences"], Value::Null);
+    assert_eq!(cluster.get(&initial).await["data"]["key"], "edited");
+    assert_eq!(cluster.get(SECRET).await["data"]["key"], "YWJj");
+}
+
+async fn updates_and_keeps_orphans(cluster: &Cluster<'_>, release: &str) {
+    let finalizer = json!({"metadata": {"finalizers": ["shop.example/hold"]}});
+    cluster.send("PATCH", &config_map_path("shop/obsolete"), finalizer).await;
+    cluster.run(&["apply", release]);
+    assert_eq!(cluster.get(&config_map_path("shop/settings")).await["data"], json!({"kept": "2", "own": "x"}));
+    let status = cluster.run(&["status"]);
+    assert_eq!(
+        column(&status["orphaned"], "name"),
+        ["initial", "reused", "unmanaged", "shop", "token", "carts.shop.example"]
+    );
+    assert_eq!(column(&status["deleting"], "name"), ["obsolete"]);
+    assert_eq!(column(&status["history"], "version"), ["2.0.0", "1.0.0"]);
+    cluster.wait_for_condition("Upgradeable", "reason", "ResourceDeletesInProgress").await;
+}
+
+async fn deletes_only_once(cluster: &Cluster<'_>, release: &str) {
+    assert_eq!(cluster.run(&["apply", release])["written"], 0);
+    cluster.send("PATCH", &config_map_path("shop/obsolete"), json!({"metadata": {"finalizers": null}})).await;
+    cluster.send("POST", "/api/v1/namespaces/shop/configmaps", config_map("shop/obsolete", json!({}))).await;
+    assert_eq!(cluster.run(&["apply", release])["deleting"], json!([]));
+    assert!(cluster.get(&config_map_path("shop/obsolete")).await.is_object());
+}
+
+async fn prunes_only_what_is_safe(cluster: &Cluster<'_>, release: &str) {
+    let unmanaged =
+        |name| json!({"group": "", "kind": "ConfigMap", "namespace": "shop", "name": name, "unmanaged": true});
+    cluster
+        .send("PATCH", VERSION, json!({"spec": {"overrides": [unmanaged("unmanaged"), unmanaged("settings")]}}))
+        .await;
+    cluster.send("PATCH", &config_map_path("shop/settings"), json!({"data": {"kept": "edited"}})).await;
+    cluster.send("DELETE", &config_map_path("shop/reused"), Value::Null).await;
+    cluster.send("POST", "/api/v1/namespaces/shop/configmaps", config_map("shop/reused", json!({}))).await;
+    let report = cluster.run(&["apply", release, "--prune"]);
+    assert_eq!(column(&report["pruned"], "name"), ["initial", "token"]);
+    assert_eq!(column(&report["orphaned"], "name"), ["unmanaged", "shop", "carts.shop.example"]);
+    assert_eq!(cluster.get(SECRET).await, Value::Null);
+    assert_eq!(cluster.get(&config_map_path("shop/settings")).await["data"]["kept"], "edited");
+}
+
+async fn waits_for_an_operator(cluster: &Cluster<'_>) {
+    let at = |version| json!({"status": {"versions": [{"name": "operator", "version": version}]}});
+    let manifests = [
+        ("05_api", crd("config.openshift.io", "ClusterOperator", "Cluster")),
+        ("10_shop", manifest("config.openshift.io/v1", "ClusterOperator", "shop", at("3.0.0"))),
+        ("20_late", config_map("shop/late", json!({}))),
+    ];
+    let release = payload(cluster.env, "3.0.0", &manifests);
+    cluster.fails(&["apply", &release, "--timeout", "1s"], "timed out");
+    assert_eq!(cluster.run(&["status"])["history"][0]["state"], "Partial");
+
+    let mut command = tokio::process::Command::from(cluster.command(&["apply", &release]));
+    let resumed = command.kill_on_drop(true).output();
+    cluster.wait_for_condition("Progressing", "message", "1 of 3 done (33%), waiting on shop").await;
+    cluster.send("PATCH", OPERATOR, json!({"status": {"conditions": [{"type": "Available", "status": "True"}]}})).await;
+    cluster.wait_for_condition("Progressing", "message", "operator is not at version 3.0.0").await;
+    assert_eq!(cluster.get(&config_map_path("shop/late")).await, Value::Null);
+    cluster.send("PATCH", OPERATOR, at("3.0.0")).await;
+    assert!(resumed.await.expect("allot runs").status.success());
+    cluster.wait_for_condition("Failing", "status", "False").await;
+}
+
+async fn stops_at_a_failure(cluster: &Cluster<'_>) {
+    let secret = manifest("v1", "Secret", "shop/bad", json!({"data": {"key": ["hunter2"]}}));
+    let release = payload(cluster.env, "4.0.0", &[("10_a", secret), ("20_a", config_map("shop/never", json!({})))]);
+    let error = cluster.fails(&["apply", &release, "--prune"], "0000_10_a_00.json, document 1: cannot apply Secret");
+    cluster.wait_for_condition("Failing", "reason", "ApplyFailed").await;
+    assert!(!format!("{error}{}", cluster.get(VERSION).await).contains("hunter2"), "{error}");
+    assert_eq!(cluster.get(&config_map_path("shop/never")).await, Value::Null);
+    assert!(cluster.get(&config_map_path("shop/late")).await.is_object(), "a failed pass prunes nothing");
+}
