@@ -191,8 +191,7 @@ impl CatalogModel {
             let on = |profile: ProfileKey| self.users(&profile).count();
             let child_shoots: usize = children.iter().map(|key| on(ProfileKey::Private((*key).clone()))).sum();
             let shoots = on(ProfileKey::Cloud(name.clone())) + child_shoots;
-            let counted = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
-            let expected = format!("{}, {}", counted(children.len(), "private profile"), counted(shoots, "Shoot"));
+            let expected = format!("{} private profiles, {shoots} Shoots", children.len());
             let status = profile.status.clone().unwrap_or_default();
             if !status.conditions.iter().any(|item| item.type_ == "InUse" && item.message.starts_with(&expected)) {
                 violations.push(format!("CloudProfile {name} does not report {expected:?}: {:?}", status.conditions));

@@ -120,7 +120,7 @@ async fn forbidden_lists_are_not_reported_as_empty() {
     .await;
     let (_, out, _) = run(&env, &guest, &["explain", "cloudprofile", "central"]);
     assert!(
-        out.contains("deletion   would wait for dependents that you cannot see: 1 private profile, 1 Shoot"),
+        out.contains("deletion   would wait for dependents that you cannot see: 1 private profiles, 1 Shoots"),
         "{out}"
     );
     let (_, out, _) = run(&env, &guest, &["explain", "cloudprofile", "central", "-o", "json"]);

@@ -137,7 +137,7 @@ async fn rendering_tracks_the_parent_and_rebuilds_status() {
     assert_eq!(rendered(&again), rendered(&profile));
 
     wait_for(&fixture.profiles, "central", |profile| {
-        has_condition(&conditions(profile), "InUse", "InUse", "1 private profile, 0 Shoots")
+        has_condition(&conditions(profile), "InUse", "InUse", "1 private profiles, 0 Shoots")
     })
     .await;
 }
@@ -163,7 +163,7 @@ async fn deletion_waits_only_for_shoots_in_the_same_namespace() {
 
     fixture.profiles.delete("central", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for(&fixture.profiles, "central", |profile| {
-        has_condition(&conditions(profile), "InUse", "DeletionBlocked", "1 private profile, 1 Shoot; delete them")
+        has_condition(&conditions(profile), "InUse", "DeletionBlocked", "1 private profiles, 1 Shoots; delete them")
     })
     .await;
     fixture.shoots("one").delete("s", &DeleteParams::default()).await.expect("delete succeeds");

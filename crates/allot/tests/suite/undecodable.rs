@@ -152,7 +152,7 @@ async fn undecodable_objects_do_not_affect_others() {
     // An undecodable object that might use a profile blocks its deletion.
     let cloud_profiles = Api::<CloudProfile>::all(admin.clone());
     cloud_profiles.delete("central", &DeleteParams::default()).await.expect("the write succeeds");
-    let blocked = "1 private profile, 1 Shoot; 2 of these cannot be read and might use this profile; delete them";
+    let blocked = "1 private profiles, 1 Shoots; 2 of these cannot be read and might use this profile; delete them";
     wait_for(&cloud_profiles, "central", |profile| {
         has_condition(&profile.status.clone().unwrap_or_default().conditions, "InUse", "DeletionBlocked", blocked)
     })

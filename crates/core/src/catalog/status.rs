@@ -270,8 +270,8 @@ fn pluralize(count: usize, singular: &str, plural: &str) -> String {
 
 /// Returns the desired status of a CloudProfile. It contains no names, because all users can read it.
 pub(super) fn cloud_status(view: &CloudView<'_>) -> CloudProfileStatus {
-    let children = pluralize(view.children, "private profile", "private profiles");
-    let mut uses = format!("{children}, {}", pluralize(view.shoots, "Shoot", "Shoots"));
+    // Clients parse this message, so the nouns are always plural.
+    let mut uses = format!("{} private profiles, {} Shoots", view.children, view.shoots);
     if view.undecodable > 0 {
         uses.push_str(&format!("; {} of these cannot be read and might use this profile", view.undecodable));
     }

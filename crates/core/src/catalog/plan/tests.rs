@@ -394,7 +394,7 @@ proptest! {
         let in_use = conditions::find(&conditions, ConditionType::InUse).expect("an InUse condition");
         prop_assert_eq!(&in_use.reason, "DeletionBlocked");
         prop_assert!(model.events.iter().any(|event| event.contains("Shoots s;")), "{:?}", model.events);
-        prop_assert!(model.events.iter().any(|event| event.contains("1 private profile, 1 Shoot")), "{:?}", model.events);
+        prop_assert!(model.events.iter().any(|event| event.contains("1 private profiles, 1 Shoots")), "{:?}", model.events);
         model.delete(SHOOT, &ObjectKey::new("one", "s"), now);
         model.converge(now);
         prop_assert!(model.objects.is_empty(), "{:?}", model.objects.keys());

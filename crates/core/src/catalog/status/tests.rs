@@ -199,7 +199,7 @@ fn cloud_profile_reports_counts() {
     };
     let valid = "ChildrenValid=True AllGood: all private profiles are fully rendered";
     check(0, 0, 0, true, ["InUse=False NotInUse: 0 private profiles, 0 Shoots", valid]);
-    check(0, 0, 1, false, ["InUse=True InUse: 0 private profiles, 1 Shoot", valid]);
+    check(0, 0, 1, false, ["InUse=True InUse: 0 private profiles, 1 Shoots", valid]);
     check(
         2,
         1,

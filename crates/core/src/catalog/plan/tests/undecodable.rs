@@ -70,7 +70,7 @@ fn undecodable_shoot_retains_everything_it_might_use() {
         let blocked =
             "Shoots s (cannot be read); delete them or switch them to another profile to complete the deletion";
         check(&model, PRIVATE, &child_key(), "InUse", &format!("InUse=True DeletionBlocked: {blocked}"));
-        let counts = "2 private profiles, 1 Shoot; 1 of these cannot be read and might use this profile";
+        let counts = "2 private profiles, 1 Shoots; 1 of these cannot be read and might use this profile";
         let blocked = format!("{counts}; delete them or switch them to another profile to complete the deletion");
         check(&model, CLOUD, &parent_key(), "InUse", &format!("InUse=True DeletionBlocked: {blocked}"));
         // Fixing the Shoot unblocks the deletion.
@@ -123,7 +123,7 @@ fn undecodable_child_is_reported_and_blocks_parent() {
         model.delete(PRIVATE, &ObjectKey::new("two", OWN), at(4));
         model.delete(CLOUD, &parent_key(), at(4));
         model.converge(at(4));
-        let counts = "1 private profile, 1 Shoot; 1 of these cannot be read and might use this profile";
+        let counts = "1 private profiles, 1 Shoots; 1 of these cannot be read and might use this profile";
         let blocked = format!("{counts}; delete them or switch them to another profile to complete the deletion");
         check(&model, CLOUD, &parent_key(), "InUse", &format!("InUse=True DeletionBlocked: {blocked}"));
         // An undecodable profile still waits for its own Shoots.
