@@ -3,6 +3,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: ${CLUSTER_NAME}-etcd
+  annotations:
+    # A restore needs sh, cat, mv, rm, sleep and sync, which etcd's image lacks.
+    controlplane.allotment.dev/shell-image: ${REGISTRY}/build-image/debian-base:bookworm-v1.0.6
 spec:
   podManagementPolicy: Parallel
   template:

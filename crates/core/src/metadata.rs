@@ -91,6 +91,6 @@ pub fn whole_seconds(time: Timestamp) -> Timestamp {
 }
 
 /// Returns the value of an annotation.
-pub(crate) fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+pub fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }

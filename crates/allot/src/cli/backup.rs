@@ -19,7 +19,7 @@ pub(crate) struct CpBackup {
     /// Namespace of the NestedControlPlane [default: the context's namespace]
     #[arg(short, long, value_parser = super::namespace)]
     pub(crate) namespace: Option<String>,
-    /// URL of an etcd member, such as a forwarded port [default: the addresses in the NestedEtcd's status]
+    /// URL of an etcd member [default: its Pods, or the addresses in the NestedEtcd's status]
     #[arg(long, value_name = "URL")]
     pub(crate) etcd_endpoint: Option<String>,
 }
@@ -35,10 +35,10 @@ pub(crate) struct CpRestore {
     /// Replace the data of a control plane that has not lost it
     #[arg(long)]
     pub(crate) force: bool,
-    /// Data directory of the server [default: the same as for `allot up`]
+    /// Data directory of the server, for the process runtime [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Directory with etcd and etcdutl [default: the same as for `allot up`]
+    /// Directory with etcd and etcdutl, for the process runtime [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]
     pub(crate) assets: Option<PathBuf>,
     /// Maximum time to wait for the control plane

@@ -16,7 +16,7 @@ pub(crate) enum CpCommand {
     Templates(super::CpTemplates),
     /// Save a control plane's etcd snapshot, objects and CAs to a directory
     Backup(super::CpBackup),
-    /// Restore a control plane of the process runtime from a backup
+    /// Restore a control plane from a backup
     Restore(super::CpRestore),
 }
 

@@ -9,23 +9,44 @@ use allotment_api::controlplanes::names::API_VERSION;
 use allotment_core::controlplanes::Channels;
 use serde_json::{Value, json};
 
-use crate::harness::{Kubectl, import_image, report_skip};
+use crate::harness::{Kubectl, allot, import_image, import_image_with, report_skip};
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
-const KUBECONFIG: &str = "get secret c-kubeconfig -o go-template={{.data.value|base64decode}}";
+pub(crate) const KUBECONFIG: &str = "get secret c-kubeconfig -o go-template={{.data.value|base64decode}}";
 const DATA_LOSS: &str = r#"get ncp c -o jsonpath={.status.conditions[?(@.type=="DataLoss")].status}"#;
 
-/// Creates control plane `c` in a new namespace, exposed on a node port, and connects to it.
-fn create(host: &Kubectl, etcd_replicas: u32, port: u16) -> Kubectl {
+/// Imports local programs under the names of the images in the templates.
+pub(crate) fn import_images() {
     static IMPORTED: Once = Once::new();
     IMPORTED.call_once(|| {
         let programs = PathBuf::from(std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set"));
         for kind in ComponentKind::ALL {
             let version = Channels::embedded().head(kind, "stable").expect("a version");
             let tag = if kind == ComponentKind::Etcd { format!("{version}-0") } else { format!("v{version}") };
-            import_image(&format!("registry.k8s.io/{}:{tag}", kind.program()), &programs.join(kind.program()));
+            let extra = (kind == ComponentKind::Etcd).then(|| programs.join("etcdutl"));
+            let name = format!("registry.k8s.io/{}:{tag}", kind.program());
+            import_image_with(&name, &programs.join(kind.program()), extra.as_deref());
         }
+        // BusyBox's shell has the other commands built in.
+        let [assets, node] =
+            ["NODE_ASSETS", "ALLOTMENT_NODE"].map(|name| PathBuf::from(std::env::var_os(name).expect(name)));
+        std::os::unix::fs::symlink(assets.join("debian/bin/busybox"), node.join("sh")).expect("a link");
+        import_image("registry.k8s.io/build-image/debian-base:bookworm-v1.0.6", &node.join("sh"));
     });
+}
+
+/// Works like [`Kubectl::node`] for a test that takes minutes.
+pub(crate) fn soak_node(namespace: &'static str) -> Option<Kubectl> {
+    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
+        report_skip("it takes minutes; set ALLOTMENT_SOAK");
+        return None;
+    }
+    Kubectl::node(namespace)
+}
+
+/// Creates control plane `c` in a new namespace, exposed on a node port, and connects to it.
+fn create(host: &Kubectl, etcd_replicas: u32, port: u16) -> Kubectl {
+    import_images();
     let object = |kind: &str, spec: Value| json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": "c"}, "spec": spec});
     let expose = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "c-apiserver"},
         "spec": {"type": "NodePort", "ports": [{"port": 6443, "nodePort": port}]}});
@@ -46,12 +67,12 @@ fn create(host: &Kubectl, etcd_replicas: u32, port: u16) -> Kubectl {
     guest
 }
 
-fn scale_etcd(host: &Kubectl, replicas: u32) {
+pub(crate) fn scale_etcd(host: &Kubectl, replicas: u32) {
     host.run(&format!(r#"patch netcd c --type=merge -p {{"spec":{{"replicas":{replicas}}}}}"#));
     wait_for_etcd(host, replicas);
 }
 
-fn wait_for_etcd(host: &Kubectl, replicas: u32) {
+pub(crate) fn wait_for_etcd(host: &Kubectl, replicas: u32) {
     let members: Vec<_> = (0..replicas).map(|ordinal| format!("c-etcd-{ordinal}")).collect();
     let expected = format!("{}:{}", replicas > 0, members.join(" "));
     host.wait_for("get netcd c -o jsonpath={.status.ready}:{.status.members[*].name}", &expected);
@@ -63,7 +84,7 @@ fn lose_first_volume(host: &Kubectl) {
     host.wait_for("get netcd c -o jsonpath={.status.ready}", "false");
 }
 
-fn delete(host: &Kubectl) {
+pub(crate) fn delete(host: &Kubectl) {
     host.run("delete ncp c --wait=false");
     host.wait_for("get ncp,netcd,nkas,nkcm,statefulsets,pods,services,pvc,pdb,secrets -o name", "");
 }
@@ -105,18 +126,20 @@ fn scales_and_heals_but_never_starts_empty() {
         host.wait_for("get pvc,pdb -o name", "persistentvolumeclaim/data-c-etcd-0");
     });
 
+    let dir = tempfile::tempdir().expect("a directory");
+    let backup = dir.path().join("backup").display().to_string();
+    host.allot(&format!("cp backup c {backup}"));
     lose_first_volume(&host);
     host.wait_for(DATA_LOSS, "True");
+    allot(&format!("cp restore {backup}"));
+    guest.wait_for("get deployment kept -o name", "deployment.apps/kept");
     delete(&host);
 }
 
 #[test]
 #[ignore = "needs a kubelet"]
 fn data_survives_five_members_sleep_and_rotation() {
-    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
-        return report_skip("it takes minutes; set ALLOTMENT_SOAK");
-    }
-    let Some(host) = Kubectl::node("soak") else { return };
+    let Some(host) = soak_node("soak") else { return };
     let guest = create(&host, 3, 30002);
     with_writes(&guest, || {
         scale_etcd(&host, 5);
@@ -131,4 +154,26 @@ fn data_survives_five_members_sleep_and_rotation() {
     host.wait_for(r"get ncp c -o jsonpath={.metadata.annotations.controlplane\.allotment\.dev/rotate}", "");
     Kubectl::connect(&host.run(KUBECONFIG)).wait_for("get deployment kept -o name", "deployment.apps/kept");
     delete(&host);
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn requested_cluster_keeps_its_access_through_rotations() {
+    let Some((team, planes)) = soak_node("team-a").zip(soak_node("allot-planes")) else { return };
+    import_images();
+    let create = "create cluster real --trait infrastructure/vendor/nested --timeout=5m --static --write-kubeconfig -";
+    let guest = Kubectl::connect(&team.allot(create));
+    guest.wait_for("create deployment kept --image=none -o name", "deployment.apps/kept");
+    guest.wait_for("get pods -o jsonpath={..ownerReferences[0].kind}", "ReplicaSet");
+
+    let name = planes.run("get ncp -o jsonpath={.items[0].metadata.name}");
+    for target in ["ca", "sa"] {
+        planes.allot(&format!("certs {name} --rotate {target}"));
+    }
+    assert!(guest.try_run("get pods", "").is_err_and(|error| error.contains("unknown authority")));
+    let guest = Kubectl::connect(&team.allot("access real --wait"));
+    guest.wait_for("get deployment kept -o name", "deployment.apps/kept");
+
+    team.allot("delete cluster real");
+    planes.wait_for("get ncp,statefulsets,pods,pvc -o name", "");
 }

@@ -31,9 +31,9 @@ impl Kubectl {
         Some(Kubectl { namespace, kubeconfig: None })
     }
 
-    /// Runs `allot` with space-separated arguments.
+    /// Runs `allot` in this namespace.
     pub(crate) fn allot(&self, arguments: &str) -> String {
-        output(Command::new(ALLOT).args(arguments.split(' ')).args(["-n", self.namespace]), "").expect(arguments)
+        allot(&format!("{arguments} -n {}", self.namespace))
     }
 
     /// Connects with the text of a kubeconfig.
@@ -77,8 +77,19 @@ impl Kubectl {
 
 /// Imports an image that contains one program.
 pub(crate) fn import_image(name: &str, program: &Path) {
-    output(Command::new(format!("{ROOT}/tests/node/image.sh")).arg(name).arg(program), "")
-        .expect("the import succeeds");
+    import_image_with(name, program, None);
+}
+
+/// Imports an image that can contain a second program.
+pub(crate) fn import_image_with(name: &str, program: &Path, extra: Option<&Path>) {
+    let mut command = Command::new(format!("{ROOT}/tests/node/image.sh"));
+    command.arg(name).arg(program).envs(extra.map(|path| ("EXTRA_PROGRAM", path)));
+    output(&mut command, "").expect("the import succeeds");
+}
+
+/// Runs `allot` with space-separated arguments.
+pub(crate) fn allot(arguments: &str) -> String {
+    output(Command::new(ALLOT).args(arguments.split(' ')), "").expect(arguments)
 }
 
 /// Reports a skipped test. Writes to stderr directly, because the test runner hides `eprintln!` for passing tests.

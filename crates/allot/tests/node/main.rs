@@ -5,3 +5,4 @@
 mod control_planes;
 mod deployment;
 mod harness;
+mod transfer;

@@ -8,6 +8,7 @@ mod options;
 mod orphans;
 mod runtime;
 mod setup;
+pub mod transfer;
 mod writes;
 
 pub use options::ControlPlaneOptions;

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Service;
 
 use crate::framework::{ObjectKey, Queue};
+use crate::runtimes::etcd::Snapshot;
 
 /// A way to run the workloads of control planes.
 ///
@@ -51,6 +52,13 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     /// Stops the control planes with this key whose UID is not `live_uid`, but keeps their data. They were deleted
     /// without their finalizer.
     async fn stop_orphans(&self, _key: &ObjectKey, _live_uid: Option<&str>) {}
+
+    /// Replaces the data of a sleeping control plane with a snapshot from this version of etcd.
+    ///
+    /// A migration calls this, not the controller, so it may take minutes and overlap with other calls.
+    async fn restore(&self, _plane: &ControlPlane, _version: &str, _snapshot: Snapshot) -> Result<(), RuntimeError> {
+        Err(RuntimeError::other(format!("the {} runtime cannot restore an etcd snapshot", self.kind())))
+    }
 
     /// Removes everything that is left of a control plane, including its data.
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;

@@ -3,7 +3,8 @@
 //! The gateway dials etcd's own gRPC port with the server certificate, so that certificate must also allow client
 //! authentication.
 
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
 use std::time::Duration;
 
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, is_near_quota};
@@ -11,7 +12,10 @@ use allotment_core::controlplanes::{SecretKind, Secrets};
 use allotment_pki::Certificate;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures::stream::{BoxStream, try_unfold};
+use futures::{StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Limited};
+use jiff::Timestamp;
 use kube::client::Body;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
@@ -29,6 +33,9 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_MESSAGE_BYTES: usize = 1024 * 1024;
 /// The largest write that etcd accepts by default.
 const MAX_WRITE_BYTES: u64 = 1536 * 1024;
+/// More revisions than a control plane produces on average.
+const REVISIONS_PER_MILLISECOND: u64 = 10;
+const FILE_CHUNK_BYTES: usize = 64 * 1024;
 
 /// A failed call to etcd.
 #[derive(Debug, thiserror::Error)]
@@ -46,9 +53,9 @@ pub enum EtcdError {
     /// The response is not from an etcd gateway.
     #[error("cannot decode etcd's response: {0}")]
     Decode(#[from] serde_json::Error),
-    /// The snapshot could not be written.
-    #[error("cannot write the snapshot: {0}")]
-    Write(#[from] io::Error),
+    /// The snapshot file could not be read or written.
+    #[error("cannot access the snapshot file: {0}")]
+    File(#[from] io::Error),
 }
 
 /// TLS credentials for etcd, as PEM.
@@ -109,6 +116,52 @@ pub struct MemberStatus {
     pub db_size_in_use: u64,
     /// Active alarms and other problems.
     errors: Vec<String>,
+    header: Header,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Header {
+    #[serde(deserialize_with = "number")]
+    revision: u64,
+}
+
+pub(crate) type Chunks = BoxStream<'static, Result<Vec<u8>, EtcdError>>;
+
+/// A stream in the format of `etcdctl snapshot save`. It ends with a checksum, which a restore verifies.
+pub struct Snapshot {
+    /// The revision at which the snapshot began.
+    pub revision: u64,
+    pub(crate) chunks: Chunks,
+}
+
+impl Snapshot {
+    /// Streams a file that [`Self::save`] wrote.
+    pub fn from_file(file: File, revision: u64) -> Self {
+        let chunks = try_unfold(file, |mut file| async move {
+            let mut chunk = vec![0; FILE_CHUNK_BYTES];
+            let count = file.read(&mut chunk).map_err(EtcdError::File)?;
+            chunk.truncate(count);
+            Ok((count > 0).then_some((chunk, file)))
+        });
+        Snapshot { revision, chunks: chunks.boxed() }
+    }
+
+    /// Writes the snapshot to a file.
+    pub async fn save(mut self, file: &mut File) -> Result<(), EtcdError> {
+        while let Some(chunk) = self.chunks.try_next().await? {
+            file.write_all(&chunk)?;
+        }
+        Ok(file.sync_all()?)
+    }
+
+    /// Returns how far a restore must advance the revision.
+    ///
+    /// The new revision derives from the clock, so it exceeds every resourceVersion that clients have seen, even after
+    /// earlier restores. Their watches then expire, and they list again.
+    pub fn revision_bump(&self, now: Timestamp) -> u64 {
+        (now.as_millisecond().unsigned_abs() * REVISIONS_PER_MILLISECOND).saturating_sub(self.revision).max(1)
+    }
 }
 
 /// A client for one etcd member.
@@ -136,7 +189,8 @@ impl EtcdClient {
         Ok(Self { http })
     }
 
-    /// Creates a client that authenticates with a control plane's etcd peer certificate.
+    /// Creates a client that authenticates with a control plane's etcd peer certificate. An external etcd has none, so
+    /// the API server's client certificate is used then.
     ///
     /// # Errors
     /// Fails if the URL is malformed, or a Secret is missing or malformed.
@@ -145,31 +199,26 @@ impl EtcdClient {
             let value = secrets.get(&kind).and_then(|secret| secret.data.as_ref()?.get(key));
             value.map(|value| value.0.as_slice()).ok_or(EtcdError::Config("etcd CA or peer Secret"))
         };
-        let (certificate, key) = (value(SecretKind::EtcdPeer, "tls.crt")?, value(SecretKind::EtcdPeer, "tls.key")?);
+        let leaf =
+            if secrets.contains_key(&SecretKind::EtcdPeer) { SecretKind::EtcdPeer } else { SecretKind::EtcdClient };
+        let (certificate, key) = (value(leaf, "tls.crt")?, value(leaf, "tls.key")?);
         Self::new(url, EtcdCredentials { ca: value(SecretKind::EtcdCa, "tls.crt")?, certificate, key })
     }
 
-    /// Streams a snapshot of the database to `out`, in the format of `etcdctl snapshot save`.
+    /// Starts a snapshot of the database.
     ///
     /// # Errors
-    /// Fails if the member is not part of a quorum, the stream breaks or `out` cannot be written.
-    pub async fn snapshot(&self, out: &mut (dyn Write + Send)) -> Result<(), EtcdError> {
+    /// Fails if the member is not part of a quorum.
+    pub async fn snapshot(&self) -> Result<Snapshot, EtcdError> {
         // A snapshot is local to the member. A linearizable read first makes it apply all acknowledged writes.
         self.members().await?;
-        let mut body = self.send("maintenance/snapshot", json!({}), STREAM_TIMEOUT).await?.into_body();
-        let mut pending = Vec::new();
-        while let Some(frame) = timeout(STREAM_TIMEOUT, body.frame()).await.map_err(unreachable)? {
-            pending.extend_from_slice(&frame.map_err(unreachable)?.into_data().unwrap_or_default());
-            while let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
-                let message: Value = serde_json::from_slice(pending.drain(..=end).as_slice())?;
-                let blob = message["result"]["blob"].as_str().and_then(|blob| STANDARD.decode(blob).ok());
-                out.write_all(&blob.ok_or_else(|| refused(&message["error"]))?)?;
-            }
-            if pending.len() > MAX_MESSAGE_BYTES {
-                break;
-            }
-        }
-        if pending.is_empty() { Ok(()) } else { Err(refused(&serde_json::from_slice(&pending)?)) }
+        let revision = self.status().await?.header.revision;
+        let body = self.send("maintenance/snapshot", json!({}), STREAM_TIMEOUT).await?.into_body();
+        let chunks = try_unfold((body, Vec::new()), |(mut body, mut pending)| async move {
+            let chunk = next_chunk(&mut body, &mut pending).await?;
+            Ok(chunk.map(|chunk| (chunk, (body, pending))))
+        });
+        Ok(Snapshot { revision, chunks: chunks.boxed() })
     }
 
     /// Returns the linearizable member list. Fails on a learner and without a quorum.
@@ -247,7 +296,25 @@ impl EtcdClient {
     }
 }
 
-fn unreachable(error: impl std::error::Error + 'static) -> EtcdError {
+/// Decodes the next line of a snapshot stream. `pending` holds the bytes that were read ahead.
+async fn next_chunk(body: &mut Body, pending: &mut Vec<u8>) -> Result<Option<Vec<u8>>, EtcdError> {
+    loop {
+        if let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
+            let message: Value = serde_json::from_slice(pending.drain(..=end).as_slice())?;
+            let blob = message["result"]["blob"].as_str().and_then(|blob| STANDARD.decode(blob).ok());
+            return blob.map(Some).ok_or_else(|| refused(&message["error"]));
+        }
+        match timeout(STREAM_TIMEOUT, body.frame()).await.map_err(unreachable)? {
+            Some(frame) if pending.len() <= MAX_MESSAGE_BYTES => {
+                pending.extend_from_slice(&frame.map_err(unreachable)?.into_data().unwrap_or_default());
+            }
+            None if pending.is_empty() => return Ok(None),
+            _ => return Err(refused(&serde_json::from_slice(pending)?)),
+        }
+    }
+}
+
+pub(crate) fn unreachable(error: impl std::error::Error + 'static) -> EtcdError {
     EtcdError::Unreachable(error_chain(&error))
 }
 

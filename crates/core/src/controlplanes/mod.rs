@@ -9,6 +9,7 @@ pub mod order;
 pub mod ownership;
 pub mod status;
 mod templates;
+pub mod transfer;
 pub mod update;
 mod workload;
 
@@ -20,6 +21,7 @@ pub use templates::{
     Channels, ChannelsError, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version, render,
     validate_patch_targets, validate_patches,
 };
+pub use transfer::can_migrate;
 pub use workload::{
     APISERVER_PORT, CONTROLLER_MANAGER_PORT, ETCD_CLIENT_PORT, ETCD_METRICS_PORT, ETCD_PEER_PORT, FIRST_SERVICE_IP,
     Network, Problem, Readiness, SERVICE_CIDR, Workload, WorkloadState,

@@ -12,5 +12,6 @@ mod scheduling;
 mod spares;
 mod status;
 mod store;
+mod transfer;
 mod updater;
 mod what_if;

@@ -4,18 +4,15 @@ use std::fs::{self, File, Permissions};
 use std::io::Read as _;
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::sync::Arc;
 
-use allotment_api::controlplanes::{Component, ComponentKind, EtcdAddress, NestedControlPlane, RuntimeKind};
-use allotment_controllers::runtimes::etcd::EtcdClient;
-use allotment_core::controlplanes::{ControlPlane, SecretKind, Secrets};
-use anyhow::{Context as _, Result, bail, ensure};
+use allotment_api::controlplanes::RuntimeKind;
+use allotment_controllers::controlplanes::transfer::{Backup, Location};
+use allotment_controllers::framework::ObjectKey;
+use anyhow::{Context as _, Result, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
-use k8s_openapi::api::core::v1::Secret;
-use kube::Api;
 use serde::{Deserialize, Serialize};
 
-use super::objects::{component_api, explain};
+use super::objects::explain_transfer;
 use crate::cli::{CpBackup, Target};
 use crate::client::Platform;
 use crate::output::note;
@@ -25,24 +22,14 @@ pub(super) const MANIFEST: &str = "control-plane.json";
 pub(super) const SNAPSHOT: &str = "etcd.db";
 pub(super) const FORMAT: u32 = 1;
 
-/// The API objects in a backup.
+/// Everything in a backup other than the snapshot.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
 pub(super) struct Manifest {
-    pub(super) format: u32,
-    pub(super) control_plane: NestedControlPlane,
-    pub(super) components: Vec<Component>,
-    pub(super) secrets: Vec<Secret>,
-}
-
-impl Manifest {
-    pub(super) fn etcd(&self) -> Option<&Component> {
-        self.components.iter().find(|component| component.kind == ComponentKind::Etcd)
-    }
-
-    pub(super) fn etcd_addresses(&self) -> &[EtcdAddress] {
-        self.etcd().and_then(|etcd| etcd.status.as_ref()).map_or(&[], |status| &status.addresses)
-    }
+    format: u32,
+    /// The revision of the snapshot.
+    pub(super) revision: u64,
+    #[serde(flatten)]
+    pub(super) objects: Backup,
 }
 
 /// Writes the backup. The directory appears only once it is complete.
@@ -51,67 +38,33 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
     ensure!(!dir.exists(), "{} already exists; choose a new directory for the backup", dir.display());
     let platform = Platform::connect(target).await?;
     let namespace = namespace.unwrap_or(platform.namespace);
-    let (manifest, secrets) = read_objects(&platform.client, &namespace, &name).await?;
-    let urls: Vec<String> = match etcd_endpoint {
-        Some(url) => vec![url],
-        None => manifest.etcd_addresses().iter().filter_map(EtcdAddress::url).collect(),
+    let location = Location { client: platform.client, key: ObjectKey::new(&namespace, &name) };
+    let objects = Backup::read(&location).await.map_err(explain_transfer)?;
+    ensure!(
+        objects.plane().runtime != RuntimeKind::Logical,
+        "{namespace}/{name} uses the logical runtime, which has no etcd; back up the server's data directory instead"
+    );
+    for name in objects.missing_authorities() {
+        note(&format!("warning: the Secret {name} is missing; you will have to supply it after a restore"));
+    }
+    let snapshot = match etcd_endpoint {
+        Some(url) => objects.snapshot_from(&url).await.with_context(|| format!("--etcd-endpoint {url}"))?,
+        None => objects.snapshot(&location).await.map_err(explain_transfer)?,
     };
-    ensure!(!urls.is_empty(), "etcd is not running; see why with `allot explain ncp {name} -n {namespace}`");
+    let manifest = Manifest { format: FORMAT, revision: snapshot.revision, objects };
 
     let parent = std::path::absolute(&dir)?.with_file_name("");
     let partial = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(&parent);
     let partial = partial.with_context(|| format!("cannot write to {}", parent.display()))?;
-    save_snapshot(&urls, &secrets, &partial.path().join(SNAPSHOT)).await?;
+    let path = partial.path().join(SNAPSHOT);
+    snapshot.save(&mut File::options().write(true).create_new(true).mode(0o600).open(&path)?).await?;
+    verify_snapshot(&path)?;
     write_private(&partial.path().join(MANIFEST), &serde_json::to_vec_pretty(&manifest)?)?;
     File::open(partial.path())?.sync_all()?;
     fs::rename(partial.path(), &dir).with_context(|| format!("cannot create {}", dir.display()))?;
     File::open(parent)?.sync_all()?;
     note(&format!("saved {namespace}/{name} to {}; it holds the CA keys, so keep it private", dir.display()));
     Ok(())
-}
-
-async fn read_objects(client: &kube::Client, namespace: &str, name: &str) -> Result<(Manifest, Secrets)> {
-    let control_plane: NestedControlPlane =
-        Api::namespaced(client.clone(), namespace).get(name).await.map_err(explain)?;
-    let plane = ControlPlane::of(&control_plane, RuntimeKind::Process);
-    ensure!(
-        plane.runtime != RuntimeKind::Logical,
-        "{namespace}/{name} uses the logical runtime, which has no etcd; back up the server's data directory instead"
-    );
-    ensure!(plane.initialized, "{namespace}/{name} has no data yet; wait until it is ready");
-    let mut components = Vec::new();
-    for kind in ComponentKind::ALL {
-        let Some(name) = control_plane.spec.component_name(kind) else { continue };
-        let object = component_api(client, namespace, kind).get(name).await.map_err(explain)?;
-        components.push(serde_json::from_value(serde_json::to_value(object)?)?);
-    }
-    let (api, mut secrets) = (Api::<Secret>::namespaced(client.clone(), namespace), Secrets::new());
-    for kind in SecretKind::ALL {
-        let name = plane.secret_name(kind);
-        if let Some(secret) = api.get_opt(&name).await.map_err(explain)? {
-            secrets.insert(kind, Arc::new(secret));
-        } else if matches!(kind, SecretKind::Ca | SecretKind::ProxyCa | SecretKind::ServiceAccount) {
-            note(&format!("warning: the Secret {name} is missing; you will have to supply it after a restore"));
-        }
-    }
-    let saved = secrets.values().map(|secret| Secret::clone(secret)).collect();
-    Ok((Manifest { format: FORMAT, control_plane, components, secrets: saved }, secrets))
-}
-
-/// Saves the snapshot of the first member that delivers one.
-async fn save_snapshot(urls: &[String], secrets: &Secrets, path: &Path) -> Result<()> {
-    let mut errors = Vec::new();
-    for url in urls {
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-        match EtcdClient::from_secrets(url, secrets)?.snapshot(&mut file).await {
-            Ok(()) => {
-                file.sync_all()?;
-                return verify_snapshot(path);
-            }
-            Err(error) => errors.push(format!("{url}: {error}")),
-        }
-    }
-    bail!("{}; run this command where etcd is reachable, or pass --etcd-endpoint", errors.join("; "))
 }
 
 /// Checks the SHA-256 hash with which etcd ends a snapshot.

@@ -1,7 +1,8 @@
 //! Reads a control plane and the objects that belong to it.
 
-use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
+use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::reasons::ConditionType;
+use allotment_controllers::controlplanes::RuntimeError;
 use allotment_core::conditions;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_core::controlplanes::{SecretKind, cluster_name};
@@ -9,7 +10,7 @@ use anyhow::{Context as _, Result, anyhow};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind};
+use kube::api::Api;
 
 use crate::client;
 
@@ -52,11 +53,13 @@ pub(crate) fn not_ready(ncp: &NestedControlPlane) -> Option<String> {
     (!ncp.is_ready()).then(|| cause.map_or("no controller has reconciled it yet", |cause| &cause.message).to_owned())
 }
 
-pub(crate) fn component_api(client: &kube::Client, namespace: &str, kind: ComponentKind) -> Api<DynamicObject> {
-    let gvk = GroupVersionKind::gvk(names::GROUP, "v1alpha4", kind.kind());
-    Api::namespaced_with(client.clone(), namespace, &ApiResource::from_gvk_with_plural(&gvk, kind.plural()))
-}
-
 pub(crate) fn explain(error: kube::Error) -> anyhow::Error {
     anyhow!("{}", client::explain(&error))
+}
+
+pub(super) fn explain_transfer(error: RuntimeError) -> anyhow::Error {
+    match error {
+        RuntimeError::Api(error) => explain(error),
+        error => error.into(),
+    }
 }

@@ -1,26 +1,23 @@
-//! `allot cp restore`: restores a control plane of the process runtime from a backup, and recreates it if it is gone.
+//! `allot cp restore`: restores a control plane from a backup, and recreates it if it is gone.
 //!
-//! The backup is verified and unpacked before anything changes. An interrupted restore can be run again.
+//! The backup is verified before anything changes. An interrupted restore can be run again.
 
-use std::fmt::Debug;
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind, names};
-use allotment_api::reasons::{ConditionType, ControlPlanePhase};
-use allotment_core::conditions;
-use allotment_core::controlplanes::ControlPlane;
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
+use allotment_api::reasons::ConditionType;
+use allotment_controllers::controlplanes::RuntimeError;
+use allotment_controllers::controlplanes::transfer::{Backup, Location, RESTORING, restore_in_pod};
+use allotment_controllers::runtimes::etcd::Snapshot;
 use anyhow::{Context as _, Result, ensure};
-use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
-use kube::{Api, Client, ResourceExt};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, verify_snapshot};
-use super::objects::{component_api, explain};
+use super::objects::{condition, explain_transfer, not_ready};
 use crate::assets::Assets;
 use crate::cli::{CpRestore, Target};
 use crate::client::Platform;
@@ -30,53 +27,87 @@ use crate::paths;
 use crate::platform::process::{Ports, Restore};
 use crate::platform::system_env;
 
-/// The value of the pause annotation while a recreated control plane still lacks its Secrets and data.
-const RESTORING: &str = "restoring";
 /// The annotation with the time of the last restore. Writing it triggers a reconcile.
 const RESTORED_AT: &str = "controlplane.allotment.dev/restored-at";
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Restores the backup and waits until the control plane is ready.
 pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
-    let manifest = read_manifest(&arguments.dir)?;
-    let saved = ControlPlane::of(&manifest.control_plane, RuntimeKind::Process);
+    let Manifest { objects: backup, revision, .. } = read_manifest(&arguments.dir)?;
+    let (saved, path) = (backup.plane(), arguments.dir.join(SNAPSHOT));
     ensure!(
-        saved.runtime == RuntimeKind::Process,
-        "only the process runtime can restore a backup; use `etcdutl snapshot restore` with its {SNAPSHOT}"
+        backup.unmanaged_component() != Some(ComponentKind::Etcd),
+        "the backup is from an external etcd; restore its {SNAPSHOT} with that etcd's own tools"
     );
-    let platform = Platform::connect(target).await?;
-    let api = Api::<NestedControlPlane>::namespaced(platform.client.clone(), &saved.namespace);
-    let existing = api.get_opt(&saved.name).await.map_err(explain)?;
+    verify_snapshot(&path)?;
+    let snapshot = Snapshot::from_file(File::open(path)?, revision);
+    let location = Location { client: Platform::connect(target).await?.client, key: saved.key() };
+    let existing = location.find().await.map_err(explain_transfer)?;
     if let Some(existing) = &existing {
-        check_replaceable(existing, &manifest.control_plane, arguments.force)
-            .with_context(|| format!("cannot restore {}", saved.key()))?;
+        check_replaceable(existing, &backup.control_plane, arguments.force)
+            .with_context(|| format!("cannot restore {}", location.key))?;
     }
-    let restore = unpack(&arguments, &manifest, existing.as_ref().and_then(ResourceExt::uid)).await?;
 
-    let ncp = match existing {
-        Some(existing) => existing,
-        None => api.create(&PostParams::default(), &paused_copy(&manifest.control_plane)).await.map_err(explain)?,
+    let ncp = if saved.runtime == RuntimeKind::Kubernetes {
+        let restored = restore_pods(&location, &backup, snapshot, arguments.timeout).await.map_err(explain_transfer);
+        restored.context("the restore is incomplete, and components may be asleep; run it again with --force")?
+    } else {
+        let restore = unpack(&arguments, &backup, snapshot, existing.and_then(|ncp| ncp.uid())).await?;
+        restore_processes(&location, &backup, restore, arguments.timeout).await?
     };
-    let plane = ControlPlane::of(&ncp, RuntimeKind::Process);
-    create_missing_objects(&platform.client, manifest, &saved, &plane).await?;
-    let pending = restore.submit(&plane.uid)?;
-    let annotations = json!({names::PAUSED: Value::Null, RESTORED_AT: system_env().now().to_string()});
-    let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
-    api.patch(&plane.name, &PatchParams::default(), &patch).await.map_err(explain)?;
+    location.wake().await.map_err(explain_transfer)?;
+    let components = location.components(&ncp).await.map_err(explain_transfer)?;
+    if components.iter().all(|component| component.spec.replicas() > 0) {
+        let api = Api::namespaced(location.client, &saved.namespace);
+        let ready = wait::until(api, &saved.name, arguments.timeout, readiness).await;
+        ready.map_err(|failure| failure.error.context("the data is restored, but the control plane is not ready"))?;
+    }
+    note(&format!("restored {} from {}", saved.key(), arguments.dir.display()));
+    Ok(())
+}
 
+async fn restore_pods(
+    location: &Location,
+    backup: &Backup,
+    snapshot: Snapshot,
+    timeout: Duration,
+) -> Result<NestedControlPlane, RuntimeError> {
+    let ncp = backup.recreate(location).await?;
+    resume(location, &ncp).await?;
+    let started = Instant::now();
+    while let Some(message) = location.sleep(ComponentKind::Etcd).await? {
+        if started.elapsed() > timeout {
+            return Err(RuntimeError::other(format!("timed out {message}")));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    restore_in_pod(location, snapshot, system_env().now()).await?;
+    Ok(ncp)
+}
+
+async fn restore_processes(
+    location: &Location,
+    backup: &Backup,
+    restore: Restore,
+    timeout: Duration,
+) -> Result<NestedControlPlane> {
+    let ncp = backup.recreate(location).await.map_err(explain_transfer)?;
+    let pending = restore.submit(&ncp.uid().unwrap_or_default())?;
+    resume(location, &ncp).await.map_err(explain_transfer)?;
     let started = Instant::now();
     while pending.exists() {
         ensure!(
-            started.elapsed() < arguments.timeout,
+            started.elapsed() < timeout,
             "the server has not picked up {}; check that it uses this --data-dir, or delete that directory to cancel",
             pending.display()
         );
         sleep(POLL_INTERVAL).await;
     }
-    let ready = wait::until(api, &plane.name, arguments.timeout.saturating_sub(started.elapsed()), readiness).await;
-    ready.map_err(|failure| failure.error.context("the data is restored, but the control plane is not ready"))?;
-    note(&format!("restored {} from {}", plane.key(), arguments.dir.display()));
-    Ok(())
+    Ok(ncp)
+}
+
+async fn resume(location: &Location, ncp: &NestedControlPlane) -> Result<(), RuntimeError> {
+    location.annotate(ncp, json!({names::PAUSED: null, RESTORED_AT: system_env().now().to_string()})).await
 }
 
 fn read_manifest(dir: &Path) -> Result<Manifest> {
@@ -90,13 +121,15 @@ fn read_manifest(dir: &Path) -> Result<Manifest> {
 fn check_replaceable(existing: &NestedControlPlane, saved: &NestedControlPlane, force: bool) -> Result<()> {
     ensure!(existing.metadata.deletion_timestamp.is_none(), "it is being deleted; try again when it is gone");
     let annotation = |name: &str| existing.annotations().get(name).map(String::as_str);
-    // A control plane that a restore recreated has a new UID, but the same endpoint.
-    let is_recreated = existing.spec == saved.spec && annotation(names::RUNTIME) == Some(RuntimeKind::Process.as_str());
+    // A control plane that a restore recreated has a new UID, but the same CA or the same endpoint.
+    let is_same = |name: &str| existing.annotations().get(name) == saved.annotations().get(name);
+    let has_same_ca = is_same(&format!("{}ca", names::TRUSTED_KEYS_PREFIX));
+    let was_restored = annotation(RESTORED_AT).is_some() && existing.spec == saved.spec;
+    let is_recreated = is_same(names::RUNTIME) && (has_same_ca || was_restored);
     ensure!(existing.uid() == saved.uid() || is_recreated, "a different control plane has this name; delete it first");
     let paused = annotation(names::PAUSED);
     ensure!(paused.is_none_or(|value| value == RESTORING), "it is paused; remove the annotation {}", names::PAUSED);
-    let data_loss =
-        existing.status.as_ref().and_then(|it| conditions::find(&it.common.conditions, ConditionType::DataLoss));
+    let data_loss = condition(existing, ConditionType::DataLoss);
     ensure!(
         force || paused.is_some() || data_loss.is_some(),
         "it still has its data; pass --force to discard every write since the backup"
@@ -104,65 +137,19 @@ fn check_replaceable(existing: &NestedControlPlane, saved: &NestedControlPlane, 
     Ok(())
 }
 
-async fn unpack(arguments: &CpRestore, manifest: &Manifest, uid: Option<String>) -> Result<Restore> {
+async fn unpack(arguments: &CpRestore, backup: &Backup, snapshot: Snapshot, uid: Option<String>) -> Result<Restore> {
     let data_dir = arguments.data_dir.clone().or_else(paths::default_data_dir).filter(|dir| dir.join("store").is_dir());
     let data_dir =
         data_dir.context("cannot find the server's data directory; run this on its machine with --data-dir")?;
     // Old kubeconfigs name the old port.
-    let ports = manifest.etcd_addresses().first().and_then(|it| Ports::containing(it.port.try_into().ok()?));
-    let version = manifest.etcd().and_then(|etcd| etcd.status.as_ref()?.common.version.as_deref());
-    let (ports, version) = ports.zip(version).context("the backup is not from an etcd of the process runtime")?;
+    let ports = backup.etcd_addresses().first().and_then(|it| Ports::containing(it.port.try_into().ok()?));
+    let (ports, version) =
+        ports.zip(backup.etcd_version()).context("the backup is not from an etcd of the process runtime")?;
     Restore::check_ports(&data_dir, ports, uid.as_deref())?;
-    let snapshot = arguments.dir.join(SNAPSHOT);
-    verify_snapshot(&snapshot)?;
     let etcd = Assets::new(arguments.assets.clone()).find("etcd", version)?;
-    Restore::unpack(&data_dir, &etcd.path.with_file_name("etcdutl"), &snapshot, ports).await
-}
-
-/// Returns a standalone copy. It keeps the `initialized` annotation, so it cannot start without the restored data.
-fn paused_copy(saved: &NestedControlPlane) -> NestedControlPlane {
-    let mut copy = NestedControlPlane { metadata: unowned(&saved.metadata), spec: saved.spec.clone(), status: None };
-    copy.annotations_mut().insert(names::PAUSED.to_owned(), RESTORING.to_owned());
-    copy
-}
-
-/// Creates the Secrets and components that no longer exist. Existing ones stay, so a restore never undoes a rotation.
-async fn create_missing_objects(
-    client: &Client,
-    manifest: Manifest,
-    saved: &ControlPlane,
-    plane: &ControlPlane,
-) -> Result<()> {
-    for secret in manifest.secrets {
-        let owner_references = saved.owns(&secret.metadata).then(|| vec![plane.owner_reference()]);
-        let secret = Secret { metadata: ObjectMeta { owner_references, ..unowned(&secret.metadata) }, ..secret };
-        create_if_missing(Api::namespaced(client.clone(), &plane.namespace), secret).await?;
-    }
-    for component in manifest.components {
-        let (kind, metadata) = (component.kind, unowned(&component.metadata));
-        let object = json!({"apiVersion": names::API_VERSION, "kind": kind.kind(), "metadata": metadata, "spec": component.spec});
-        create_if_missing(component_api(client, &plane.namespace, kind), serde_json::from_value(object)?).await?;
-    }
-    Ok(())
-}
-
-async fn create_if_missing<K: Clone + Debug + Serialize + DeserializeOwned>(api: Api<K>, object: K) -> Result<()> {
-    match api.create(&PostParams::default(), &object).await {
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
-        result => result.map(drop).map_err(explain),
-    }
-}
-
-fn unowned(metadata: &ObjectMeta) -> ObjectMeta {
-    let ObjectMeta { name, namespace, labels, annotations, .. } = metadata.clone();
-    ObjectMeta { name, namespace, labels, annotations, ..ObjectMeta::default() }
+    Restore::unpack(&data_dir, &etcd.path.with_file_name("etcdutl"), snapshot, ports).await
 }
 
 fn readiness(ncp: &NestedControlPlane) -> WaitStatus {
-    let status = ncp.status.as_ref().map(|status| &status.common);
-    if ncp.is_ready() || status.and_then(|it| it.phase.as_deref()) == Some(ControlPlanePhase::Sleeping.as_str()) {
-        return WaitStatus::Done;
-    }
-    let ready = status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
-    WaitStatus::Pending(ready.map_or("starting", |ready| &ready.message).to_owned())
+    not_ready(ncp).map_or(WaitStatus::Done, WaitStatus::Pending)
 }

@@ -1,6 +1,7 @@
 //! `allot explain ncp`: shows the state of a control plane and its components in one report.
 
 use allotment_api::controlplanes::{CommonStatus, Component, ComponentKind, NestedControlPlane, names};
+use allotment_controllers::controlplanes::transfer::component_api;
 use allotment_core::controlplanes::cluster_name;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use kube::api::ObjectMeta;
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::cli::{ExplainFormat, ExplainNcp, Target};
 use crate::client::Platform;
-use crate::commands::cp::objects::{component_api, explain, get_control_plane};
+use crate::commands::cp::objects::{explain, get_control_plane};
 use crate::exit::Outcome;
 use crate::output;
 

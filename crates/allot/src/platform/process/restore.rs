@@ -1,15 +1,15 @@
 //! Replaces a control plane's data with a snapshot.
 //!
-//! `allot cp restore` unpacks the snapshot and renames the result to `restore/`, so a bad snapshot never affects the
+//! The caller unpacks the snapshot and renames the result to `restore/`, so a bad snapshot never affects the
 //! control plane. The runtime then stops all members and renames `restore/` to `data/`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_machinery::env::Clock as _;
 use anyhow::{Context as _, Result, bail, ensure};
-use serde_json::Value;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tokio::process::Command;
 
 use super::directory::{self, DATA, MemberId};
@@ -19,9 +19,6 @@ use crate::platform::files::create_private_dir;
 
 const PENDING: &str = "restore";
 const REPLACED: &str = "data.replaced";
-/// A restored revision derives from the clock, so it exceeds every resourceVersion that clients have seen, even after
-/// earlier restores. Their watches then expire, and they list again.
-const REVISIONS_PER_MILLISECOND: i64 = 10;
 
 /// An unpacked snapshot. Dropping it deletes the files, unless they were submitted.
 pub(crate) struct Restore {
@@ -42,17 +39,15 @@ impl Restore {
     }
 
     /// Verifies a snapshot and turns it into the data of a single member.
-    pub(crate) async fn unpack(data_dir: &Path, etcdutl: &Path, snapshot: &Path, ports: Ports) -> Result<Self> {
+    pub(crate) async fn unpack(data_dir: &Path, etcdutl: &Path, snapshot: Snapshot, ports: Ports) -> Result<Self> {
         let unpacked = TempDir::with_prefix_in(".restore-", data_dir)
             .with_context(|| format!("cannot write to {}", data_dir.display()))?;
         create_private_dir(unpacked.path())?;
         let (name, peer_url) = (MemberId::etcd(0).to_string(), ports.peer_url(0));
-        let snapshot = std::path::absolute(snapshot)?;
-        let status = run(Command::new(etcdutl).args(["snapshot", "status", "--write-out=json"]).arg(&snapshot)).await?;
-        let revision = serde_json::from_slice::<Value>(&status)?["revision"].as_i64().unwrap_or_default();
-        let bump = (WallClock.now().as_millisecond() * REVISIONS_PER_MILLISECOND - revision).max(1);
+        let (bump, mut file) = (snapshot.revision_bump(WallClock.now()), NamedTempFile::new_in(unpacked.path())?);
+        snapshot.save(file.as_file_mut()).await?;
         let mut command = Command::new(etcdutl);
-        command.args(["snapshot", "restore"]).arg(snapshot).arg("--data-dir").arg(unpacked.path().join(&name));
+        command.args(["snapshot", "restore"]).arg(file.path()).arg("--data-dir").arg(unpacked.path().join(&name));
         command.args(["--name", &name, "--initial-cluster", &format!("{name}={peer_url}")]);
         command.args(["--initial-advertise-peer-urls", &peer_url]);
         run(command.args(["--mark-compacted", "--bump-revision", &bump.to_string()])).await?;
@@ -68,6 +63,7 @@ impl Restore {
         let superseded = TempDir::with_prefix_in(".restore-", create_private_dir(&dir).map(|()| &dir)?)?;
         directory::if_exists(fs::rename(&pending, superseded.path()))?;
         fs::rename(self.unpacked.path(), &pending).with_context(|| format!("cannot create {}", pending.display()))?;
+        fs::File::open(dir)?.sync_all()?;
         Ok(pending)
     }
 }
@@ -88,12 +84,12 @@ pub(super) fn complete(dir: &Path) -> Result<()> {
     Ok(fs::File::open(dir)?.sync_all()?)
 }
 
-/// Runs etcdutl and returns its output.
-async fn run(command: &mut Command) -> Result<Vec<u8>> {
+/// Runs etcdutl.
+async fn run(command: &mut Command) -> Result<()> {
     let output = command.env_clear().kill_on_drop(true).output().await;
     let program = command.as_std().get_program().display();
     let output = output.with_context(|| format!("cannot run {program}; run `allot assets install`"))?;
     let log = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "etcdutl rejects the snapshot: {}", log.lines().last().unwrap_or_default());
-    Ok(output.stdout)
+    Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
+use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, WorkloadState};
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -130,6 +131,14 @@ impl ProcessRuntime {
         Ok(state)
     }
 
+    /// Submits the data. The runtime switches to it before it starts any member again.
+    async fn submit_snapshot(&self, plane: &ControlPlane, version: &str, snapshot: Snapshot) -> Result<()> {
+        let ports = self.ensure_directory(&mut *self.supervised(plane).await?)?;
+        let etcdutl = self.find_program(ComponentKind::Etcd, version).await?.path.with_file_name("etcdutl");
+        let data_dir = self.root.parent().unwrap_or(&self.root);
+        restore::Restore::unpack(data_dir, &etcdutl, snapshot, ports).await?.submit(&plane.uid).map(drop)
+    }
+
     async fn find_program(&self, kind: ComponentKind, version: &str) -> Result<Program> {
         let (assets, version) = (self.assets.clone(), version.to_owned());
         // The lookup may run programs to learn their versions.
@@ -194,6 +203,10 @@ impl Runtime for ProcessRuntime {
     async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
         let stopped = self.supervised(plane).await.and_then(|it| it.members.stop(kind)).map_err(runtime_error)?;
         Ok(if stopped { Progress::Done } else { Progress::Pending })
+    }
+
+    async fn restore(&self, plane: &ControlPlane, version: &str, snapshot: Snapshot) -> Result<(), RuntimeError> {
+        self.submit_snapshot(plane, version, snapshot).await.map_err(runtime_error)
     }
 
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {

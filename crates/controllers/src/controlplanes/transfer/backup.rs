@@ -1,0 +1,162 @@
+//! Reads a control plane's objects and data, and recreates its objects.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use allotment_api::controlplanes::{Component, ComponentKind, EtcdAddress, NestedControlPlane, RuntimeKind, names};
+use allotment_core::controlplanes::transfer::put_to_sleep;
+use allotment_core::controlplanes::update::has_started;
+use allotment_core::controlplanes::{ControlPlane, SecretKind, Secrets};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{ObjectMeta, PostParams};
+use kube::{Api, ResourceExt as _};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{Location, tunnel};
+use crate::controlplanes::RuntimeError;
+use crate::framework::{is_conflict, with_timeout};
+use crate::runtimes::etcd::{EtcdClient, EtcdError, Snapshot};
+
+/// The value of the pause annotation while a recreated control plane still lacks objects or data.
+pub const RESTORING: &str = "restoring";
+
+/// The API objects of a control plane. It holds keys, so it does not implement `Debug`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Backup {
+    /// The NestedControlPlane.
+    pub control_plane: NestedControlPlane,
+    components: Vec<Component>,
+    secrets: Vec<Secret>,
+}
+
+impl Backup {
+    /// Reads the objects. Fails unless the control plane is initialized.
+    pub async fn read(location: &Location) -> Result<Self, RuntimeError> {
+        let control_plane = location.get().await?;
+        if !control_plane.is_initialized() {
+            return Err(location.error("has no data yet; wait until it is ready"));
+        }
+        let components = location.components(&control_plane).await?;
+        let mut backup = Backup { control_plane, components, secrets: Vec::new() };
+        let (plane, api) = (backup.plane(), location.api::<Secret>());
+        for kind in SecretKind::ALL {
+            backup.secrets.extend(with_timeout(api.get_opt(&plane.secret_name(kind))).await?);
+        }
+        Ok(backup)
+    }
+
+    /// Returns the identity of the saved control plane.
+    pub fn plane(&self) -> ControlPlane {
+        // An initialized control plane has recorded its runtime, so the default does not apply.
+        ControlPlane::of(&self.control_plane, RuntimeKind::Logical)
+    }
+
+    /// Returns a saved component.
+    pub fn component(&self, kind: ComponentKind) -> Option<&Component> {
+        self.components.iter().find(|component| component.kind == kind)
+    }
+
+    /// Returns the kind of a component that was missing or that Allotment did not run.
+    pub fn unmanaged_component(&self) -> Option<ComponentKind> {
+        ComponentKind::ALL.into_iter().find(|kind| !self.component(*kind).is_some_and(has_started))
+    }
+
+    /// Returns the addresses of etcd's members.
+    pub fn etcd_addresses(&self) -> &[EtcdAddress] {
+        let status = self.component(ComponentKind::Etcd).and_then(|etcd| etcd.status.as_ref());
+        status.map_or(&[], |status| &status.addresses)
+    }
+
+    /// Returns the version that etcd ran.
+    pub fn etcd_version(&self) -> Option<&str> {
+        self.component(ComponentKind::Etcd)?.status.as_ref()?.common.version.as_deref()
+    }
+
+    /// Returns the names of the missing Secrets that the controller would not create again.
+    pub fn missing_authorities(&self) -> Vec<String> {
+        let (plane, secrets) = (self.plane(), self.secrets());
+        let kinds = [SecretKind::Ca, SecretKind::ProxyCa, SecretKind::EtcdCa, SecretKind::ServiceAccount];
+        kinds.into_iter().filter(|kind| !secrets.contains_key(kind)).map(|kind| plane.secret_name(kind)).collect()
+    }
+
+    /// Starts a snapshot on the first etcd member that responds.
+    pub async fn snapshot(&self, location: &Location) -> Result<Snapshot, RuntimeError> {
+        let plane = self.plane();
+        let in_pods =
+            plane.runtime == RuntimeKind::Kubernetes && self.component(ComponentKind::Etcd).is_some_and(has_started);
+        let mut cause = "it is not running".to_owned();
+        for (ordinal, address) in self.etcd_addresses().iter().enumerate() {
+            let attempt = if in_pods {
+                let pod = format!("{}-{ordinal}", plane.workload_name(ComponentKind::Etcd));
+                tunnel::snapshot(location.api(), pod, &self.secrets()).await
+            } else {
+                self.snapshot_from(&address.url().unwrap_or_default()).await
+            };
+            match attempt {
+                Ok(snapshot) => return Ok(snapshot),
+                Err(error) => cause = error.to_string(),
+            }
+        }
+        Err(location.error(&format!("has no etcd that delivers a snapshot: {cause}; see `allot explain ncp`")))
+    }
+
+    /// Starts a snapshot on the etcd member at `url`.
+    pub async fn snapshot_from(&self, url: &str) -> Result<Snapshot, EtcdError> {
+        EtcdClient::from_secrets(url, &self.secrets())?.snapshot().await
+    }
+
+    /// Creates the objects that do not exist at `location`, and returns the NestedControlPlane.
+    ///
+    /// A new control plane is standalone and paused with [`RESTORING`], and new components sleep. It stays initialized,
+    /// so it cannot start without its data. Existing objects stay as they are, so a restore never undoes a rotation.
+    pub async fn recreate(&self, location: &Location) -> Result<NestedControlPlane, RuntimeError> {
+        let (saved, mut spec) = (self.plane(), self.control_plane.spec.clone());
+        for reference in [&mut spec.etcd, &mut spec.apiserver, &mut spec.controller_manager].into_iter().flatten() {
+            reference.namespace.take_if(|namespace| *namespace != location.key.namespace);
+        }
+        let mut copy = NestedControlPlane { metadata: copied(&self.control_plane.metadata, None), spec, status: None };
+        copy.annotations_mut().insert(names::PAUSED.to_owned(), RESTORING.to_owned());
+        create_if_missing(&location.api(), &copy).await?;
+
+        let ncp = location.get().await?;
+        let plane = ControlPlane::of(&ncp, saved.runtime);
+        for secret in &self.secrets {
+            let metadata = copied(&secret.metadata, saved.owns(&secret.metadata).then_some(&plane));
+            create_if_missing(&location.api(), &Secret { metadata, ..secret.clone() }).await?;
+        }
+        for mut component in self.components.clone() {
+            put_to_sleep(&mut component);
+            let (kind, metadata) = (component.kind, copied(&component.metadata, Some(&plane)));
+            let object =
+                json!({"apiVersion": names::API_VERSION, "kind": kind, "metadata": metadata, "spec": component.spec});
+            let object = serde_json::from_value(object).map_err(RuntimeError::other)?;
+            create_if_missing(&location.component_api(kind), &object).await?;
+        }
+        Ok(ncp)
+    }
+
+    fn secrets(&self) -> Secrets {
+        let plane = self.plane();
+        let find = |kind| self.secrets.iter().find(|secret| secret.name_any() == plane.secret_name(kind));
+        SecretKind::ALL.into_iter().filter_map(|kind| Some((kind, Arc::new(find(kind)?.clone())))).collect()
+    }
+}
+
+pub(super) async fn create_if_missing<K>(api: &Api<K>, object: &K) -> Result<(), kube::Error>
+where
+    K: Clone + Debug + Serialize + DeserializeOwned,
+{
+    match with_timeout(api.create(&PostParams::default(), object)).await {
+        Err(error) if !is_conflict(&error) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+fn copied(metadata: &ObjectMeta, owner: Option<&ControlPlane>) -> ObjectMeta {
+    let ObjectMeta { name, labels, annotations, .. } = metadata.clone();
+    let owner_references = owner.map(|plane| vec![plane.owner_reference()]);
+    ObjectMeta { name, labels, annotations, owner_references, ..ObjectMeta::default() }
+}

@@ -1,0 +1,65 @@
+//! Takes a snapshot of an etcd Pod through a forwarded port. TLS runs from end to end, so the port grants no access.
+
+use std::convert::Infallible;
+use std::net::Ipv4Addr;
+
+use allotment_core::controlplanes::{ETCD_CLIENT_PORT, Secrets};
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, try_unfold};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::framework::with_timeout;
+use crate::runtimes::etcd::{EtcdClient, EtcdError, Snapshot, unreachable};
+
+const PORT: u16 = ETCD_CLIENT_PORT as u16;
+const MAX_CONNECTIONS: usize = 8;
+
+type Tunnel = BoxFuture<'static, Result<Infallible, EtcdError>>;
+
+/// Starts a snapshot. Reading it drives the tunnel, and dropping it closes the port.
+pub(super) async fn snapshot(pods: Api<Pod>, pod: String, secrets: &Secrets) -> Result<Snapshot, EtcdError> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unreachable)?;
+    let client =
+        EtcdClient::from_secrets(&format!("https://{}", listener.local_addr().map_err(unreachable)?), secrets)?;
+    let mut tunnel = serve(listener, pods, pod).boxed();
+    let Snapshot { revision, chunks } = through(&mut tunnel, client.snapshot().boxed()).await?;
+    let chunks = try_unfold((chunks, tunnel), |(mut chunks, mut tunnel)| async move {
+        let chunk = through(&mut tunnel, chunks.try_next().boxed()).await?;
+        Ok(chunk.map(|chunk| (chunk, (chunks, tunnel))))
+    });
+    Ok(Snapshot { revision, chunks: chunks.boxed() })
+}
+
+async fn through<T>(tunnel: &mut Tunnel, call: BoxFuture<'_, Result<T, EtcdError>>) -> Result<T, EtcdError> {
+    tokio::select! {
+        biased;
+        ended = tunnel => match ended? {},
+        result = call => result,
+    }
+}
+
+async fn serve(listener: TcpListener, pods: Api<Pod>, pod: String) -> Result<Infallible, EtcdError> {
+    let mut connections = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            biased;
+            accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => {
+                connections.push(forward(accepted.map_err(unreachable)?.0, &pods, &pod));
+            }
+            Some(result) = connections.next() => result?,
+        }
+    }
+}
+
+async fn forward(mut local: TcpStream, pods: &Api<Pod>, pod: &str) -> Result<(), EtcdError> {
+    let mut forwarder = with_timeout(pods.portforward(pod, &[PORT])).await.map_err(unreachable)?;
+    if let Some(mut remote) = forwarder.take_stream(PORT) {
+        // The etcd client reports a broken connection.
+        let _ = tokio::io::copy_bidirectional(&mut local, &mut remote).await;
+    }
+    forwarder.abort();
+    Ok(())
+}
