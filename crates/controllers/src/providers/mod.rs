@@ -6,7 +6,7 @@ mod connection;
 pub mod existing;
 pub(crate) mod external;
 pub mod kind;
-mod kubeconfig;
+pub(crate) mod kubeconfig;
 pub mod local;
 mod nested;
 mod registry;

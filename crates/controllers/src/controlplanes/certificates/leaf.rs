@@ -16,6 +16,7 @@ use k8s_openapi::api::core::v1::Secret;
 use super::CertificateInput;
 use super::secret::{CERTIFICATE, KEY, KUBECONFIG, render_secret};
 use crate::contract::records::entry;
+use crate::providers::kubeconfig::UntrustedKubeconfig;
 
 /// Etcd's certificates name all possible members, so that scaling needs no new ones.
 const MAX_ETCD_MEMBERS: usize = 5;
@@ -111,9 +112,13 @@ impl<'a> DesiredLeaf<'a> {
         now: i64,
     ) -> Result<Option<i64>, Box<dyn Error>> {
         if matches!(self.kind, SecretKind::Kubeconfig | SecretKind::ControllerManager) {
-            entry(secret, KUBECONFIG).ok_or("it has no kubeconfig in the key value")?;
+            let kubeconfig = entry(secret, KUBECONFIG).ok_or("it has no kubeconfig in the key value")?;
+            // The controller manager would run a credential plugin, on the process runtime as the server's user.
+            if self.kind == SecretKind::ControllerManager {
+                UntrustedKubeconfig::read(kubeconfig)?;
+            }
         }
-        // A supplied kubeconfig may use any kind of credentials, from any issuer.
+        // A supplied admin kubeconfig may use any kind of credentials, from any issuer.
         let is_kubeconfig = self.kind == SecretKind::Kubeconfig;
         let pair = match self.parse(secret) {
             Err(_) if is_kubeconfig => return Ok(None),

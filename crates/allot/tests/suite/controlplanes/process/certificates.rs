@@ -1,31 +1,20 @@
 //! Certificates and their rotation, checked with openssl, kubectl and the upstream programs.
 
 use std::io::Write as _;
-use std::process::Command;
 use std::time::Duration;
 
-use allotment_api::controlplanes::ComponentKind::{ApiServer, Etcd};
+use allotment_api::controlplanes::ComponentKind::{ApiServer, ControllerManager, Etcd};
 use allotment_api::controlplanes::names;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::fixture::{Plane, Writer, assets, eventually, start};
+use super::fixture::{Plane, Writer, assets, eventually, shell, start};
 use crate::controlplanes::commands::allot;
 use crate::harness::{
     Server, TestEnv, client, client_from, client_with_token, code, create, embedded_only, retry_forbidden, wait_for,
 };
-
-/// Runs a script in the test's directory, and returns its stdout. `kubectl` uses the platform by default.
-fn shell(env: &TestEnv, script: &str) -> String {
-    let mut command = Command::new("bash");
-    command.args(["-euc", &format!("kubectl() {{ \"$KUBECTL\" \"$@\"; }}\n{script}")]);
-    command.current_dir(env.path()).env("HOME", env.path()).env("KUBECONFIG", env.kubeconfig());
-    let output = command.output().expect("bash runs");
-    assert!(output.status.success(), "{script}: {output:?}");
-    String::from_utf8(output.stdout).expect("text")
-}
 
 async fn secrets(env: &TestEnv) -> Api<Secret> {
     Api::default_namespaced(client(&env.kubeconfig()).await)
@@ -147,6 +136,15 @@ async fn supplied_ca_signs_and_repairs_leaves_and_then_works_without_its_key() {
     plane.ready().await;
     verify_secrets(&env).await;
     shell(&env, "cmp tls.crt a-ca.tls.crt");
+
+    // Permission to write a Secret must not be enough to run a command on the server's machine.
+    let kubeconfig = entry(&secrets.get("a-controller-manager").await.unwrap(), "value");
+    let mut with_plugin = json!(kube::config::Kubeconfig::from_yaml(&kubeconfig).unwrap());
+    with_plugin["users"][0]["user"] = json!({"exec": {"command": "true"}});
+    patch("a-controller-manager", json!({"stringData": {"value": with_plugin.to_string()}})).await;
+    plane.component(ControllerManager, |status| status.errors.concat().contains("uses users[].user.exec")).await;
+    let mounted = plane.dir.join("volumes/controller-manager/controller-manager/value");
+    assert_eq!(std::fs::read_to_string(mounted).unwrap(), kubeconfig);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::harness::{self, Server, TestEnv, create};
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) fn assets() -> String {
+pub(crate) fn assets() -> String {
     std::env::var("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set")
 }
 
@@ -42,6 +43,16 @@ pub(super) fn scripted_assets(env: &TestEnv, script: &str) -> String {
     dir.display().to_string()
 }
 
+/// Runs a script in the test's directory, and returns its stdout. `kubectl` uses the platform by default.
+pub(crate) fn shell(env: &TestEnv, script: &str) -> String {
+    let mut command = Command::new("bash");
+    command.args(["-euc", &format!("kubectl() {{ \"$KUBECTL\" \"$@\"; }}\n{script}")]);
+    command.current_dir(env.path()).env("HOME", env.path()).env("KUBECONFIG", env.kubeconfig());
+    let output = command.output().expect("bash runs");
+    assert!(output.status.success(), "{script}: {output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
 /// Returns a component spec that patches the main container.
 pub(super) fn patched(name: &str, kind: ComponentKind, mut container: Value) -> Value {
     container["name"] = kind.program().into();
@@ -52,12 +63,12 @@ pub(super) fn patched(name: &str, kind: ComponentKind, mut container: Value) -> 
 }
 
 /// Returns whether any condition has this reason.
-pub(super) fn has_reason(status: &CommonStatus, reason: &str) -> bool {
+pub(crate) fn has_reason(status: &CommonStatus, reason: &str) -> bool {
     status.conditions.iter().any(|condition| condition.reason == reason)
 }
 
 /// Polls until `check` succeeds, or panics with its last error.
-pub(super) async fn eventually<T, E: std::fmt::Debug>(check: impl AsyncFn() -> Result<T, E>) -> T {
+pub(crate) async fn eventually<T, E: std::fmt::Debug>(check: impl AsyncFn() -> Result<T, E>) -> T {
     let started = Instant::now();
     loop {
         match check().await {

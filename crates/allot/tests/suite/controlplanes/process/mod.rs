@@ -2,6 +2,6 @@
 
 mod backup;
 mod certificates;
-mod fixture;
+pub(super) mod fixture;
 mod supervision;
 mod updates;
