@@ -3,8 +3,8 @@
 use allotment_api::controlplanes::{Component, ComponentKind, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 
-use super::Problem;
 use super::update::has_started;
+use super::{Problem, Readiness, WorkloadState};
 
 /// The component that another one depends on.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +59,13 @@ pub fn decide_gate<'a>(
         (false, true) => Gate::Degraded(waiting("become ready")),
         (false, false) => Gate::Closed(waiting("become ready")),
     }
+}
+
+/// Returns whether the only API server is starting or being replaced.
+///
+/// A controller manager must not start meanwhile. It would exit after ten seconds and then wait for its backoff.
+pub fn is_restarting(apiserver: &WorkloadState) -> bool {
+    apiserver.readiness != Readiness::Stopped && apiserver.secrets_revision.is_none() && apiserver.members.len() <= 1
 }
 
 /// Returns the client URLs that a NestedEtcd reports. They are sorted, so that their order cannot cause a restart.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use allotment_api::controlplanes::ComponentKind::Etcd;
+use allotment_api::controlplanes::ComponentKind::{ApiServer, Etcd};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials};
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, decide_membership};
@@ -14,7 +14,7 @@ use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadSt
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
 use futures::future::{select_ok, try_join_all};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 
@@ -27,6 +27,8 @@ use super::ports::Ports;
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval between checks for lost or full storage.
 const STORAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest time for which a restart of etcd waits for the API server to stop.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Etcd's default for `--quota-backend-bytes`.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
@@ -38,6 +40,8 @@ pub(super) struct EtcdCluster {
     is_full: Arc<AtomicBool>,
     /// The latest quota check. It runs in the background, because it may defragment the database.
     quota_check: Option<AbortOnDropHandle<()>>,
+    /// The Secrets revision of the API server that a restart waits for, and the start of that wait.
+    draining: Option<(String, Instant)>,
 }
 
 impl EtcdCluster {
@@ -55,7 +59,9 @@ impl EtcdCluster {
             let peer_args = peer_args(template.ports, [0], "new");
             members.set_desired(id, Some(Launch { spec: template.spec(id), peer_args, needs_data: false }))?;
         }
-        update_members(members, template, &stored)?;
+        if stored.len() > 1 || !self.awaits_apiserver(members, template) {
+            update_members(members, template, &stored)?;
+        }
 
         let wanted: Vec<_> = (0..replicas).map(MemberId::etcd).collect();
         if stored != wanted || self.settled.as_ref() != Some(&wanted) {
@@ -101,6 +107,22 @@ impl EtcdCluster {
                 .to_owned()
         });
         Ok(state)
+    }
+
+    /// Returns whether a restart for a new CA should wait for the API server, which restarts for the same reason.
+    ///
+    /// Stopped together, etcd waits for the API server's watches to end, and the API server waits for etcd.
+    fn awaits_apiserver(&mut self, members: &Members, template: &Template<'_>) -> bool {
+        let etcd = members.state(MemberId::etcd(0));
+        let is_outdated =
+            etcd.is_ready() && etcd.running.is_some_and(|it| it.secrets_revision != template.secrets_revision);
+        let apiserver = members.state(MemberId { kind: ApiServer, ordinal: 0 }).running;
+        let Some(current) = apiserver.filter(|_| is_outdated).map(|spec| spec.secrets_revision) else {
+            self.draining = None;
+            return false;
+        };
+        let (old, since) = self.draining.get_or_insert_with(|| (current.clone(), Instant::now()));
+        *old == current && since.elapsed() < DRAIN_TIMEOUT
     }
 
     fn check_quota(&mut self, members: &Members, ports: Ports) {

@@ -2,7 +2,7 @@
 
 use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::order::{Gate, decide_gate, etcd_servers};
+use allotment_core::controlplanes::order::{Gate, decide_gate, etcd_servers, is_restarting};
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::status::ComponentReport;
 use allotment_core::controlplanes::update::{UpdatePlan, decide_update, has_started, last_good, record_applied};
@@ -109,12 +109,20 @@ impl Pass<'_> {
             }
         }
         let revision = revisions.get(&report.component.kind).cloned().transpose()?;
-        let Some((revision, (spec, workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
+        let Some((revision, (spec, mut workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
         let writes = &self.controller.writes;
         writes
             .edit_component(&mut report.component, |component| record_applied(&mut component.metadata, &spec))
             .await?;
-        let component = Component { spec, ..report.component.clone() };
+        let mut component = Component { spec, ..report.component.clone() };
+        // A controller manager that has to restart anyway stays stopped until the API server is back.
+        if component.kind == ComponentKind::ControllerManager
+            && self.report.get(ComponentKind::ApiServer).is_some_and(|apiserver| is_restarting(&apiserver.state))
+            && self.observe(index).await?.secrets_revision.as_ref() != Some(&revision)
+        {
+            component.spec.replicas = Some(0);
+            workload.stateful_set.spec.get_or_insert_default().replicas = Some(0);
+        }
         self.apply(&component, workload, &revision).await.map(Some)
     }
 
