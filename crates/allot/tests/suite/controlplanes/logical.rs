@@ -87,6 +87,7 @@ impl Plane {
         let load = async {
             loop {
                 add(&maps(client)).await.expect("no request fails during a rotation");
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
         tokio::select! {
@@ -191,6 +192,9 @@ async fn sleeping_components_keep_their_data() {
     wait_for_deletion(&namespaces, "old").await;
 
     plane.set(ComponentKind::Etcd, json!({"replicas": 0})).await;
+    // The restarted server must serve the control plane without its CA Secret.
+    let secrets = Api::<Secret>::namespaced(plane.admin.clone(), "default");
+    secrets.delete("cp-ca", &DeleteParams::default()).await.expect("the Secret exists");
     server.kill();
     let _server = Server::start(&env).await;
     let sleeps = async || matches!(get(&inside, "/api").await, Err(kube::Error::Api(status)) if status.code == 503);

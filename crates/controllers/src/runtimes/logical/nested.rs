@@ -22,12 +22,14 @@ use super::tenants::{NestedServer, NestedTenants};
 use crate::contract::records;
 use crate::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
 use crate::framework::ObjectKey;
+use crate::providers::kubeconfig::UntrustedKubeconfig;
 
 /// How often the runtime checks the store's health and the usage of each control plane.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The Secrets that a logical API server loads.
-const SERVER_SECRETS: [SecretKind; 3] = [SecretKind::Ca, SecretKind::ServiceAccount, SecretKind::ApiServer];
+const SERVER_SECRETS: [SecretKind; 4] =
+    [SecretKind::Ca, SecretKind::ServiceAccount, SecretKind::ApiServer, SecretKind::Kubeconfig];
 
 /// The [`Runtime`] that starts no processes. Keep one for the lifetime of the API server, so that a restart of the
 /// controllers interrupts no control plane.
@@ -256,13 +258,25 @@ impl Runtime for NestedLogicalRuntime {
 
 impl ServerInput {
     fn parse(&self, plane: &ControlPlane) -> Result<(CertificatePair, NestedServer), Problem> {
-        let authorities = self.load(plane, SecretKind::Ca, |bundle, _| CaBundle::from_pem(bundle))?;
+        let authorities = match self.load(plane, SecretKind::Ca, |bundle, _| CaBundle::from_pem(bundle)) {
+            Err(problem) if problem.reason == ControlPlaneReason::CAMissing => {
+                self.issued_bundle(plane).ok_or(problem)?
+            }
+            result => result?,
+        };
         let service_account_keys = self.load(plane, SecretKind::ServiceAccount, |public, private| {
             ServiceAccountKeys::new(PrivateKey::from_pem(private)?, &PublicKey::all_from_pem(public)?)
         })?;
         let server =
             NestedServer { version: self.version.clone(), authorities, service_account_keys, seats: self.seats };
         Ok((self.load(plane, SecretKind::ApiServer, CertificatePair::from_pem)?, server))
+    }
+
+    /// Returns the copy of the CA bundle in the admin kubeconfig. A supplied kubeconfig may trust any other CA.
+    fn issued_bundle(&self, plane: &ControlPlane) -> Option<CaBundle> {
+        let secret = self.secrets.get(&SecretKind::Kubeconfig).filter(|secret| plane.owns(&secret.metadata))?;
+        let kubeconfig = UntrustedKubeconfig::read(records::entry(secret, "value")?).ok()?;
+        CaBundle::from_pem(&kubeconfig.certificate_authority).ok()
     }
 
     /// Parses a Secret's `tls.crt` and `tls.key`.
