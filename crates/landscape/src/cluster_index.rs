@@ -22,6 +22,8 @@ struct Maps {
 #[derive(Clone, Debug)]
 pub(crate) struct NestedOwner {
     pub(crate) key: ObjectKey,
+    /// The Cluster that the control plane serves, unless it is standalone.
+    pub(crate) cluster: Option<ObjectKey>,
     pub(crate) max_bytes: Option<u64>,
 }
 

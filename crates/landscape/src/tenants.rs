@@ -9,14 +9,22 @@ use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 use allotment_core::quota::QuotaUsage;
+use allotment_machinery::json;
+use allotment_machinery::object::Encoded;
 use allotment_pki::{CaBundle, CertificatePair, ServiceAccountKeys};
-use allotment_store::{Template, Tenant as StorageTenant, Write};
+use allotment_store::{Entry, Expect, ListQuery, Scope, Store, Template, Tenant as StorageTenant, Write};
 use async_trait::async_trait;
+use futures::future::try_join_all;
 use kube::Client;
 
 use crate::client::client_of;
 use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::quotas::Quotas;
+
+/// The token issuer of nested control planes, as in the templates. It names no tenant, so tokens survive a migration.
+const NESTED_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+/// The writes of a copy that share one sync of the store.
+const MAX_CONCURRENT_COPIES: usize = 128;
 
 /// The backend of the logical runtime.
 pub(crate) struct LogicalTenants {
@@ -77,6 +85,12 @@ pub(crate) fn access(authorities: CaBundle, keys: ServiceAccountKeys, issuer: &s
         service_accounts: Some(service_accounts),
         ..AccessConfig::default()
     }
+}
+
+async fn copy_entry(store: &dyn Store, entry: &Entry, target: &StorageTenant) -> Result<(), TenantError> {
+    let body = json::parse(&entry.body()).ok().and_then(|object| Encoded::of(object.as_object()?));
+    let body = body.ok_or_else(|| failed(format!("a stored object of {} is undecodable", entry.resource.as_str())))?;
+    store.commit(Write::Put { key: entry.key(target), expect: Expect::Absent, body }).await.map(drop).map_err(failed)
 }
 
 fn failed(error: impl std::fmt::Display) -> TenantError {
@@ -147,8 +161,31 @@ impl NestedTenants for LogicalTenants {
         self.server.store().commit(write).await.map(drop).map_err(failed)
     }
 
-    fn register(&self, id: &str, owner: ObjectKey, max_bytes: Option<u64>) {
-        self.index.set_nested(id, NestedOwner { key: owner, max_bytes });
+    fn register(&self, id: &str, owner: ObjectKey, cluster: Option<ObjectKey>, max_bytes: Option<u64>) {
+        self.index.set_nested(id, NestedOwner { key: owner, cluster, max_bytes });
+    }
+
+    async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError> {
+        if source == target || self.is_served(source) || self.is_served(target) {
+            return Err(failed("an API server is still running, so the data cannot be copied yet"));
+        }
+        if !self.has_storage(source).await? {
+            return Err(failed("the data directory does not hold the control plane; use the original --data-dir"));
+        }
+        let (store, target) = (self.server.store().as_ref(), StorageTenant::logical(target));
+        // These writes also wait for any write that the source had submitted before it stopped.
+        let template = Arc::new(Template { id: "empty".to_owned(), entries: Vec::new() });
+        store.commit(Write::DropTenant { tenant: target.clone() }).await.map_err(failed)?;
+        store.commit(Write::Instantiate { tenant: target.clone(), template }).await.map_err(failed)?;
+        let source = StorageTenant::logical(source);
+        for (resource, _) in store.resources(&source).await.map_err(failed)? {
+            let scope = Scope { tenant: source.clone(), resource, namespace: None };
+            let page = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.map_err(failed)?;
+            for batch in page.entries.chunks(MAX_CONCURRENT_COPIES) {
+                try_join_all(batch.iter().map(|entry| copy_entry(store, entry, &target))).await?;
+            }
+        }
+        Ok(())
     }
 
     fn percent_used(&self, id: &str) -> u64 {

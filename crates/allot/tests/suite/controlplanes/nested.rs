@@ -1,14 +1,16 @@
 //! The provider `nested`, the asset and template commands, and the admission of components.
 
-use allotment_api::controlplanes::{NestedControlPlane, NestedEtcd};
-use allotment_api::requests::ClusterRequest;
+use allotment_api::controlplanes::{NestedConfig, NestedControlPlane, NestedEtcd};
+use allotment_api::requests::{ClusterProvider, ClusterRequest, Purpose};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, TestEnv, client, client_from, create, is_external, run, wait_for};
+use super::commands::allot;
+use crate::harness::{Server, TestEnv, client, client_from, create, embedded_only, is_external, run, wait_for};
+use crate::quotas::fill;
 use crate::requests::is_ready;
 
 /// Runs a command that must succeed, and returns its stdout.
@@ -54,6 +56,23 @@ async fn installed_programs_serve_a_real_cluster() {
     }
     let planes = Api::<NestedControlPlane>::all(admin).list(&ListParams::default()).await.expect("a list");
     assert_eq!(planes.items.len(), 1, "`local` remains the default");
+}
+
+#[tokio::test]
+async fn purpose_limits_a_logical_control_plane() {
+    embedded_only!("quotas do not depend on the platform's API server");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let (admin, params) = (client(&env.kubeconfig()).await, PatchParams::default());
+    let (runtime, limit) = (json!({"spec": {"runtime": "logical"}}), json!({"spec": {"tenantMaxBytes": "90k"}}));
+    Api::<NestedConfig>::all(admin.clone()).patch("nested", &params, &Patch::Merge(runtime)).await.unwrap();
+    Api::<Purpose>::all(admin.clone()).patch("mcp", &params, &Patch::Merge(limit)).await.unwrap();
+    let providers = Api::<ClusterProvider>::all(admin.clone());
+    wait_for(&providers, "nested", |provider| json!(provider.status).to_string().contains("1.30.14")).await;
+
+    let create = "create cluster a --purpose mcp --trait infrastructure/vendor/nested --static --write-kubeconfig -";
+    let message = fill(&Api::namespaced(client_from(&allot(&env, create, 0, &[])).await, "default")).await;
+    assert!(message.contains("limit of 90000 bytes") && message.contains("the Purpose's"), "{message}");
 }
 
 #[tokio::test]

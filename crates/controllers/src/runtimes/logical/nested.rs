@@ -182,7 +182,7 @@ impl Runtime for NestedLogicalRuntime {
         let has_replicas = desired.component.spec.replicas() > 0;
         match kind {
             ComponentKind::Etcd if self.ensure_storage(plane).await? => {
-                self.tenants.register(&plane.uid, plane.key(), settings.max_bytes);
+                self.tenants.register(&plane.uid, plane.key(), requested_cluster(desired), settings.max_bytes);
             }
             ComponentKind::Etcd => return Ok(data_loss()),
             ComponentKind::ApiServer => self.ensure_server(desired, settings.seats).await?,
@@ -295,6 +295,12 @@ impl ServerInput {
             Problem::new(ControlPlaneReason::CAInvalid, format!("Secret {name} is invalid: {error}; correct it"))
         })
     }
+}
+
+/// Returns the Cluster for which the provider `nested` created the component.
+fn requested_cluster(desired: &DesiredWorkload<'_>) -> Option<ObjectKey> {
+    let cluster = desired.component.metadata.annotations.as_ref()?.get(records::CLUSTER)?;
+    ObjectKey::parse(cluster).filter(|_| desired.plane.namespace == super::PLANES_NAMESPACE)
 }
 
 fn data_loss() -> WorkloadState {

@@ -93,8 +93,11 @@ pub trait NestedTenants: Tenants {
     /// Creates the tenant's key space with the bootstrap objects.
     async fn create_storage(&self, id: &str) -> Result<(), TenantError>;
 
-    /// Records the tenant's NestedControlPlane and its byte limit. `None` selects the default limit.
-    fn register(&self, id: &str, owner: ObjectKey, max_bytes: Option<u64>);
+    /// Records the tenant's NestedControlPlane, the Cluster whose Purposes limit it, and its own byte limit.
+    fn register(&self, id: &str, owner: ObjectKey, cluster: Option<ObjectKey>, max_bytes: Option<u64>);
+
+    /// Replaces the key space of `target` with a copy of `source`. Fails if either is served, or the source is empty.
+    async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError>;
 
     /// Returns the utilization of the tenant's quota, in percent.
     fn percent_used(&self, id: &str) -> u64;
