@@ -16,6 +16,7 @@ pub mod reasons;
 mod reference;
 pub mod releases;
 pub mod requests;
+pub mod tenancy;
 pub mod traits;
 
 pub use crds::{crds, crds_yaml};

@@ -1,0 +1,42 @@
+//! The labels, annotations, verbs and roles of projects and project groups.
+
+/// Namespace label whose value is `project` or `projectgroup`.
+pub const ROLE_LABEL: &str = "gardener.cloud/role";
+/// Namespace label that names the Project.
+pub const PROJECT_LABEL: &str = "project.gardener.cloud/name";
+/// Namespace label that names the ProjectGroup.
+pub const GROUP_LABEL: &str = "projectgroup.gardener.cloud/name";
+/// Label of a copy. It names the ProjectGroup that shares the original.
+pub const COPIED_FROM: &str = "projectgroup.gardener.cloud/copied-from";
+/// Label of the RBAC objects that give members their roles.
+pub const MEMBER_RBAC: &str = "allotment.dev/member-rbac";
+/// ProjectGroup annotation that maps project names to [`Membership`](super::Membership) records, as JSON.
+pub const PROJECT_UIDS: &str = "projectgroup.gardener.cloud/project-uids";
+/// Finalizer of Projects and ProjectGroups.
+pub const FINALIZER: &str = "allotment.dev/tenancy";
+
+/// Prefix of a Project's namespace.
+pub const PROJECT_NAMESPACE_PREFIX: &str = "garden-";
+/// Prefix of a ProjectGroup's namespace.
+pub const GROUP_NAMESPACE_PREFIX: &str = "gardenprojectgroup-";
+/// Prefix of the taint key of a tainting SeedBinding.
+pub const TAINT_PREFIX: &str = "seedbinding.allotment.dev/";
+
+/// Verb on a Project and on a ProjectGroup. Changing a membership requires both.
+pub const ASSIGN_PROJECTS: &str = "assign-projects";
+/// Verb on SeedBindings that allows reserving and releasing Seeds.
+pub const TAINT_SEEDS: &str = "taint-seeds";
+/// Verb on a Project that allows changing `spec.tolerations.whitelist`.
+pub const MODIFY_WHITELIST: &str = "modify-spec-tolerations-whitelist";
+
+/// ClusterRole that owners and admins have in their namespace.
+pub const ADMIN_ROLE: &str = "allotment:project-admin";
+/// ClusterRole that viewers have in their namespace.
+pub const VIEWER_ROLE: &str = "allotment:project-viewer";
+/// ClusterRole for operators, with all custom verbs.
+pub const OPERATOR_ROLE: &str = "allotment:garden-operator";
+
+/// Returns the taint key of the SeedBinding with this name.
+pub fn taint_key(binding: &str) -> String {
+    format!("{TAINT_PREFIX}{binding}")
+}
