@@ -15,4 +15,5 @@ pub mod providers;
 pub mod quota;
 pub mod releases;
 pub mod requests;
+pub mod tenancy;
 pub mod write;

@@ -12,6 +12,7 @@ mod scheduling;
 mod spares;
 mod status;
 mod store;
+mod tenancy;
 mod transfer;
 mod updater;
 mod what_if;

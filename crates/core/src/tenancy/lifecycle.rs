@@ -1,0 +1,120 @@
+//! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
+
+use allotment_api::reasons::{ProjectPhase, TenancyReason};
+use allotment_api::tenancy::names::FINALIZER;
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::json;
+
+use super::plan::ready;
+use super::roles::{decide_roles, render_expiring_role, render_namespace_roles, render_object_roles};
+use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
+use crate::conditions::DesiredCondition;
+use crate::metadata::has_finalizer;
+
+/// A team and the state of its namespace.
+pub(super) struct Lifecycle<'a> {
+    snapshot: &'a Snapshot,
+    pub(super) team: Team<'a>,
+    namespace: NamespaceState<'a>,
+}
+
+enum NamespaceState<'a> {
+    Missing,
+    Active(&'a Namespace),
+    Terminating,
+    /// The namespace is not the team's, for this reason. The team gets no access to it and never deletes it.
+    Foreign(String),
+}
+
+impl<'a> Lifecycle<'a> {
+    pub(super) fn observe(snapshot: &'a Snapshot, team: Team<'a>) -> Self {
+        let name = &team.namespace;
+        let namespace = match (snapshot.owner_of(name), snapshot.namespaces.get(name)) {
+            (Some(owner), _) if *owner != team.key => NamespaceState::Foreign(format!(
+                "namespace {name} belongs to {owner}; recreate this object with another spec.namespace"
+            )),
+            (_, None) => NamespaceState::Missing,
+            (_, Some(namespace)) => match team.key.adoption_obstacle(namespace) {
+                Some(obstacle) => NamespaceState::Foreign(obstacle),
+                None if namespace.metadata.deletion_timestamp.is_some() => NamespaceState::Terminating,
+                None => NamespaceState::Active(namespace),
+            },
+        };
+        Lifecycle { snapshot, team, namespace }
+    }
+
+    pub(super) fn has_namespace(&self) -> bool {
+        matches!(self.namespace, NamespaceState::Active(_))
+    }
+
+    /// Plans the finalizer, the namespace and the roles, in that order. Roles stay current while a deletion waits.
+    pub(super) fn decide_setup(&self) -> Option<Plan> {
+        let team = &self.team;
+        if !team.is_terminating() {
+            if !has_finalizer(team.metadata, FINALIZER) {
+                return Some(self.set_finalizer(true));
+            }
+            if matches!(self.namespace, NamespaceState::Missing) {
+                return Some(self.create_namespace());
+            }
+        }
+        let mut roles = if self.has_namespace() { render_namespace_roles(team) } else { Vec::new() };
+        roles.extend(render_object_roles(team));
+        decide_roles(self.snapshot, &team.key, &roles)
+    }
+
+    /// Plans the deletion of the namespace, the roles and the finalizer, in that order. Roles go before the object, so
+    /// that its members cannot change a later object with the same name.
+    pub(super) fn decide_teardown(&self, now: Timestamp) -> Option<Plan> {
+        match self.namespace {
+            NamespaceState::Active(namespace) => {
+                let precondition = Some(Precondition::NoShoots(self.team.namespace.clone()));
+                Some(Plan { precondition, ..Plan::delete(Resource::Namespace, &namespace.metadata) })
+            }
+            NamespaceState::Terminating => self.decide_setup(),
+            NamespaceState::Missing | NamespaceState::Foreign(_) => {
+                decide_roles(self.snapshot, &self.team.key, &render_expiring_role(&self.team, now))
+                    .or_else(|| has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false)))
+            }
+        }
+    }
+
+    pub(super) fn phase(&self) -> ProjectPhase {
+        match self.namespace {
+            _ if self.team.is_terminating() => ProjectPhase::Terminating,
+            NamespaceState::Active(_) => ProjectPhase::Ready,
+            _ => ProjectPhase::Pending,
+        }
+    }
+
+    pub(super) fn readiness(&self) -> DesiredCondition {
+        let name = &self.team.namespace;
+        match &self.namespace {
+            NamespaceState::Active(_) => ready(TenancyReason::Reconciled, format!("members can use namespace {name}")),
+            NamespaceState::Foreign(reason) => ready(TenancyReason::NamespaceConflict, reason),
+            NamespaceState::Missing | NamespaceState::Terminating => {
+                ready(TenancyReason::NamespaceTerminating, format!("namespace {name} is being deleted"))
+            }
+        }
+    }
+
+    fn create_namespace(&self) -> Plan {
+        let labels = self.team.key.namespace_labels().map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let name = Some(self.team.namespace.clone());
+        let metadata = ObjectMeta { name, labels: Some(labels.into()), ..ObjectMeta::default() };
+        let namespace = Namespace { metadata, ..Namespace::default() };
+        Plan::new(Resource::Namespace, &namespace.metadata, Action::Create(json!(namespace).to_string()))
+    }
+
+    fn set_finalizer(&self, present: bool) -> Plan {
+        let all = self.team.metadata.finalizers.iter().flatten().map(String::as_str);
+        let finalizers: Vec<_> = all.filter(|name| *name != FINALIZER).chain(present.then_some(FINALIZER)).collect();
+        let resource = match self.team.key.kind {
+            TeamKind::Project => Resource::Project,
+            TeamKind::Group => Resource::ProjectGroup,
+        };
+        Plan::patch(resource, self.team.metadata, json!({"metadata": {"finalizers": finalizers}}))
+    }
+}

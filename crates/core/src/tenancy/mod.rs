@@ -1,0 +1,24 @@
+//! Decisions for Projects, ProjectGroups and SeedBindings.
+//!
+//! Each `decide_*` function reads a [`Snapshot`] and plans the next write, or returns `None` if there is nothing to do.
+//! The copies, taints and tolerations that they maintain only mirror the [placement rule](crate::placement).
+
+mod binding;
+mod copies;
+mod group;
+mod lifecycle;
+mod plan;
+mod project;
+mod roles;
+mod snapshot;
+mod taints;
+mod team;
+
+pub use binding::decide_binding;
+pub use group::decide_group;
+pub use plan::{Action, JoinEvent, Plan, Precondition, Resource};
+pub use project::decide_project;
+pub use roles::RbacObject;
+pub use snapshot::{Affected, Snapshot};
+pub use taints::{decide_taints, is_binding_key, with_binding_tolerations};
+pub use team::{Team, TeamKey, TeamKind};

@@ -1,0 +1,47 @@
+//! Reconciles a Project, including what it receives from its group. The projects of a group thus update concurrently.
+
+use allotment_api::reasons::TenancyReason;
+use allotment_api::tenancy::ProjectStatus;
+use k8s_openapi::jiff::Timestamp;
+
+use super::copies::observe_copies;
+use super::lifecycle::Lifecycle;
+use super::plan::{MAX_MESSAGE_NAMES, ready};
+use super::roles::decide_leftover_roles;
+use super::taints::decide_tolerations;
+use super::{Plan, Resource, Snapshot, TeamKind};
+use crate::catalog::join_truncated;
+use crate::conditions::DesiredCondition;
+use crate::write::ObjectKey;
+
+/// Plans the next write for a Project. If it does not exist, plans the removal of any roles that it left.
+pub fn decide_project(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> Option<Plan> {
+    let Some(project) = snapshot.projects.get(&key.name) else {
+        return decide_leftover_roles(snapshot, &TeamKind::Project.named(&key.name));
+    };
+    let lifecycle = Lifecycle::observe(snapshot, project.as_ref().into());
+    let blocker = deletion_blocker(snapshot, &lifecycle);
+    let write = if lifecycle.team.is_terminating() && blocker.is_none() {
+        lifecycle.decide_teardown(now)
+    } else {
+        lifecycle.decide_setup().or_else(|| observe_copies(snapshot, &lifecycle).next_write)
+    };
+    write.or_else(|| decide_tolerations(snapshot, project)).or_else(|| {
+        let (old, generation) = (project.status.as_ref(), project.metadata.generation);
+        let previous = old.map_or(&[][..], |status| &status.conditions);
+        let status = ProjectStatus {
+            phase: Some(lifecycle.phase().to_string()),
+            observed_generation: generation,
+            conditions: vec![blocker.unwrap_or_else(|| lifecycle.readiness()).to_condition(previous, generation, now)],
+        };
+        Plan::status(Resource::Project, &project.metadata, old, &status)
+    })
+}
+
+fn deletion_blocker(snapshot: &Snapshot, lifecycle: &Lifecycle<'_>) -> Option<DesiredCondition> {
+    if !lifecycle.team.is_terminating() || !lifecycle.has_namespace() {
+        return None;
+    }
+    let shoots = join_truncated(snapshot.shoots_in(&lifecycle.team.namespace).map(|(key, _)| key), MAX_MESSAGE_NAMES);
+    (!shoots.is_empty()).then(|| ready(TenancyReason::ShootsRemain, format!("delete these Shoots first: {shoots}")))
+}

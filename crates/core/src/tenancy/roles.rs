@@ -1,0 +1,188 @@
+//! The RBAC objects that give the members of a Project or ProjectGroup their roles.
+//!
+//! Each object is named `allotment:<kind>:<name>:<role>` and exists only while a subject has the role.
+
+use std::sync::Arc;
+
+use allotment_api::catalog::GROUP;
+use allotment_api::tenancy::{Role, names};
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, RoleRef, Subject};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use serde_json::json;
+
+use super::{Action, Plan, Resource, Snapshot, Team, TeamKey, TeamKind};
+use crate::metadata::annotation;
+use crate::write::ObjectKey;
+
+const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
+const NAME_PREFIX: &str = "allotment:";
+/// Annotation with the time until which an RBAC object outlives its team.
+const EXPIRES_AT: &str = "allotment.dev/expires-at";
+/// How long owners can see that their object is gone. `kubectl delete` waits forever if it loses access first.
+const DELETION_GRACE: SignedDuration = SignedDuration::from_secs(30);
+/// Verbs that every member has on the object. `kubectl wait` and `kubectl delete` list and watch it by name.
+const READ: [&str; 3] = ["get", "list", "watch"];
+
+/// An RBAC object of any of the managed kinds.
+#[derive(Clone, Debug)]
+pub enum RbacObject {
+    /// A role's permissions on the Project or ProjectGroup itself.
+    ClusterRole(Arc<ClusterRole>),
+    /// The subjects of such a ClusterRole.
+    ClusterRoleBinding(Arc<ClusterRoleBinding>),
+    /// The admins or viewers of the namespace.
+    RoleBinding(Arc<RoleBinding>),
+}
+
+impl RbacObject {
+    fn parts(&self) -> (Resource, &ObjectMeta, Option<&RoleRef>) {
+        match self {
+            Self::ClusterRole(role) => (Resource::ClusterRole, &role.metadata, None),
+            Self::ClusterRoleBinding(it) => (Resource::ClusterRoleBinding, &it.metadata, Some(&it.role_ref)),
+            Self::RoleBinding(it) => (Resource::RoleBinding, &it.metadata, Some(&it.role_ref)),
+        }
+    }
+
+    fn to_json(&self) -> String {
+        match self {
+            Self::ClusterRole(role) => json!(**role).to_string(),
+            Self::ClusterRoleBinding(binding) => json!(**binding).to_string(),
+            Self::RoleBinding(binding) => json!(**binding).to_string(),
+        }
+    }
+
+    fn id(&self) -> (Resource, ObjectKey) {
+        let (resource, metadata, _) = self.parts();
+        (resource, ObjectKey::of(metadata))
+    }
+
+    fn expiry(&self) -> Option<Timestamp> {
+        annotation(self.parts().1, EXPIRES_AT)?.parse().ok()
+    }
+
+    /// Returns whether an update can turn this object into `other`. A binding's `roleRef` is immutable, and a new team
+    /// must not add verbs to a role that the owners of its predecessor still have.
+    fn can_become(&self, other: &Self) -> bool {
+        self.parts().2 == other.parts().2
+            && self.id() == other.id()
+            && (self.expiry().is_none() || other.expiry().is_some())
+    }
+
+    fn grants_the_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            _ if self.expiry().is_some() != other.expiry().is_some() => false,
+            (Self::ClusterRole(left), Self::ClusterRole(right)) => left.rules == right.rules,
+            (Self::ClusterRoleBinding(left), Self::ClusterRoleBinding(right)) => left.subjects == right.subjects,
+            (Self::RoleBinding(left), Self::RoleBinding(right)) => left.subjects == right.subjects,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the team that an RBAC object's name refers to.
+pub(super) fn team_of(object_name: &str) -> Option<TeamKey> {
+    let mut parts = object_name.strip_prefix(NAME_PREFIX)?.split(':');
+    let (singular, name) = (parts.next()?, parts.next()?);
+    TeamKind::ALL.into_iter().find(|kind| kind.singular() == singular).map(|kind| kind.named(name))
+}
+
+/// Plans the next write towards `desired`. It revokes before it grants.
+pub(super) fn decide_roles(snapshot: &Snapshot, team: &TeamKey, desired: &[RbacObject]) -> Option<Plan> {
+    let existing = snapshot.rbac.get(team);
+    for object in existing.iter().flat_map(|objects| objects.values()) {
+        let (resource, metadata, _) = object.parts();
+        if metadata.deletion_timestamp.is_none() && !desired.iter().any(|wanted| object.can_become(wanted)) {
+            return Some(Plan::delete(resource, metadata));
+        }
+    }
+    let current = |wanted: &RbacObject| existing?.get(&wanted.id());
+    let changed = desired.iter().find(|wanted| current(wanted).is_some_and(|it| !it.grants_the_same(wanted)));
+    let next = changed.or_else(|| desired.iter().find(|wanted| current(wanted).is_none()))?;
+    let (resource, metadata, _) = next.parts();
+    Some(Plan::new(resource, metadata, Action::Apply(next.to_json())))
+}
+
+/// Plans the removal of the roles of a team that no longer exists.
+pub(super) fn decide_leftover_roles(snapshot: &Snapshot, team: &TeamKey) -> Option<Plan> {
+    let objects = snapshot.rbac.get(team)?.values().filter(|object| object.parts().1.deletion_timestamp.is_none());
+    let next = objects.min_by_key(|object| object.expiry())?;
+    let (resource, metadata, _) = next.parts();
+    Some(Plan { not_before: next.expiry(), ..Plan::delete(resource, metadata) })
+}
+
+/// Returns the only role that outlives a team: read access for its owners, which expires.
+pub(super) fn render_expiring_role(team: &Team<'_>, now: Timestamp) -> Vec<RbacObject> {
+    let Some(owners) = subjects(team, &[Role::Owner]) else { return Vec::new() };
+    let annotations = Some([(EXPIRES_AT.to_owned(), (now + DELETION_GRACE).to_string())].into());
+    render_role(team, ObjectMeta { annotations, ..metadata(team, Role::Owner) }, &[], owners)
+}
+
+/// Returns the objects that give access to the Project or ProjectGroup itself.
+pub(super) fn render_object_roles(team: &Team<'_>) -> Vec<RbacObject> {
+    let mut objects = Vec::new();
+    for &role in team.key.kind.roles() {
+        let Some(subjects) = subjects(team, &[role]) else { continue };
+        let verbs: &[&str] = match (role, team.key.kind) {
+            (Role::Owner, _) => &["update", "patch", "delete"],
+            (Role::Admin | Role::Viewer, _) => &[],
+            (Role::UserAccessManager, _) => &["update", "patch"],
+            (Role::Assigner, TeamKind::Project) => &[names::ASSIGN_PROJECTS],
+            (Role::Assigner, TeamKind::Group) => &["update", "patch", names::ASSIGN_PROJECTS],
+        };
+        objects.extend(render_role(team, metadata(team, role), verbs, subjects));
+    }
+    objects
+}
+
+fn render_role(team: &Team<'_>, metadata: ObjectMeta, verbs: &[&str], subjects: Vec<Subject>) -> Vec<RbacObject> {
+    let rule = PolicyRule {
+        api_groups: Some(vec![GROUP.to_owned()]),
+        resources: Some(vec![team.key.kind.plural().to_owned()]),
+        resource_names: Some(vec![team.key.name.clone()]),
+        verbs: READ.iter().chain(verbs).map(|verb| (*verb).to_owned()).collect(),
+        ..PolicyRule::default()
+    };
+    let role_ref = role_ref(metadata.name.as_deref().unwrap_or_default());
+    let cluster_role = ClusterRole { metadata: metadata.clone(), rules: Some(vec![rule]), aggregation_rule: None };
+    let binding = ClusterRoleBinding { metadata, role_ref, subjects: Some(subjects) };
+    vec![RbacObject::ClusterRole(Arc::new(cluster_role)), RbacObject::ClusterRoleBinding(Arc::new(binding))]
+}
+
+/// Returns the RoleBindings that give access to the team's namespace.
+pub(super) fn render_namespace_roles(team: &Team<'_>) -> Vec<RbacObject> {
+    let bind = |roles: &[Role], cluster_role: &str| {
+        let subjects = Some(subjects(team, roles)?);
+        let metadata = ObjectMeta { namespace: Some(team.namespace.clone()), ..metadata(team, roles[0]) };
+        Some(RbacObject::RoleBinding(Arc::new(RoleBinding { metadata, role_ref: role_ref(cluster_role), subjects })))
+    };
+    let admins = bind(&[Role::Admin, Role::Owner], names::ADMIN_ROLE);
+    admins.into_iter().chain(bind(&[Role::Viewer], names::VIEWER_ROLE)).collect()
+}
+
+/// Returns the subjects as the API server stores them, or `None` if there are none.
+fn subjects(team: &Team<'_>, roles: &[Role]) -> Option<Vec<Subject>> {
+    let mut subjects = Vec::new();
+    for subject in team.subjects(roles) {
+        let is_account = subject.kind == "ServiceAccount";
+        subjects.push(Subject {
+            api_group: (!is_account).then(|| RBAC_GROUP.to_owned()),
+            kind: subject.kind.clone(),
+            name: subject.name.clone(),
+            namespace: subject.namespace.clone().filter(|_| is_account),
+        });
+    }
+    (!subjects.is_empty()).then_some(subjects)
+}
+
+fn metadata(team: &Team<'_>, role: Role) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(format!("{NAME_PREFIX}{}:{}:{}", team.key.kind.singular(), team.key.name, role.as_str())),
+        labels: Some([(names::MEMBER_RBAC.to_owned(), "true".to_owned())].into()),
+        ..ObjectMeta::default()
+    }
+}
+
+fn role_ref(name: &str) -> RoleRef {
+    RoleRef { api_group: Some(RBAC_GROUP.to_owned()), kind: "ClusterRole".to_owned(), name: name.to_owned() }
+}

@@ -1,0 +1,159 @@
+//! The parts that Projects and ProjectGroups have in common: a namespace, an owner and members.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use allotment_api::tenancy::{Member, Project, ProjectGroup, Role, Subject, names};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+/// A view of a Project or a ProjectGroup.
+#[derive(Clone, Debug)]
+pub struct Team<'a> {
+    /// The kind and name.
+    pub key: TeamKey,
+    /// The object's metadata.
+    pub metadata: &'a ObjectMeta,
+    /// `spec.namespace` or its default.
+    pub namespace: String,
+    /// `spec.owner`.
+    pub owner: Option<&'a Subject>,
+    /// `spec.createdBy`.
+    pub created_by: Option<&'a Subject>,
+    /// `spec.members`.
+    pub members: &'a [Member],
+}
+
+/// The identity of a [`Team`]. It is displayed as `Project "name"`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TeamKey {
+    /// The kind.
+    pub kind: TeamKind,
+    /// The name.
+    pub name: String,
+}
+
+/// The kind of a [`Team`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TeamKind {
+    /// A Project.
+    Project,
+    /// A ProjectGroup.
+    Group,
+}
+
+impl<'a> Team<'a> {
+    /// Returns the subjects that have one of the roles. `spec.owner` has the owner role.
+    pub fn subjects(&self, roles: &[Role]) -> BTreeSet<&'a Subject> {
+        let members = self.members.iter().filter(|member| roles.iter().any(|role| member.has(*role)));
+        members.map(|member| &member.subject).chain(self.owner.filter(|_| roles.contains(&Role::Owner))).collect()
+    }
+
+    /// Returns whether the object is being deleted.
+    pub fn is_terminating(&self) -> bool {
+        self.metadata.deletion_timestamp.is_some()
+    }
+}
+
+impl<'a> From<&'a Project> for Team<'a> {
+    fn from(project: &'a Project) -> Self {
+        Team {
+            key: TeamKind::Project.named(project.metadata.name.as_deref().unwrap_or_default()),
+            metadata: &project.metadata,
+            namespace: project.namespace_name(),
+            owner: project.spec.owner.as_ref(),
+            created_by: project.spec.created_by.as_ref(),
+            members: &project.spec.members,
+        }
+    }
+}
+
+impl<'a> From<&'a ProjectGroup> for Team<'a> {
+    fn from(group: &'a ProjectGroup) -> Self {
+        Team {
+            key: TeamKind::Group.named(group.metadata.name.as_deref().unwrap_or_default()),
+            metadata: &group.metadata,
+            namespace: group.namespace_name(),
+            owner: group.spec.owner.as_ref(),
+            created_by: group.spec.created_by.as_ref(),
+            members: &group.spec.members,
+        }
+    }
+}
+
+impl TeamKey {
+    /// Returns the labels of the team's namespace.
+    pub fn namespace_labels(&self) -> [(&'static str, &str); 2] {
+        [(names::ROLE_LABEL, self.kind.singular()), (self.kind.name_label(), &self.name)]
+    }
+
+    /// Returns why the team cannot adopt the namespace, and the fix.
+    pub fn adoption_obstacle(&self, namespace: &Namespace) -> Option<String> {
+        let label = |key: &str| namespace.metadata.labels.as_ref()?.get(key).map(String::as_str);
+        let required = self.namespace_labels();
+        required.iter().any(|(key, value)| label(key) != Some(*value)).then(|| {
+            let name = namespace.metadata.name.as_deref().unwrap_or_default();
+            let labels = required.map(|(key, value)| format!("{key}={value}")).join(" ");
+            format!("namespace {name} already exists; to adopt it, run `kubectl label namespace {name} {labels}`")
+        })
+    }
+}
+
+impl fmt::Display for TeamKey {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            TeamKind::Project => write!(formatter, "Project {:?}", self.name),
+            TeamKind::Group => write!(formatter, "ProjectGroup {:?}", self.name),
+        }
+    }
+}
+
+impl TeamKind {
+    /// Both kinds.
+    pub const ALL: [TeamKind; 2] = [TeamKind::Project, TeamKind::Group];
+
+    /// Returns the key of the object with this name.
+    pub fn named(self, name: &str) -> TeamKey {
+        TeamKey { kind: self, name: name.to_owned() }
+    }
+
+    /// Returns the singular resource name.
+    pub const fn singular(self) -> &'static str {
+        match self {
+            TeamKind::Project => "project",
+            TeamKind::Group => "projectgroup",
+        }
+    }
+
+    /// Returns the plural resource name.
+    pub const fn plural(self) -> &'static str {
+        match self {
+            TeamKind::Project => "projects",
+            TeamKind::Group => "projectgroups",
+        }
+    }
+
+    /// Returns the required prefix of the namespace.
+    pub const fn namespace_prefix(self) -> &'static str {
+        match self {
+            TeamKind::Project => names::PROJECT_NAMESPACE_PREFIX,
+            TeamKind::Group => names::GROUP_NAMESPACE_PREFIX,
+        }
+    }
+
+    /// Returns the namespace label that names the object.
+    pub const fn name_label(self) -> &'static str {
+        match self {
+            TeamKind::Project => names::PROJECT_LABEL,
+            TeamKind::Group => names::GROUP_LABEL,
+        }
+    }
+
+    /// Returns the roles that members can have.
+    pub const fn roles(self) -> &'static [Role] {
+        match self {
+            TeamKind::Project => &[Role::Owner, Role::Admin, Role::Viewer, Role::Assigner, Role::UserAccessManager],
+            TeamKind::Group => &[Role::Owner, Role::Admin, Role::Viewer, Role::Assigner],
+        }
+    }
+}

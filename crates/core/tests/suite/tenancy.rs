@@ -1,0 +1,209 @@
+//! The tenancy decisions under crashes, drift and races that admission cannot exclude.
+
+mod fixture;
+
+use allotment_api::tenancy::names::PROJECT_UIDS;
+use allotment_core::tenancy::Resource::{
+    ClusterRole, ClusterRoleBinding, Namespace, Project, ProjectGroup, RoleBinding, Seed, SeedBinding,
+};
+use allotment_core::tenancy::{Action, Affected, Precondition};
+use serde_json::{Value, json};
+
+use fixture::Fixture;
+
+const ORIGINAL: &str = "gardenprojectgroup-bank/vault";
+const COPY: &str = "garden-loans/vault";
+
+/// Runs a scenario with and without crashes. The group `bank` contains `loans` and reserves the Seed `private`.
+fn check(scenario: fn(&mut Fixture)) {
+    for crashes in [false, true] {
+        let mut api = Fixture::default();
+        api.crashes = crashes;
+        for name in ["private", "common"] {
+            api.put(
+                Seed,
+                name,
+                json!({"metadata": {"labels": {name: "yes"}}, "spec": {"taints": [{"key": "manual"}]}}),
+            );
+        }
+        for name in ["loans", "rival"] {
+            api.put(Project, name, json!({"spec": {"owner": {"kind": "User", "name": name}}}));
+        }
+        api.put(ProjectGroup, "bank", group("loans", 2020));
+        api.put(SeedBinding, ORIGINAL, binding(true, "private"));
+        api.converge();
+        assert_eq!(api.get(ProjectGroup, "bank")["status"]["projects"][0]["state"], "Ready");
+        assert_eq!(taint_of(&api, "private"), "seedbinding.allotment.dev/vault");
+        scenario(&mut api);
+    }
+}
+
+fn group(project: &str, year: u32) -> Value {
+    let records = json!({project: {"uid": project, "since": format!("{year}-01-01T00:00:00.000000Z")}});
+    json!({"metadata": {"annotations": {PROJECT_UIDS: records.to_string()}},
+        "spec": {"projects": [project], "owner": {"kind": "User", "name": project}}})
+}
+
+fn binding(taint_seed: bool, label: &str) -> Value {
+    json!({"taintSeed": taint_seed, "seedSelector": {"matchLabels": {label: "yes"}}})
+}
+
+fn taint_of(api: &Fixture, seed: &str) -> Value {
+    api.get(Seed, seed)["spec"]["taints"][1]["key"].clone()
+}
+
+#[track_caller]
+fn assert_reports(object: &Value, type_: &str, text: &str) {
+    let condition = object["status"]["conditions"].as_array().into_iter().flatten().find(|it| it["type"] == type_);
+    assert!(condition.is_some_and(|it| it["message"].to_string().contains(text)), "{object:#}");
+}
+
+#[test]
+fn drift_and_wiped_statuses_are_repaired() {
+    check(|api| {
+        let before = api.objects.clone();
+        for (resource, name, patch) in [
+            (SeedBinding, COPY, binding(false, "common")),
+            (Seed, "private", json!({"spec": {"taints": [{"key": "manual"}]}})),
+            (Project, "loans", json!({"spec": {"tolerations": null}})),
+            (ClusterRole, "allotment:project:loans:owner", json!({"rules": [{"verbs": ["*"]}]})),
+            (RoleBinding, "garden-loans/allotment:project:loans:admin", json!({"subjects": []})),
+        ] {
+            api.put(resource, name, patch);
+            api.converge();
+        }
+        for (resource, key) in before.keys() {
+            api.put(*resource, &key.to_string(), json!({"status": null}));
+        }
+        api.converge();
+        assert_eq!(api.objects, before);
+    });
+}
+
+#[test]
+fn group_is_deleted_after_everything_that_it_shared() {
+    check(|api| {
+        api.delete(ProjectGroup, "bank");
+        api.converge();
+        assert_reports(api.get(ProjectGroup, "bank"), "Ready", ORIGINAL);
+        assert!(api.get(SeedBinding, COPY).is_object());
+        api.put(SeedBinding, ORIGINAL, json!({"taintSeed": false}));
+        let writes = api.converge().into_iter().filter(|plan| !matches!(plan.action, Action::PatchStatus(_)));
+        let order: Vec<_> = writes.map(|plan| plan.resource).collect();
+        assert_eq!(order, [SeedBinding, Project, Seed, Namespace, ClusterRole, ClusterRoleBinding, ProjectGroup]);
+        assert_eq!(api.get(Seed, "private")["spec"]["taints"], json!([{"key": "manual"}]));
+    });
+}
+
+#[test]
+fn recreated_project_is_not_a_member() {
+    check(|api| {
+        api.put(Project, "loans", json!({"metadata": {"uid": "new"}}));
+        let confirmed = Some(Precondition::ProjectsGone(vec![("loans".to_owned(), "loans".to_owned())]));
+        assert!(api.converge().iter().any(|plan| plan.precondition == confirmed));
+        assert_eq!(api.get(ProjectGroup, "bank")["spec"]["projects"], json!([]));
+        assert!(api.get(SeedBinding, COPY).is_null() && api.get(Project, "loans")["spec"]["tolerations"].is_null());
+    });
+}
+
+#[test]
+fn former_owner_only_reads_until_the_name_is_reused() {
+    check(|api| {
+        api.delete(Project, "rival");
+        api.converge();
+        let role = api.get(ClusterRole, "allotment:project:rival:owner");
+        assert_eq!(role["rules"][0]["verbs"], json!(["get", "list", "watch"]));
+        api.put(Project, "rival", json!({"spec": {"owner": {"kind": "User", "name": "successor"}}}));
+        let writes = api.converge().into_iter().filter(|plan| plan.key.name.ends_with(":owner"));
+        let deletions: Vec<_> = writes.map(|plan| matches!(plan.action, Action::Delete(_))).collect();
+        assert_eq!(deletions, [true, true, false, false]);
+    });
+}
+
+#[test]
+fn forced_deletion_leaves_no_roles() {
+    check(|api| {
+        api.put(Project, "rival", json!({"metadata": {"finalizers": null}}));
+        api.delete(Project, "rival");
+        api.converge();
+        assert!(!api.objects.keys().any(|(_, key)| key.name.contains(":rival:")));
+    });
+}
+
+#[test]
+fn older_membership_applies_and_both_groups_report_it() {
+    check(|api| {
+        api.put(ProjectGroup, "another", group("loans", 2021));
+        api.converge();
+        for name in ["bank", "another"] {
+            assert_reports(api.get(ProjectGroup, name), "MembershipConflict", "bank applies");
+        }
+        assert!(api.get(SeedBinding, COPY).is_object());
+    });
+}
+
+#[test]
+fn younger_group_gets_nothing_from_a_taken_namespace() {
+    check(|api| {
+        let (before, mut thief) = (api.objects.clone(), group("rival", 2019));
+        thief["spec"]["namespace"] = json!("gardenprojectgroup-bank");
+        api.put(ProjectGroup, "another", thief);
+        assert!(api.converge().iter().all(|it| matches!(it.resource, ProjectGroup | ClusterRole | ClusterRoleBinding)));
+        assert_reports(api.get(ProjectGroup, "another"), "Ready", "belongs to ProjectGroup");
+        api.is_later = true;
+        api.delete(ProjectGroup, "another");
+        api.converge();
+        assert_eq!(api.objects, before);
+    });
+}
+
+#[test]
+fn younger_binding_with_a_taken_name_has_no_effect() {
+    check(|api| {
+        api.delete(SeedBinding, COPY);
+        api.put(SeedBinding, COPY, binding(true, "common"));
+        api.converge();
+        assert_reports(api.get(SeedBinding, COPY), "NameTaken", ORIGINAL);
+        assert_reports(api.get(ProjectGroup, "bank"), "NameConflict", COPY);
+        assert_eq!(taint_of(api, "common"), Value::Null);
+        api.delete(SeedBinding, ORIGINAL);
+        api.converge();
+        assert_eq!(taint_of(api, "common"), "seedbinding.allotment.dev/vault");
+    });
+}
+
+#[test]
+fn seed_that_matches_later_stays_with_its_holder() {
+    check(|api| {
+        api.put(SeedBinding, "garden-rival/late", binding(true, "wanted"));
+        api.converge();
+        api.put(Seed, "private", json!({"metadata": {"labels": {"wanted": "yes"}}}));
+        api.converge();
+        assert_reports(api.get(SeedBinding, "garden-rival/late"), "Conflict", "private (by vault)");
+        assert_reports(api.get(SeedBinding, "garden-rival/late"), "Ready", "already reserved");
+        assert_eq!(taint_of(api, "private"), "seedbinding.allotment.dev/vault");
+        api.delete(SeedBinding, ORIGINAL);
+        api.converge();
+        assert_eq!(taint_of(api, "private"), "seedbinding.allotment.dev/late");
+    });
+}
+
+#[test]
+fn only_shoots_outside_their_policy_cause_work() {
+    check(|api| {
+        api.bind("garden-loans/inside", "private");
+        api.bind("garden-rival/inside", "common");
+        api.put(Seed, "private", json!({"metadata": {"annotations": {"example.com/used": "1"}}}));
+        assert_eq!(api.snapshot.take_affected(), Affected::default());
+        for (shoot, seed) in [("garden-loans/outside", "common"), ("garden-rival/outside", "private")] {
+            api.bind(shoot, seed);
+            assert_eq!(api.converge().len(), 1);
+        }
+        let status = &api.get(SeedBinding, ORIGINAL)["status"];
+        assert_eq!(status["outOfPolicyShoots"], json!({"count": 1, "names": ["garden-loans/outside"]}));
+        assert!(status["foreignShoots"] == 1 && !status.to_string().contains("rival"), "{status}");
+        api.put(ProjectGroup, "bank", group("rival", 2021));
+        api.converge();
+        assert_reports(api.get(SeedBinding, ORIGINAL), "OutOfPolicy", "garden-rival/inside");
+    });
+}
