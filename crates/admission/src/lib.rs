@@ -11,6 +11,7 @@ pub mod controlplanes;
 mod deprecated;
 pub mod lookup;
 mod requests;
+pub mod tenancy;
 mod warnings;
 mod write;
 

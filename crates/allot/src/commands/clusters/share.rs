@@ -84,7 +84,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
 }
 
 fn account_name(access: &AccessRequest) -> String {
-    format!("allot-share-{}", access.uid().unwrap_or_default())
+    format!("{}{}", allotment_admission::tenancy::SHARE_ACCOUNT_PREFIX, access.uid().unwrap_or_default())
 }
 
 /// Deletes the ServiceAccount ahead of the garbage collector, because it could read a new request with the same name.

@@ -1,0 +1,76 @@
+//! Admission rules for Projects.
+
+use allotment_api::placement::Toleration;
+use allotment_api::tenancy::{Project, ProjectTolerations, Role, names};
+use allotment_core::placement::is_whitelisted;
+use allotment_core::tenancy::{Team, TeamKind, is_binding_key, with_binding_tolerations};
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::names::{label_value, qualified_name};
+
+use super::lookups::{Review, forbid, reject_any};
+use super::request::{Change, require_mutated};
+use super::{Permission, Stop, team};
+
+pub(super) fn mutate(review: &Review<'_>, change: &Change<Project>) -> Project {
+    let old = change.old.as_ref().map(Team::from);
+    let defaults = team::defaults(review.write.caller, &Team::from(&change.new), old.as_ref());
+    let mut project = Project { metadata: defaults.metadata, ..change.new.clone() };
+    project.spec.namespace = project.spec.namespace.filter(|name| !name.is_empty()).or(defaults.namespace);
+    project.spec.owner = defaults.owner;
+    project.spec.created_by = defaults.created_by;
+    project.spec.tolerations = with_stored_binding_tolerations(change);
+    project
+}
+
+pub(super) fn validate(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {
+    let (new, old) = (Team::from(&change.new), change.old.as_ref().map(Team::from));
+    team::validate(review, &new, old.as_ref(), warnings)?;
+    let spec = &change.new.spec;
+    require_mutated(spec.tolerations == with_stored_binding_tolerations(change), "the tolerations of SeedBindings")?;
+
+    let (after, before) = (tolerations(Some(&change.new)), tolerations(change.old.as_ref()));
+    reject_any(toleration_errors(&after))?;
+    let (verb, changes_whitelist) = (names::MODIFY_WHITELIST, after.whitelist != before.whitelist);
+    if changes_whitelist && !review.is_allowed(Permission::on(verb, TeamKind::Project, &new.key.name))? {
+        let project = &new.key;
+        return forbid(format!("changing the whitelist requires the verb {verb} on {project}; ask an operator"));
+    }
+
+    let (Some(old), Some(Project { spec: stored, .. })) = (old, &change.old) else { return Ok(()) };
+    let manages_members = team::has_role(review.write.caller, &old, Role::UserAccessManager);
+    let owner_fields = [
+        ("spec.members", spec.members != stored.members && !manages_members),
+        ("spec.description", spec.description != stored.description),
+        ("spec.purpose", spec.purpose != stored.purpose),
+        ("spec.tolerations.defaults", after.defaults != before.defaults && !changes_whitelist),
+    ];
+    let changed = owner_fields.into_iter().find(|(_, is_changed)| *is_changed);
+    changed.map_or(Ok(()), |(field, _)| team::require_owner(review, &old, field))
+}
+
+fn tolerations(project: Option<&Project>) -> ProjectTolerations {
+    project.and_then(|project| project.spec.tolerations.clone()).unwrap_or_default()
+}
+
+/// Keeps the controller's tolerations as they are stored, so that a manifest can neither drop nor forge them.
+fn with_stored_binding_tolerations(change: &Change<Project>) -> Option<ProjectTolerations> {
+    let keys = tolerations(change.old.as_ref()).whitelist.into_iter().map(|toleration| toleration.key);
+    with_binding_tolerations(&change.new, &keys.filter(|key| is_binding_key(key)).collect())
+}
+
+fn toleration_errors(tolerations: &ProjectTolerations) -> Vec<FieldError> {
+    let (path, mut errors) = (Path::new("spec").child("tolerations"), Vec::new());
+    for (index, Toleration { key, value }) in tolerations.whitelist.iter().enumerate() {
+        let (path, value) = (path.child("whitelist").index(index), value.as_deref().unwrap_or_default());
+        for (field, text, found) in [("key", key.as_str(), qualified_name(key)), ("value", value, label_value(value))] {
+            errors.extend(found.into_iter().map(|it| FieldError::invalid(&path.child(field), text, it.to_string())));
+        }
+    }
+    for (index, toleration) in tolerations.defaults.iter().enumerate() {
+        if !is_whitelisted(&tolerations.whitelist, toleration) {
+            let detail = "must be allowed by spec.tolerations.whitelist";
+            errors.push(FieldError::invalid(&path.child("defaults").index(index), toleration.key.as_str(), detail));
+        }
+    }
+    errors
+}

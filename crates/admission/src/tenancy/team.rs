@@ -1,0 +1,186 @@
+//! The rules that Projects and ProjectGroups share: names, namespaces, owners and members.
+
+use allotment_api::tenancy::{Role, Subject, names};
+use allotment_core::metadata::has_finalizer;
+use allotment_core::tenancy::Team;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::lookups::{Review, forbid, reject_any};
+use super::request::require_mutated;
+use super::{Permission, Stop};
+use crate::Caller;
+
+const MAX_NAMESPACE_LENGTH: usize = 63;
+const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
+/// Annotations that change along with the spec.
+const DERIVED_ANNOTATIONS: [&str; 2] = [names::PROJECT_UIDS, "kubectl.kubernetes.io/last-applied-configuration"];
+
+/// The values that mutation gives the common fields.
+pub(super) struct Defaults {
+    pub(super) metadata: ObjectMeta,
+    /// The namespace if the object names none. It is unknown until the name is generated.
+    pub(super) namespace: Option<String>,
+    pub(super) owner: Option<Subject>,
+    pub(super) created_by: Option<Subject>,
+}
+
+pub(super) fn defaults(caller: &Caller, new: &Team<'_>, old: Option<&Team<'_>>) -> Defaults {
+    let mut metadata = new.metadata.clone();
+    if !new.is_terminating() && !has_finalizer(&metadata, names::FINALIZER) {
+        metadata.finalizers.get_or_insert_default().push(names::FINALIZER.to_owned());
+    }
+    let name = caller.username.clone();
+    let user = Subject { api_group: Some(RBAC_GROUP.to_owned()), kind: "User".to_owned(), name, namespace: None };
+    let created_by = old.map_or(Some(user), |old| old.created_by.cloned());
+    let member = new.members.iter().find(|member| member.has(Role::Owner)).map(|member| &member.subject);
+    let owner = new.owner.filter(|owner| **owner != Subject::default()).or(member);
+    let owner = owner.or(old.and_then(|old| old.owner)).or(created_by.as_ref()).cloned();
+    let namespace = (!new.key.name.is_empty()).then(|| old.unwrap_or(new).namespace.clone());
+    Defaults { metadata, namespace, owner, created_by }
+}
+
+pub(super) fn validate(
+    review: &Review<'_>,
+    new: &Team<'_>,
+    old: Option<&Team<'_>>,
+    warnings: &mut Vec<String>,
+) -> Result<(), Stop> {
+    reject_any([name_errors(new, old), member_errors(new, warnings)].concat())?;
+    require_mutated(new.created_by == defaults(review.write.caller, new, old).created_by.as_ref(), "spec.createdBy")?;
+    let Some(old) = old else { return check_namespace(review, new, warnings) };
+    // Without the finalizer, the namespace would outlive the object, and no binding would restrict its Shoots.
+    let is_guarded = |team: &Team<'_>| has_finalizer(team.metadata, names::FINALIZER);
+    if is_guarded(old) && !is_guarded(new) && !review.is_privileged {
+        let finalizer = names::FINALIZER;
+        return forbid(format!("only the platform may remove {finalizer}; the Ready condition says what it waits for"));
+    }
+    if user_metadata(old.metadata) != user_metadata(new.metadata) {
+        require_owner(review, old, "metadata")?;
+    }
+    if old.owner != new.owner || old.subjects(&[Role::Owner]) != new.subjects(&[Role::Owner]) {
+        require_owner(review, old, "the owners")?;
+    }
+    if let Some(owner) = new.owner {
+        let lists = |team: &Team<'_>| team.members.iter().any(|it| it.subject == *owner && it.has(Role::Owner));
+        if lists(old) && !lists(new) {
+            warnings.push(format!("spec.owner: {:?} is still an owner; change this field to revoke that", owner.name));
+        }
+    }
+    Ok(())
+}
+
+/// Denies a change unless the caller is an owner or an operator.
+///
+/// It reads the stored object and not its RoleBindings, which lag. A removed owner therefore cannot restore the role.
+pub(super) fn require_owner(review: &Review<'_>, old: &Team<'_>, field: &str) -> Result<(), Stop> {
+    let caller = review.write.caller;
+    if has_role(caller, old, Role::Owner) || review.is_allowed(Permission::on("delete", old.key.kind, ""))? {
+        return Ok(());
+    }
+    forbid(format!("changing {field} requires the role owner in {}, which {:?} lacks", old.key, caller.username))
+}
+
+pub(super) fn has_role(caller: &Caller, team: &Team<'_>, role: Role) -> bool {
+    team.subjects(&[role]).into_iter().any(|Subject { kind, name, namespace, .. }| match (kind.as_str(), namespace) {
+        ("User", _) => *name == caller.username,
+        ("Group", _) => caller.groups.contains(name),
+        ("ServiceAccount", Some(namespace)) => caller.username == format!("system:serviceaccount:{namespace}:{name}"),
+        _ => false,
+    })
+}
+
+pub(super) fn label_errors(path: &Path, value: &str) -> Vec<FieldError> {
+    dns1123_label(value).into_iter().map(|error| FieldError::invalid(path, value, error.to_string())).collect()
+}
+
+/// Returns the metadata that only owners may change. An owner reference, for example, can get the object deleted.
+fn user_metadata(metadata: &ObjectMeta) -> ObjectMeta {
+    let mut annotations = metadata.annotations.clone().unwrap_or_default();
+    annotations.retain(|key, _| !DERIVED_ANNOTATIONS.contains(&key.as_str()));
+    ObjectMeta {
+        annotations: Some(annotations),
+        labels: metadata.labels.clone(),
+        finalizers: metadata.finalizers.clone(),
+        owner_references: metadata.owner_references.clone(),
+        ..ObjectMeta::default()
+    }
+}
+
+fn name_errors(new: &Team<'_>, old: Option<&Team<'_>>) -> Vec<FieldError> {
+    let (name, namespace) = (Path::new("metadata").child("name"), Path::new("spec").child("namespace"));
+    let invalid = |detail: &str| vec![FieldError::invalid(&namespace, new.namespace.as_str(), detail)];
+    let prefix = new.key.kind.namespace_prefix();
+    let max_length = MAX_NAMESPACE_LENGTH - prefix.len();
+    match old {
+        Some(old) if old.namespace != new.namespace => invalid("field is immutable"),
+        Some(_) => Vec::new(),
+        None if new.key.name.len() > max_length => vec![FieldError::too_long(&name, max_length)],
+        None if !new.namespace.starts_with(prefix) => invalid(&format!("must start with {prefix}")),
+        None => [label_errors(&name, &new.key.name), label_errors(&namespace, &new.namespace)].concat(),
+    }
+}
+
+fn member_errors(team: &Team<'_>, warnings: &mut Vec<String>) -> Vec<FieldError> {
+    let spec = Path::new("spec");
+    let known: Vec<_> = team.key.kind.roles().iter().map(|role| role.as_str()).collect();
+    let mut errors = team.owner.map(|owner| subject_errors(&spec.child("owner"), owner)).unwrap_or_default();
+    for (index, member) in team.members.iter().enumerate() {
+        let path = spec.child("members").index(index);
+        errors.extend(subject_errors(&path, &member.subject));
+        if member.role_names().next().is_none() {
+            errors.push(FieldError::required(&path.child("role"), format!("must be one of {}", known.join(", "))));
+        }
+        for role in member.role_names().filter(|role| !known.contains(role)) {
+            if role == "serviceaccountmanager" || role.starts_with("extension:") {
+                warnings.push(format!("spec.members[{index}]: the Gardener role {role:?} grants no permissions here"));
+            } else {
+                let field = if member.role.as_deref() == Some(role) { "role" } else { "roles" };
+                errors.push(FieldError::not_supported(&path.child(field), role, &known));
+            }
+        }
+    }
+    errors
+}
+
+/// Rejects the subjects that a RoleBinding would reject. One of them would block all later changes of its role.
+fn subject_errors(path: &Path, subject: &Subject) -> Vec<FieldError> {
+    let (name, namespace) = (path.child("name"), path.child("namespace"));
+    match (subject.kind.as_str(), &subject.namespace) {
+        _ if subject.name.is_empty() => vec![FieldError::required(&name, "")],
+        ("User" | "Group", _) => Vec::new(),
+        ("ServiceAccount", None) => vec![FieldError::required(&namespace, "a ServiceAccount needs a namespace")],
+        ("ServiceAccount", Some(value)) => dns1123_subdomain(&subject.name)
+            .into_iter()
+            .map(|error| FieldError::invalid(&name, subject.name.as_str(), error.to_string()))
+            .chain(label_errors(&namespace, value))
+            .collect(),
+        (kind, _) => vec![FieldError::not_supported(&path.child("kind"), kind, &["User", "Group", "ServiceAccount"])],
+    }
+}
+
+/// Checks that a new object takes no namespace from anyone.
+fn check_namespace(review: &Review<'_>, new: &Team<'_>, warnings: &mut Vec<String>) -> Result<(), Stop> {
+    let name = &new.namespace;
+    match review.owner_of(name)? {
+        // The API server reports that the object exists.
+        Some(owner) if owner.key == new.key => return Ok(()),
+        Some(owner) => {
+            let detail = format!("belongs to {}; choose another namespace", owner.key);
+            return Err(FieldError::invalid(&Path::new("spec").child("namespace"), name.as_str(), detail).into());
+        }
+        None => {}
+    }
+    let Some(namespace) = review.namespace(name)? else { return Ok(()) };
+    // Labels do not prove ownership, because any user can create a group with the name that they contain.
+    let (verb, resource) = ("update", "namespaces");
+    if !review.is_allowed(Permission { verb, group: "", resource, namespace: name.clone(), name: name.clone() })? {
+        return forbid(format!(
+            "namespace {name} already exists, and adopting it requires permission to update it; choose another \
+             spec.namespace or ask an administrator"
+        ));
+    }
+    warnings.extend(new.key.adoption_obstacle(namespace));
+    Ok(())
+}
