@@ -73,6 +73,14 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   verbs: [get, list, watch, create, patch]
+# Manage the namespaces and roles of projects. Without these two rules, the controllers start with projects and Shoot
+# placement disabled.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [delete]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [rolebindings, clusterroles, clusterrolebindings]
+  verbs: [list, watch]
 # The remaining rules are for nested control planes. Without them, the controllers start with that feature disabled.
 - apiGroups: [controlplane.cluster.x-k8s.io]
   resources:

@@ -19,6 +19,7 @@ mod requests;
 pub mod runtimes;
 mod settings;
 mod setup;
+mod tenancy;
 
 pub use cache::kubeconfig_fault;
 #[expect(deprecated, reason = "keeps the former name available")]

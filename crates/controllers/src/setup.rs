@@ -54,6 +54,18 @@ impl ControllersBuilder {
         self
     }
 
+    /// Adds Projects, ProjectGroups and SeedBindings.
+    pub fn tenancy(mut self) -> Self {
+        crate::tenancy::register(&mut self.registry);
+        self
+    }
+
+    /// Adds the Shoot scheduler and the Seed controller. The scheduler's ConfigMap overrides `strategy`.
+    pub fn placement(mut self, strategy: Strategy) -> Self {
+        crate::placement::register(&mut self.registry, strategy);
+        self
+    }
+
     /// Adds NestedControlPlanes and their components. The area needs no other, so it can run against any cluster.
     pub fn control_planes(mut self, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) -> Self {
         controlplanes::register(&mut self.registry, options, keys);

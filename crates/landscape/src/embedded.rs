@@ -13,6 +13,7 @@ use allotment_controllers::framework::{Env, Tasks, supervise};
 use allotment_controllers::providers::Runner;
 use allotment_controllers::providers::kind::Programs;
 use allotment_controllers::{Controllers, Settings};
+use allotment_core::placement::Strategy;
 use allotment_pki::{CertificateAuthority, KeySource, PrivateKey, ServiceAccountKeys};
 use allotment_store::{Store, Tenant};
 use kube::Client;
@@ -23,7 +24,7 @@ use crate::areas;
 use crate::client::{client_of, weak_client_of};
 use crate::error::LandscapeError;
 use crate::install::manifests::Installer;
-use crate::logical_clusters::{LogicalClusters, LogicalClustersConfig};
+use crate::logical_clusters::{LogicalClusters, LogicalClustersConfig, OptionalAreas};
 use crate::readiness::ControllersSynced;
 use crate::tenants::access;
 
@@ -60,7 +61,7 @@ pub struct Landscape {
     admission: Arc<Context>,
     readiness: Arc<ControllersSynced>,
     runner: Option<Arc<dyn Runner>>,
-    control_planes: Option<ControlPlaneOptions>,
+    optional: OptionalAreas,
 }
 
 impl fmt::Debug for Landscape {
@@ -104,7 +105,7 @@ impl Landscape {
         // The server owns admission, so a strong reference would form a cycle.
         admission.set_client(weak_client_of(clusters.server().downgrade(), user.clone()));
         let client = client_of(clusters.server(), &Tenant::platform(), user);
-        Ok(Landscape { clusters, client, admission, readiness, runner: None, control_planes: None })
+        Ok(Landscape { clusters, client, admission, readiness, runner: None, optional: OptionalAreas::default() })
     }
 
     /// Sets the runner for external providers. Without one, they are not started.
@@ -115,9 +116,31 @@ impl Landscape {
 
     /// Enables the controller for nested control planes. The landscape adds the logical runtime to `options`.
     #[must_use]
-    pub fn with_control_planes(self, options: ControlPlaneOptions) -> Self {
+    pub fn with_control_planes(mut self, options: ControlPlaneOptions) -> Self {
         self.admission.set_channels(options.channels.clone());
-        Landscape { control_planes: Some(options), ..self }
+        self.optional.control_planes = Some(options);
+        self
+    }
+
+    /// Enables the controllers for projects, groups and Shoot placement.
+    #[must_use]
+    pub fn with_tenancy(mut self) -> Self {
+        self.optional.tenancy = true;
+        self
+    }
+
+    /// Sets the Shoot scheduler's strategy, unless its ConfigMap sets one.
+    #[must_use]
+    pub fn with_scheduling_strategy(mut self, strategy: Strategy) -> Self {
+        self.optional.scheduling_strategy = strategy;
+        self
+    }
+
+    /// Enables the provider `gardener`.
+    #[must_use]
+    pub fn with_gardener(mut self) -> Self {
+        self.optional.gardener = true;
+        self
     }
 
     /// Installs any missing namespaces, CRDs, roles and default objects.
@@ -137,14 +160,8 @@ impl Landscape {
             Some(runner) => providers.with_runner(runner.clone()),
             None => providers,
         };
-        let controllers = self.clusters.start_controllers(
-            tasks,
-            client,
-            providers,
-            self.clusters.env(),
-            settings,
-            self.control_planes.as_ref(),
-        );
+        let controllers =
+            self.clusters.start_controllers(tasks, client, providers, self.clusters.env(), settings, &self.optional);
         self.admission.controllers.set(controllers.clone());
         self.readiness.controllers.set(controllers.clone());
         controllers

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::gardener::GardenerConfig;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
@@ -17,13 +18,16 @@ use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_controllers::framework::{
     DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, error_chain, error_hint, log_failure,
 };
-use allotment_controllers::providers::Deployments;
-use allotment_controllers::{Controllers, Settings, observe};
+use allotment_controllers::providers::{Deployments, ProviderRegistry};
+use allotment_controllers::{Controllers, ControllersBuilder, Settings};
+use allotment_core::placement::Strategy;
 use allotment_machinery::backoff::exponential;
 use allotment_pki::KeySource;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
+use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::{ListParams, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, Resource};
+use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -32,7 +36,7 @@ use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::Installer;
 use crate::install::{conflicts, permissions, watch};
-use crate::logical_clusters::LogicalClusters;
+use crate::logical_clusters::{LogicalClusters, OptionalAreas};
 use crate::webhook::{CaStore, Configurations, Webhook, WebhookAddress, WebhookCa};
 
 /// Name of the leader election Lease in namespace `allot-system`.
@@ -89,7 +93,7 @@ pub struct ExternalLandscape {
     areas: Vec<Area>,
     admission: Arc<Context>,
     webhook: Webhook,
-    control_planes: Option<ControlPlaneOptions>,
+    optional: OptionalAreas,
 }
 
 impl fmt::Debug for ExternalLandscape {
@@ -132,7 +136,7 @@ impl ExternalLandscape {
             areas,
             admission,
             webhook,
-            control_planes: None,
+            optional: OptionalAreas::default(),
         })
     }
 
@@ -143,24 +147,72 @@ impl ExternalLandscape {
     /// # Errors
     /// Fails if the API server is unavailable.
     pub async fn with_control_planes(mut self, options: ControlPlaneOptions) -> Result<Self, LandscapeError> {
-        if let Some(obstacle) = self.control_plane_obstacle().await? {
+        if let Some(obstacle) = self.obstacle::<NestedControlPlane>(areas::controlplanes::AREA).await? {
             warn!("nested control planes are disabled: {obstacle}, then restart");
             return Ok(self);
         }
-        self.areas.push(areas::controlplanes::AREA);
         self.admission.set_channels(options.channels.clone());
-        let webhook = Webhook::new(areas::admission_chain(&self.areas, &self.admission));
-        Ok(ExternalLandscape { webhook, control_planes: Some(options), ..self })
+        self.optional.control_planes = Some(options);
+        Ok(self.with_area(areas::controlplanes::AREA))
     }
 
-    /// Returns why the control plane area cannot run on this API server, and the fix.
-    async fn control_plane_obstacle(&self) -> Result<Option<String>, LandscapeError> {
-        let (client, area) = (&self.client, &[areas::controlplanes::AREA]);
+    /// Enables projects, groups and Shoot placement, unless the catalog is disabled.
+    ///
+    /// If permissions are missing or another system serves the kinds, it logs a warning and leaves them disabled.
+    ///
+    /// # Errors
+    /// Fails if the API server is unavailable.
+    pub async fn with_tenancy(mut self) -> Result<Self, LandscapeError> {
+        if self.settings.without_catalog {
+            return Ok(self);
+        }
+        if let Some(obstacle) = self.obstacle::<RoleBinding>(areas::tenancy::AREA).await? {
+            warn!("projects and Shoot placement are disabled: {obstacle}, then restart");
+            return Ok(self);
+        }
+        self.optional.tenancy = true;
+        Ok(self.with_area(areas::tenancy::AREA))
+    }
+
+    /// Sets the Shoot scheduler's strategy, unless its ConfigMap sets one.
+    #[must_use]
+    pub fn with_scheduling_strategy(mut self, strategy: Strategy) -> Self {
+        self.optional.scheduling_strategy = strategy;
+        self
+    }
+
+    /// Enables the provider `gardener`.
+    ///
+    /// If permissions are missing or an external provider defines its kinds, it logs a warning and leaves it disabled.
+    ///
+    /// # Errors
+    /// Fails if the API server is unavailable.
+    pub async fn with_gardener(mut self) -> Result<Self, LandscapeError> {
+        if let Some(obstacle) = self.obstacle::<GardenerConfig>(areas::gardener::AREA).await? {
+            warn!("the provider builtin:gardener is disabled: {obstacle}, then restart");
+            return Ok(self);
+        }
+        self.optional.gardener = true;
+        Ok(self.with_area(areas::gardener::AREA))
+    }
+
+    fn with_area(mut self, area: Area) -> Self {
+        self.areas.push(area);
+        self.webhook = Webhook::new(areas::admission_chain(&self.areas, &self.admission));
+        self
+    }
+
+    /// Returns why an area that watches `K` cannot run on this API server, and the fix.
+    async fn obstacle<K>(&self, area: Area) -> Result<Option<String>, LandscapeError>
+    where
+        K: Resource<DynamicType = ()> + Clone + fmt::Debug + DeserializeOwned,
+    {
+        let (client, area) = (&self.client, &[area]);
         let mut missing = permissions::missing(client, area).await?;
         // Some authorizers cannot list their rules, so try a request too.
-        let listed = Api::<NestedControlPlane>::all(client.clone()).list(&ListParams::default().limit(1)).await;
+        let listed = Api::<K>::all(client.clone()).list(&ListParams::default().limit(1)).await;
         if missing.is_empty() && matches!(listed, Err(kube::Error::Api(status)) if status.code == 403) {
-            missing.push("list nestedcontrolplanes".to_owned());
+            missing.push(format!("list {}", K::plural(&())));
         }
         if let Some(first) = missing.first() {
             let user = &self.user;
@@ -228,7 +280,12 @@ impl ExternalLandscape {
 
     /// Starts the caches in `tasks` without any controllers, and gives them to admission once they have synced.
     pub async fn stand_by(&self, tasks: &Tasks) {
-        let controllers = Arc::new(observe(tasks, &self.client, &self.settings));
+        let providers = ProviderRegistry::new(Vec::new());
+        let mut builder = ControllersBuilder::watch_only(tasks, &self.client).default_areas(&self.settings, providers);
+        if self.optional.tenancy {
+            builder = builder.placement(self.optional.scheduling_strategy);
+        }
+        let controllers = Arc::new(builder.start());
         controllers.synced().await;
         self.admission.controllers.set(controllers);
     }
@@ -268,14 +325,8 @@ impl ExternalLandscape {
     pub fn run_controllers(&self, tasks: &Tasks, client: &Client, clusters: &LogicalClusters) -> Arc<Controllers> {
         let images = Deployments::new(client.clone(), self.environment.clone());
         let providers = clusters.providers(client.clone()).with_runner(Arc::new(images));
-        let controllers = clusters.start_controllers(
-            tasks,
-            client,
-            providers,
-            &self.env,
-            &self.settings,
-            self.control_planes.as_ref(),
-        );
+        let controllers =
+            clusters.start_controllers(tasks, client, providers, &self.env, &self.settings, &self.optional);
         let (admission, started) = (self.admission.clone(), controllers.clone());
         tasks.spawn(async move {
             // The standby caches are more complete until these have synced.

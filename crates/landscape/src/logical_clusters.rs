@@ -2,7 +2,8 @@
 //! it.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
@@ -16,7 +17,8 @@ use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime};
-use allotment_controllers::{Controllers, ControllersBuilder, Settings};
+use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Settings};
+use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
@@ -26,7 +28,7 @@ use crate::cluster_index::ClusterIndex;
 use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
 use crate::tenants::LogicalTenants;
-use crate::workloads::WorkloadWarning;
+use crate::workloads::Workloads;
 
 /// Configuration of [`LogicalClusters`].
 #[derive(Debug)]
@@ -60,8 +62,19 @@ pub struct LogicalClusters {
     template: Arc<Template>,
     prefixes: Arc<PrefixPolicy>,
     quotas: Arc<Quotas>,
+    workloads: Arc<Workloads>,
+    fleets: OnceLock<FleetOptions>,
     tenants: Arc<LogicalTenants>,
     nested: Arc<NestedLogicalRuntime>,
+}
+
+/// The areas whose controllers run only if the landscape's owner enables them.
+#[derive(Default)]
+pub(crate) struct OptionalAreas {
+    pub(crate) gardener: bool,
+    pub(crate) control_planes: Option<ControlPlaneOptions>,
+    pub(crate) tenancy: bool,
+    pub(crate) scheduling_strategy: Strategy,
 }
 
 impl fmt::Debug for LogicalClusters {
@@ -82,7 +95,8 @@ impl LogicalClusters {
         let prefixes = Arc::new(PrefixPolicy::new(index.clone()));
         let mut chain: Vec<Arc<dyn InProcessAdmission>> = admission.into_iter().collect();
         chain.push(prefixes.clone());
-        chain.push(Arc::new(WorkloadWarning));
+        let workloads = Arc::new(Workloads::new(index.clone()));
+        chain.push(workloads.clone());
         let server = ApiServer::start(ServerConfig {
             store,
             clock: env.clock.clone(),
@@ -104,12 +118,36 @@ impl LogicalClusters {
             quotas.clone(),
         ));
         let nested = Arc::new(NestedLogicalRuntime::new(tenants.clone()));
-        LogicalClusters { server, env, keys, url, programs, root_ca_pem, template, prefixes, quotas, tenants, nested }
+        LogicalClusters {
+            server,
+            env,
+            keys,
+            url,
+            programs,
+            root_ca_pem,
+            template,
+            prefixes,
+            quotas,
+            workloads,
+            fleets: OnceLock::new(),
+            tenants,
+            nested,
+        }
     }
 
     /// Sets the default storage quota. Only the first call has an effect.
     pub fn set_tenant_limits(&self, limits: TenantLimits) {
         self.quotas.defaults.get_or_init(|| limits);
+    }
+
+    /// Sets whether all logical clusters simulate rollouts, and not only those whose ProviderConfig asks for it.
+    pub fn set_simulate_rollouts(&self, enabled: bool) {
+        self.workloads.simulate_all.store(enabled, Ordering::Relaxed);
+    }
+
+    /// Sets the options of fleets. Call it once, before the controllers start.
+    pub fn set_fleet_options(&self, options: FleetOptions) {
+        self.fleets.get_or_init(|| options);
     }
 
     /// Sets the listener's certificates, to which nested control planes add their own. Call it once, before the
@@ -129,6 +167,7 @@ impl LogicalClusters {
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
         let runtime = LogicalRuntime::new(platform, self.tenants.clone(), self.keys.clone(), self.env.clone());
         ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
+            .with_fleets(self.fleets.get().cloned().unwrap_or_default())
     }
 
     /// Starts all controllers in `tasks` and connects the name prefix policy to their cache. The caller decides when
@@ -140,19 +179,28 @@ impl LogicalClusters {
         mut providers: ProviderRegistry,
         env: &Env,
         settings: &Settings,
-        control_planes: Option<&ControlPlaneOptions>,
+        optional: &OptionalAreas,
     ) -> Arc<Controllers> {
-        let mut control_planes = control_planes.cloned();
+        let mut control_planes = optional.control_planes.clone();
         if let Some(options) = &mut control_planes {
             options.runtimes.push(self.control_plane_runtime());
             providers = providers.with_nested(options);
         }
+        if optional.gardener {
+            providers = providers.with_gardener();
+        }
         let mut builder = ControllersBuilder::new(tasks, client, env).requests(settings, providers);
         if !settings.without_catalog {
             builder = builder.catalog();
+            if optional.tenancy {
+                builder = builder.tenancy().placement(optional.scheduling_strategy);
+            }
         }
         if let Some(options) = &control_planes {
             builder = builder.control_planes(options, self.keys.clone());
+            if optional.tenancy {
+                builder = builder.seed_agent(options, self.keys.clone());
+            }
         }
         let controllers = Arc::new(builder.start());
         self.set_controllers(&controllers);

@@ -138,7 +138,12 @@ impl Platform {
             environment: options.environment,
             tasks: tasks.clone(),
         });
-        let landscape = landscape.with_runner(Arc::new(children)).with_control_planes(control_planes);
+        let landscape = landscape
+            .with_runner(Arc::new(children))
+            .with_control_planes(control_planes)
+            .with_gardener()
+            .with_scheduling_strategy(options.control_planes.scheduling_strategy)
+            .with_tenancy();
         let certificates = Arc::new(ServingCertificates::new(&serving)?);
         landscape.clusters().set_tenant_limits(options.tenant_limits);
         landscape.clusters().set_serving_certificates(certificates.clone());

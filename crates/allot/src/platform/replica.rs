@@ -163,6 +163,9 @@ impl Replica {
             return Err(Failure::new(Code::Failed, missing_permissions_message(external.user(), &missing)));
         }
         external.check_kinds().await.map_err(anyhow::Error::from)?;
+        let external = external.with_gardener().await.map_err(anyhow::Error::from)?;
+        let external = external.with_scheduling_strategy(options.control_planes.scheduling_strategy);
+        let external = external.with_tenancy().await.map_err(anyhow::Error::from)?;
         let external = Arc::new(external.with_control_planes(control_planes).await.map_err(anyhow::Error::from)?);
         external.namespaces().await.map_err(anyhow::Error::from)?;
         let system = Api::<Namespace>::all(options.client).get("kube-system").await;

@@ -12,6 +12,7 @@ mod lookup;
 mod pending_writes;
 pub(crate) mod releases;
 pub(crate) mod requests;
+pub(crate) mod tenancy;
 
 pub(crate) use chain::Chain;
 pub(crate) use context::Context;

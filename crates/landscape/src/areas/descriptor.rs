@@ -32,6 +32,7 @@ pub(crate) struct Area {
     pub(crate) roles: fn() -> Roles,
     pub(crate) defaults: Option<Defaults>,
     /// The rules in deploy/controllers/rbac.yaml that the area needs, each identified by an API group and a resource.
+    /// A verb, as in `delete namespaces`, selects one of several rules for the resource.
     /// A rule is optional if only disabled areas list it.
     pub(crate) permissions: &'static [(&'static str, &'static str)],
     /// Creates the area's admission plugin.

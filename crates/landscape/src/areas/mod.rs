@@ -9,6 +9,7 @@ mod descriptor;
 mod rbac;
 pub(crate) mod releases;
 pub(crate) mod requests;
+pub(crate) mod tenancy;
 
 use std::sync::Arc;
 

@@ -13,18 +13,22 @@ pub(super) fn cluster_role(
     resources: &[&str],
     verbs: &[&str],
 ) -> ClusterRole {
-    let owned = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect();
     let labels = aggregate_to.map(|role| [(format!("{RBAC_GROUP}/aggregate-to-{role}"), "true".to_owned())].into());
-    let rule = PolicyRule {
-        api_groups: Some(owned(&[group])),
-        resources: Some(owned(resources)),
-        verbs: owned(verbs),
-        ..PolicyRule::default()
-    };
+    let rule = policy_rule(group, resources, verbs);
     ClusterRole {
         metadata: ObjectMeta { name: Some(name.to_owned()), labels, ..ObjectMeta::default() },
         rules: Some(vec![rule]),
         aggregation_rule: None,
+    }
+}
+
+pub(super) fn policy_rule(group: &str, resources: &[&str], verbs: &[&str]) -> PolicyRule {
+    let owned = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect();
+    PolicyRule {
+        api_groups: Some(owned(&[group])),
+        resources: Some(owned(resources)),
+        verbs: owned(verbs),
+        ..PolicyRule::default()
     }
 }
 

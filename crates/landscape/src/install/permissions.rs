@@ -72,6 +72,9 @@ fn required_rules(enabled: &[Area]) -> Result<Vec<PolicyRule>, LandscapeError> {
 }
 
 fn matches(rule: &PolicyRule, (group, resource): (&str, &str)) -> bool {
+    if let Some((verb, resource)) = resource.split_once(' ') {
+        return rule.verbs.iter().any(|name| name == verb) && matches(rule, (group, resource));
+    }
     rule.api_groups.iter().any(|name| name == group) && rule.resources.iter().any(|name| name == resource)
 }
 

@@ -1,0 +1,114 @@
+//! Applies the plans of one tenancy decision function.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_api::catalog::Shoot;
+use allotment_api::placement::Seed;
+use allotment_api::reasons::TenancyReason;
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
+use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot};
+use async_trait::async_trait;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
+use kube::api::ListParams;
+use kube::{Api, Client};
+
+use super::cache::State;
+use crate::framework::{
+    Cache, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Step, emit, new_event, run_steps,
+    with_timeout,
+};
+
+/// Maximum writes per reconcile. A new project with every role needs fourteen.
+const MAX_STEPS: usize = 32;
+/// Requeue delay after the API server contradicted the cache.
+const STALE_CACHE_DELAY: Duration = Duration::from_secs(1);
+
+pub(super) type Decide = fn(&Snapshot, &ObjectKey, Timestamp) -> Option<Plan>;
+
+pub(super) struct Controller {
+    pub(super) name: &'static str,
+    pub(super) decide: Decide,
+    pub(super) cache: Arc<Cache<State>>,
+    pub(super) executor: Executor<State>,
+    pub(super) client: Client,
+    pub(super) env: Env,
+}
+
+#[async_trait]
+impl Reconcile for Controller {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        run_steps(MAX_STEPS, (), |()| self.step(key)).await
+    }
+}
+
+impl Controller {
+    async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
+        let plan = (self.decide)(&self.cache.read().snapshot, key, self.env.now());
+        let Some(plan) = plan else { return Ok(Step::AWAIT_CHANGE) };
+        if plan.not_before.is_some_and(|time| time > self.env.now()) {
+            return Ok(Step::done_until(plan.not_before, &self.env));
+        }
+        if let Some(precondition) = &plan.precondition
+            && !self.confirm(precondition).await?
+        {
+            return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
+        }
+        if let Some(join) = plan.event.clone() {
+            let event = new_event(self.env.now(), join.object, "Normal", TenancyReason::ProjectJoined, &join.message);
+            with_timeout(emit(&self.client, &event)).await?;
+        }
+        Ok(Step::after_write(self.write(&plan).await?))
+    }
+
+    async fn confirm(&self, precondition: &Precondition) -> Result<bool, kube::Error> {
+        match precondition {
+            Precondition::NoShoots(namespace) => {
+                let shoots = Api::<Shoot>::namespaced(self.client.clone(), namespace);
+                Ok(with_timeout(shoots.list_metadata(&ListParams::default().limit(1))).await?.items.is_empty())
+            }
+            Precondition::ProjectsGone(deleted) => {
+                let projects = Api::<Project>::all(self.client.clone());
+                for (name, uid) in deleted {
+                    let project = with_timeout(projects.get_metadata_opt(name)).await?;
+                    if project.is_some_and(|project| project.metadata.uid.as_ref() == Some(uid)) {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            }
+        }
+    }
+
+    /// Sends the write, and returns whether the cache reflects it.
+    async fn write(&self, plan: &Plan) -> Result<bool, kube::Error> {
+        let operation = &match &plan.action {
+            Action::Create(body) => Operation::Create(body),
+            Action::Apply(body) => Operation::Apply(body),
+            Action::Patch(body) => Operation::Patch(body.into()),
+            Action::PatchStatus(body) => Operation::PatchStatus(body.into()),
+            Action::Delete(uid) => Operation::Delete { uid, resource_version: None },
+        };
+        let (executor, key) = (&self.executor, &plan.key);
+        match plan.resource {
+            // A Namespace has its finalizers in its spec, so the cache would mistake the response for a deleted object.
+            Resource::Namespace if matches!(plan.action, Action::Delete(_)) => {
+                operation.send::<Namespace>(&self.client, self.name, key).await.map(|_| false)
+            }
+            Resource::Namespace => executor.write::<Namespace>(key, operation).await,
+            Resource::Project => executor.write::<Project>(key, operation).await,
+            Resource::ProjectGroup => executor.write::<ProjectGroup>(key, operation).await,
+            Resource::SeedBinding => executor.write::<SeedBinding>(key, operation).await,
+            Resource::Seed => executor.write::<Seed>(key, operation).await,
+            Resource::ClusterRole => executor.write::<ClusterRole>(key, operation).await,
+            Resource::ClusterRoleBinding => executor.write::<ClusterRoleBinding>(key, operation).await,
+            Resource::RoleBinding => executor.write::<RoleBinding>(key, operation).await,
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Registers the watches and controllers of the tenancy area.
+
+use std::convert::identity;
+
+use allotment_api::catalog::{Shoot, Stored};
+use allotment_api::placement::Seed;
+use allotment_api::tenancy::names::MEMBER_RBAC;
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
+use allotment_core::tenancy::{decide_binding, decide_group, decide_project, decide_taints};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
+
+use super::cache::{ShootLocation, State};
+use super::controller::{Controller, Decide};
+use crate::framework::{Executor, Registry, WatchOptions};
+
+/// The catalog's page size, so that both areas share one watch.
+const SHOOT_PAGE_SIZE: u32 = 500;
+
+pub(crate) fn register(registry: &mut Registry) {
+    // Admission does not read this cache, so a standby replica needs none.
+    let Some(env) = registry.env.clone() else { return };
+    let cache = registry.add_cache(State::default());
+    registry.watch::<Project, _>(&cache);
+    registry.watch::<ProjectGroup, _>(&cache);
+    registry.watch::<SeedBinding, _>(&cache);
+    registry.watch::<Seed, _>(&cache);
+    registry.watch::<Namespace, _>(&cache);
+    let shoots = WatchOptions::<Stored<Shoot>>::default().page_size(SHOOT_PAGE_SIZE);
+    registry.watch_with(&cache, shoots, ShootLocation::from);
+    registry.watch_with(&cache, WatchOptions::<ClusterRole>::default().labels(MEMBER_RBAC), identity);
+    registry.watch_with(&cache, WatchOptions::<ClusterRoleBinding>::default().labels(MEMBER_RBAC), identity);
+    registry.watch_with(&cache, WatchOptions::<RoleBinding>::default().labels(MEMBER_RBAC), identity);
+
+    let queues = &cache.queues;
+    let controllers: [(_, _, _, Decide); 4] = [
+        ("projects", "allot-projects", &queues.projects, decide_project),
+        ("project-groups", "allot-project-groups", &queues.groups, decide_group),
+        ("seed-bindings", "allot-seed-bindings", &queues.bindings, decide_binding),
+        ("seed-taints", "allot-seed-taints", &queues.seeds, |snapshot, key, _| decide_taints(snapshot, &key.name)),
+    ];
+    for (name, field_manager, queue, decide) in controllers {
+        let (client, env) = (registry.client.clone(), env.clone());
+        let executor = Executor::new(client.clone(), field_manager, cache.clone());
+        registry.controller(&cache, queue, Controller { name, decide, cache: cache.clone(), executor, client, env });
+    }
+}

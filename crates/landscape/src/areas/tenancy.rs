@@ -1,0 +1,83 @@
+//! The tenancy area: Projects, ProjectGroups, SeedBindings and Seeds. It requires the catalog, which defines Shoot.
+
+use allotment_api::catalog::GROUP;
+use allotment_api::placement::GARDEN_NAMESPACE;
+use allotment_api::tenancy::names;
+use k8s_openapi::api::rbac::v1::ClusterRole;
+use kube::api::ObjectMeta;
+
+use super::rbac::{bind_to_authenticated, cluster_role, policy_rule};
+use super::{Area, Ownership, Roles};
+use crate::admission::Chain;
+use crate::admission::placement::PlacementAdmission;
+use crate::admission::tenancy::TenancyAdmission;
+use crate::error::LandscapeError;
+
+/// Permission to create ProjectGroups, for all authenticated users.
+const CREATE_GROUPS: &str = "allotment:projectgroups-create";
+/// Read access to Seeds, for all authenticated users.
+const VIEW_SEEDS: &str = "allotment:seeds-view";
+
+const READ: &[&str] = &["get", "list", "watch"];
+/// The ordinary verbs. A wildcard would include the custom verbs too.
+const MANAGE: &[&str] = &["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
+const PROJECT_RESOURCES: &[&str] = &["shoots", "privatecloudprofiles", "seedbindings"];
+
+pub(crate) const AREA: Area = Area {
+    // `ExternalLandscape::with_tenancy` adds the area if the API server allows it.
+    is_enabled: |_| false,
+    crds: || [allotment_api::tenancy::crds(), allotment_api::placement::crds()].concat(),
+    ownership: Ownership::Resources,
+    conflict_error: |found| LandscapeError::Foreign { found },
+    namespaces: &[GARDEN_NAMESPACE],
+    roles,
+    defaults: None,
+    permissions: &[
+        (GROUP, "*"),
+        ("authorization.k8s.io", "subjectaccessreviews"),
+        ("", "delete namespaces"),
+        ("", "watch configmaps"),
+        ("rbac.authorization.k8s.io", "watch rolebindings"),
+    ],
+    admission: |context| {
+        let tenancy = Box::new(TenancyAdmission::new(context.clone()));
+        Box::new(Chain::new(vec![tenancy, Box::new(PlacementAdmission::new(context))]))
+    },
+    mutates_platform_writes: &["shoots"],
+    extra_webhooks: |_| Vec::new(),
+};
+
+fn roles() -> Roles {
+    let admin: &[Rule] =
+        &[(GROUP, PROJECT_RESOURCES, MANAGE), ("", &["secrets", "configmaps", "serviceaccounts"], MANAGE)];
+    let viewer: &[Rule] = &[(GROUP, PROJECT_RESOURCES, READ), ("", &["configmaps", "serviceaccounts"], READ)];
+    let events: &[Rule] = &[("", &["events"], READ)];
+    let kubeconfigs: &[Rule] = &[(GROUP, &["shoots/adminkubeconfig"], &["create"])];
+    let operator: &[Rule] = &[
+        (GROUP, &["projects", "projectgroups", "seeds"], MANAGE),
+        (GROUP, PROJECT_RESOURCES, MANAGE),
+        (GROUP, &["seeds/status", "shoots/binding"], &["get", "update", "patch"]),
+        (GROUP, &["projects", "projectgroups"], &[names::ASSIGN_PROJECTS]),
+        (GROUP, &["projects"], &[names::MODIFY_WHITELIST]),
+        (GROUP, &["seedbindings"], &[names::TAINT_SEEDS]),
+    ];
+    Roles {
+        cluster_roles: vec![
+            role(names::ADMIN_ROLE, &[admin, events, kubeconfigs].concat()),
+            role(names::VIEWER_ROLE, &[viewer, events].concat()),
+            role(names::OPERATOR_ROLE, &[operator, events].concat()),
+            cluster_role(CREATE_GROUPS, None, GROUP, &["projectgroups"], &["create"]),
+            cluster_role(VIEW_SEEDS, None, GROUP, &["seeds"], READ),
+        ],
+        bindings: vec![bind_to_authenticated(CREATE_GROUPS), bind_to_authenticated(VIEW_SEEDS)],
+    }
+}
+
+/// An API group, resources and verbs.
+type Rule = (&'static str, &'static [&'static str], &'static [&'static str]);
+
+fn role(name: &str, rules: &[Rule]) -> ClusterRole {
+    let rules = rules.iter().map(|(group, resources, verbs)| policy_rule(group, resources, verbs)).collect();
+    let metadata = ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() };
+    ClusterRole { metadata, rules: Some(rules), aggregation_rule: None }
+}
