@@ -10,6 +10,7 @@
 mod apply;
 mod catalog;
 mod create;
+mod groups;
 mod logical;
 mod payload;
 mod pods;
@@ -77,6 +78,7 @@ async fn main() -> Result<()> {
         "logical" => logical::control_planes(binary).await,
         "quota" => logical::quota(binary).await,
         "watches" => watches::watches(binary).await,
+        "groups" => groups::run(binary).await,
         "grants" => requests::grants(binary).await,
         "arrivals" => requests::arrivals(binary).await,
         "steady" => steady::run(binary).await,
