@@ -48,6 +48,7 @@ if sys.argv[2:] == ["beside"]:
         KUBECONFIG=own.kubeconfig allot controllers --data-dir clusters --listen 127.0.0.1:0 --pid-file again.pid > again.log 2>&1 &
         until grep -q '^acting; ' again.log; do sleep 0.1; done
     """
+DOCUMENTS.update({"docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15})
 
 
 def run_standalone(document):

@@ -1,0 +1,12 @@
+# A group that its owner can create without an operator.
+apiVersion: core.gardener.cloud/v1beta1
+kind: ProjectGroup
+metadata:
+  name: clinic
+spec:
+  members:
+  - kind: User
+    name: clinic-admin
+    role: owner
+    roles: [project-group-assigner]
+  projects: [records]
