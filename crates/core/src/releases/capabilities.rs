@@ -40,6 +40,15 @@ pub fn known_capabilities() -> BTreeSet<String> {
     members(CURRENT).unwrap_or_default()
 }
 
+/// Returns the known capability of which `name` seems to be a misspelling.
+pub fn intended_capability(name: &str) -> Option<String> {
+    let known = known_capabilities();
+    if known.contains(name) {
+        return None;
+    }
+    known.into_iter().find(|known| strsim::osa_distance(&known.to_lowercase(), &name.to_lowercase()) <= 1)
+}
+
 fn members(set: &str) -> Option<BTreeSet<String>> {
     let position = CAPABILITY_SETS.iter().position(|name| *name == set)?;
     let contained = ADDITIONS.iter().filter(|(name, _)| CAPABILITY_SETS[..=position].contains(name));

@@ -55,10 +55,11 @@ pub fn compare_releases(before: &Release, after: &Release) -> Vec<ObjectChange> 
         location: manifest.location.clone(),
         fields,
     };
-    let mut remaining: BTreeMap<_, _> = before.with_bootstrap().map(|manifest| (&manifest.id, manifest)).collect();
+    let mut remaining: BTreeMap<_, _> =
+        before.with_bootstrap().map(|manifest| (manifest.id.offline_key(), manifest)).collect();
     let mut changes = Vec::new();
     for new in after.with_bootstrap() {
-        match remaining.remove(&new.id) {
+        match remaining.remove(&new.id.offline_key()) {
             None => changes.push(entry(ChangeType::Added, new, Vec::new())),
             Some(old) if old.json() == new.json() => {}
             Some(old) => changes.push(entry(ChangeType::Changed, new, changed_fields(old, new))),

@@ -45,7 +45,7 @@ pub enum LintRule {
     MissingVariant,
     /// Two included manifests describe the same object.
     Duplicate,
-    /// A Namespace or CRD that an included object needs is in the payload, but is excluded.
+    /// A Namespace or CRD that an included object needs is in the payload, but is excluded or deleted.
     DependencyExcluded,
     /// The Namespace or CRD of a custom resource is not in the payload.
     DependencyMissing,
@@ -231,8 +231,8 @@ fn check_dependencies(decisions: &[Decision]) -> Vec<LintFinding> {
     let available: BTreeSet<_> = applied(decisions).filter_map(Dependency::provided_by).collect();
     let excluded: BTreeMap<_, _> = decisions
         .iter()
-        .filter(|decision| decision.exclusion.is_some() && !decision.manifest.is_delete())
-        .filter_map(|Decision { manifest, .. }| Some((Dependency::provided_by(manifest)?, &manifest.location)))
+        .filter(|decision| decision.exclusion.is_some() != decision.manifest.is_delete())
+        .filter_map(|Decision { manifest, .. }| Some((Dependency::provided_by(manifest)?, manifest)))
         .collect();
     let mut dependents: BTreeMap<Dependency, Vec<&Manifest>> = BTreeMap::new();
     for manifest in applied(decisions) {
@@ -250,7 +250,12 @@ fn check_dependencies(decisions: &[Decision]) -> Vec<LintFinding> {
             more => format!("{} and {more} more need {dependency}", first.id),
         };
         let (rule, message) = match excluded.get(&dependency) {
-            Some(location) => (LintRule::DependencyExcluded, format!("{need}, which is excluded; include {location}")),
+            Some(provider) if provider.is_delete() => {
+                (LintRule::DependencyExcluded, format!("{need}, which is deleted; remove {}", provider.location))
+            }
+            Some(provider) => {
+                (LintRule::DependencyExcluded, format!("{need}, which is excluded; include {}", provider.location))
+            }
             None => {
                 (LintRule::DependencyMissing, format!("{need}, which the payload lacks; add it or create it first"))
             }

@@ -65,6 +65,12 @@ impl ObjectId {
         ObjectId::new("apps", "Deployment", NAMESPACE, UPDATER)
     }
 
+    /// Returns a key for comparing objects without discovery. An omitted namespace equals `default`.
+    pub(super) fn offline_key(&self) -> [&str; 4] {
+        let namespace = if self.namespace.is_empty() { "default" } else { &self.namespace };
+        [&self.group, &self.kind, namespace, &self.name]
+    }
+
     /// Returns whether the object has this group and kind.
     pub fn is(&self, group: &str, kind: &str) -> bool {
         self.group == group && self.kind == kind

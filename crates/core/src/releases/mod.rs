@@ -17,7 +17,9 @@ mod profile;
 mod selector;
 mod template;
 
-pub use capabilities::{CAPABILITY_SETS, enabled_capabilities, expand_capabilities, known_capabilities};
+pub use capabilities::{
+    CAPABILITY_SETS, enabled_capabilities, expand_capabilities, intended_capability, known_capabilities,
+};
 pub use compare::{ChangeType, FieldChange, ObjectChange, compare_releases};
 pub use error::{Duplicate, PayloadError, Problem};
 pub use file::{PAYLOAD_DIRECTORIES, PayloadFile, has_manifest_extension, is_payload_path, retain_payload_files};

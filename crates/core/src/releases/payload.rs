@@ -207,7 +207,7 @@ pub(super) fn duplicates(decisions: &[Decision]) -> Vec<Duplicate> {
     let mut seen = BTreeMap::new();
     let mut duplicates = Vec::new();
     for Decision { manifest, .. } in decisions.iter().filter(|decision| decision.exclusion.is_none()) {
-        if let Some(first) = seen.insert(&manifest.id, &manifest.location) {
+        if let Some(first) = seen.insert(manifest.id.offline_key(), &manifest.location) {
             duplicates.push(Duplicate {
                 id: manifest.id.clone(),
                 first: first.clone(),

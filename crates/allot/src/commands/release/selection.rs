@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_controllers::releases::PayloadSource as _;
-use allotment_core::releases::{Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities};
+use allotment_core::releases::{
+    Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities, intended_capability,
+};
 use serde::Serialize;
 
 use crate::cli::{ExplainFormat, SelectorArgs};
@@ -48,6 +50,13 @@ impl SelectorArgs {
             capabilities: self.capabilities.as_deref().map(expand_capabilities),
             overrides: Vec::new(),
         };
+        for name in selector.capabilities.iter().flatten() {
+            if let Some(intended) = intended_capability(name) {
+                output::note(&format!(
+                    "warning: --capabilities: {name:?} is not a known capability; did you mean {intended}?"
+                ));
+            }
+        }
         Ok((selector, choice))
     }
 }

@@ -132,3 +132,21 @@ fn renders_openshift_operators_without_changing_them() {
         workspace.run(&format!("release diff p rendered --profile {profile}"), 0);
     }
 }
+
+#[test]
+fn lint_reports_mistakes_that_apply_would_hit() {
+    embedded_only!("uses no server");
+    let workspace = Workspace::new();
+    let in_namespace = |namespace: &str| {
+        let mut object = manifest("ConfigMap", "x", &[DEFAULT_PROFILE]);
+        object["metadata"]["namespace"] = namespace.into();
+        object.to_string()
+    };
+    let mut deleted = manifest("Namespace", "old", &[DEFAULT_PROFILE]);
+    deleted["metadata"]["annotations"]["release.openshift.io/delete"] = "true".into();
+    workspace.write("p/a.json", config_map("x") + &in_namespace("default"));
+    workspace.write("p/b.json", deleted.to_string() + &in_namespace("old"));
+    assert_eq!(column(&workspace.json("release lint p", 1), "/rule"), ["Duplicate", "DependencyExcluded"]);
+    let (_, stderr) = workspace.run("release lint p --capabilities Consol", 1);
+    assert!(stderr.contains("did you mean Console?"), "{stderr}");
+}
