@@ -165,7 +165,7 @@ impl Document {
         {
             profile.kind = Some(Kind::Private.as_str().to_owned());
         }
-        Ok(Shoot { metadata, spec })
+        Ok(Shoot { metadata, spec, status: None })
     }
 
     /// Prints the corrections and ignored fields to stderr.

@@ -341,7 +341,7 @@ pub struct SeedSelector {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schemas::requirements")]
     pub match_expressions: Option<Vec<LabelSelectorRequirement>>,
-    /// Allowed provider types of a Seed. Defaults to the type of this profile.
+    /// Allowed provider types of a Seed, or `*` for all. In a profile, defaults to the type of the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_ITEMS), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub provider_types: Option<Vec<String>>,

@@ -5,7 +5,7 @@
 //! server limits the total object size.
 
 /// Maximum length of names, versions and similar strings. Matches the limit for object names.
-pub(super) const MAX_NAME_LENGTH: u32 = 253;
+pub(crate) const MAX_NAME_LENGTH: u32 = 253;
 /// Maximum length of a date or a quantity.
 pub(super) const MAX_VALUE_LENGTH: u32 = 64;
 /// Maximum length of a CA bundle: twice a typical system trust store (about 140 certificates, 220 KB).
@@ -22,4 +22,4 @@ pub(super) const MAX_REGIONS: u32 = 1_000;
 pub(super) const MAX_ZONES: u32 = 100;
 pub(super) const MAX_WORKERS: u32 = 1_000;
 /// Maximum size of short lists: architectures, container runtimes, labels, access restrictions and provider types.
-pub(super) const MAX_ITEMS: u32 = 100;
+pub(crate) const MAX_ITEMS: u32 = 100;

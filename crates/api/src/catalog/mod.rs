@@ -10,7 +10,7 @@ mod cached;
 mod cloud_profile;
 mod date;
 mod digest;
-mod limits;
+pub(crate) mod limits;
 mod private_cloud_profile;
 mod schemas;
 mod shared;
@@ -40,6 +40,7 @@ pub use shared::Shared;
 pub use shoot::{
     CloudProfileReference, Machine, Shoot, ShootImage, ShootKubernetes, ShootProvider, ShootSpec, Volume, Worker,
 };
+pub(crate) use stored::lenient;
 pub use stored::{Lenient, Parts, Stored, Undecodable};
 
 pub use crate::deprecated::catalog::*;

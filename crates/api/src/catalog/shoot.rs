@@ -1,10 +1,11 @@
-//! Shoot: the fields that refer to a profile and its entries. All other fields are preserved unchanged.
+//! Shoot: the fields that refer to a profile or decide the placement. All other fields are preserved unchanged.
 
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Amount, Other, limits, list};
+use super::{AccessRestriction, Amount, Other, SeedSelector, lenient, limits, list};
+use crate::placement::{ShootControlPlane, ShootStatus, Toleration};
 
 /// Desired state of the Shoot.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -15,10 +16,15 @@ use super::{Amount, Other, limits, list};
     plural = "shoots",
     singular = "shoot",
     namespaced,
+    status = "ShootStatus",
+    selectable = ".spec.seedName",
+    selectable = ".status.seedName",
     derive = "PartialEq",
     doc = "A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or PrivateCloudProfile.",
     printcolumn(name = "CloudProfile", type_ = "string", json_path = ".spec.cloudProfile.name"),
     printcolumn(name = "Region", type_ = "string", json_path = ".spec.region"),
+    printcolumn(name = "Seed", type_ = "string", json_path = ".spec.seedName"),
+    printcolumn(name = "State", type_ = "string", json_path = ".status.lastOperation.state"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
@@ -40,6 +46,33 @@ pub struct ShootSpec {
     /// Cloud provider and worker pools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<ShootProvider>,
+    // Earlier releases stored the following fields without a schema, so a malformed value counts as unset.
+    /// The use of the cluster. With `testing`, the control plane may run in any region.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
+    pub purpose: Option<String>,
+    /// The Seed that hosts the control plane. The scheduler sets it if it is empty. Only a migration changes it.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
+    pub seed_name: Option<String>,
+    /// Limits the Seeds that can host the control plane.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    pub seed_selector: Option<SeedSelector>,
+    /// The Seed taints that the Shoot tolerates. The project's whitelist or the global one must allow them.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub tolerations: Vec<Toleration>,
+    /// The access restrictions that the Seed must support.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub access_restrictions: Vec<AccessRestriction>,
+    /// Settings of the control plane.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    pub control_plane: Option<ShootControlPlane>,
+    /// The scheduler that places the Shoot. Defaults to `default-scheduler`, the built-in one.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_NAME_LENGTH))]
+    pub scheduler_name: Option<String>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 
@@ -16,6 +16,7 @@ use super::{
     CachedProfile, CachedStatus, CloudProfile, CloudProfileSpec, CloudProfileStatus, PrivateCloudProfileSpec, Shoot,
     ShootSpec,
 };
+use crate::placement::ShootStatus;
 
 /// A stored object whose spec may be undecodable.
 #[derive(Clone, Debug)]
@@ -84,13 +85,13 @@ impl Parts for CachedProfile {
 
 impl Parts for Shoot {
     type Spec = ShootSpec;
-    type Status = IgnoredAny;
+    type Status = Lenient<ShootStatus>;
 
-    fn of(metadata: ObjectMeta, spec: ShootSpec, _status: Option<IgnoredAny>) -> Self {
-        Shoot { metadata, spec }
+    fn of(metadata: ObjectMeta, spec: ShootSpec, status: Option<Self::Status>) -> Self {
+        Shoot { metadata, spec, status: status.and_then(|status| status.0) }
     }
 
-    fn kept(_status: IgnoredAny) -> CachedStatus {
+    fn kept(_status: Self::Status) -> CachedStatus {
         CachedStatus::default()
     }
 }
@@ -106,7 +107,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
 }
 
 /// Decodes a field, falling back to its default on failure.
-pub(super) fn lenient<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+pub(crate) fn lenient<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: DeserializeOwned + Default,
