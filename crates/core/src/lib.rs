@@ -11,6 +11,7 @@ pub mod conditions;
 pub mod controlplanes;
 pub mod decisions;
 pub mod metadata;
+pub mod placement;
 pub mod providers;
 pub mod quota;
 pub mod releases;

@@ -353,10 +353,14 @@ pub(super) fn ca_bundle(bundle: Option<&Shared<String>>, result: &mut Validation
     }
 }
 
-/// Validates the label selector by the Kubernetes rules, and the provider types.
 pub(super) fn seed_selector(selector: Option<&Shared<SeedSelector>>, result: &mut ValidationResult) {
     let Some(selector) = selector else { return };
     let path = Path::new("spec").child("seedSelector");
+    selector_errors(selector, &path).into_iter().for_each(|error| result.error(error));
+}
+
+/// Validates a seed selector's labels by the Kubernetes rules, and its provider types.
+pub fn selector_errors(selector: &SeedSelector, path: &Path) -> Vec<FieldError> {
     let labels = selector.match_labels.iter().flatten();
     let labels: json::Map = labels.map(|(key, value)| (key.clone(), json::Value::from(value.as_str()))).collect();
     let expressions = selector.match_expressions.iter().flatten();
@@ -365,12 +369,13 @@ pub(super) fn seed_selector(selector: Option<&Shared<SeedSelector>>, result: &mu
         ("matchLabels".to_owned(), json::Value::Object(labels)),
         ("matchExpressions".to_owned(), json::Value::Array(expressions)),
     ]);
-    validate_object(&object, &path).into_iter().for_each(|error| result.error(error));
+    let mut errors = validate_object(&object, path);
     let types = selector.provider_types.iter().flatten().enumerate();
     for (index, _) in types.filter(|(_, name)| name.is_empty()) {
         let path = path.child("providerTypes").index(index);
-        result.error(FieldError::required(&path, "specify a provider, such as aws, azure or gcp, or remove the entry"));
+        errors.push(FieldError::required(&path, "specify a provider, such as aws, azure or gcp, or remove the entry"));
     }
+    errors
 }
 
 fn expression(requirement: &LabelSelectorRequirement) -> json::Value {

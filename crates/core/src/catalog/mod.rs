@@ -11,7 +11,7 @@ mod dates;
 mod deprecated;
 mod diff;
 mod effects;
-mod entries;
+pub(crate) mod entries;
 mod expiring;
 mod expiry;
 mod explain;

@@ -19,7 +19,7 @@ mod deprecated;
 mod expressions;
 mod findings;
 mod forecast;
-mod namespaces;
+pub(crate) mod namespaces;
 mod new_cluster;
 mod plan;
 mod prefixes;

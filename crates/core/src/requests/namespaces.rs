@@ -2,24 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 
 /// Returns whether the selector matches the labels. An unknown operator, which admission rejects, matches nothing.
 pub fn selects(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool {
     let equal = selector.match_labels.iter().flatten().all(|(key, value)| labels.get(key) == Some(value));
-    equal
-        && selector.match_expressions.iter().flatten().all(|requirement| {
-            let actual = labels.get(&requirement.key);
-            let listed =
-                || actual.is_some_and(|actual| requirement.values.iter().flatten().any(|value| value == actual));
-            match requirement.operator.as_str() {
-                "In" => listed(),
-                "NotIn" => !listed(),
-                "Exists" => actual.is_some(),
-                "DoesNotExist" => actual.is_none(),
-                _ => false,
-            }
-        })
+    let mut requirements = selector.match_expressions.iter().flatten();
+    equal && requirements.all(|requirement| is_met(requirement, labels.get(&requirement.key).map(String::as_str)))
+}
+
+/// Returns whether the value of a label, or its absence, meets the requirement.
+pub(crate) fn is_met(requirement: &LabelSelectorRequirement, actual: Option<&str>) -> bool {
+    let listed = || actual.is_some_and(|actual| requirement.values.iter().flatten().any(|value| value == actual));
+    match requirement.operator.as_str() {
+        "In" => listed(),
+        "NotIn" => !listed(),
+        "Exists" => actual.is_some(),
+        "DoesNotExist" => actual.is_none(),
+        _ => false,
+    }
 }
 
 /// Formats the selector in kubectl syntax: `a=1,b in (x,y),!c`.

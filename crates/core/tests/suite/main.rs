@@ -7,6 +7,7 @@ mod clusters;
 mod enqueue;
 mod opt_in;
 mod payloads;
+mod placement;
 mod properties;
 mod scheduling;
 mod spares;

@@ -1,0 +1,152 @@
+//! The filters that a Seed must pass to host a Shoot.
+
+use allotment_api::catalog::SeedSelector;
+use allotment_api::placement::{Seed, Taint};
+use allotment_api::reasons::PlacementReason;
+use allotment_api::tenancy::names::TAINT_PREFIX;
+
+use super::rejection::Rejection;
+use super::selector::{matches_labels, matches_provider, selects};
+use super::{Binding, Policy, Refusal, ShootEntry, Snapshot, Sources, Strategy, Usage};
+
+/// The number of zones in which an etcd quorum survives the loss of one.
+pub(super) const MIN_ZONES: usize = 3;
+
+/// The party that chose a Seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Choice {
+    /// The built-in scheduler. All filters apply.
+    Scheduler,
+    /// A client that set `spec.seedName`. The region filter does not apply.
+    Explicit,
+}
+
+/// The placement rule for one Shoot.
+pub(super) struct Rule<'a> {
+    shoot: &'a ShootEntry,
+    pub(super) sources: Sources<'a>,
+    profile: Option<(&'a str, &'a SeedSelector)>,
+    needs_region: bool,
+}
+
+/// A Seed, with the facts that are the same for all Shoots.
+#[derive(Debug)]
+pub(super) struct Candidate<'a> {
+    pub(super) name: &'a str,
+    pub(super) seed: &'a Seed,
+    pub(super) usage: Usage,
+    holder: Option<&'a Binding>,
+    capacity: Option<usize>,
+    is_ready: bool,
+}
+
+type Filter = for<'a> fn(&'a Rule<'a>, &'a Candidate<'a>) -> Option<Rejection<'a>>;
+
+/// The filters, in the order of their [`PlacementReason`]s.
+const FILTERS: [Filter; 14] = [
+    |_, target| target.seed.metadata.deletion_timestamp.is_some().then_some(Rejection::Terminating),
+    |_, target| (!target.seed.is_visible()).then_some(Rejection::NotVisible),
+    |_, target| (!target.is_ready).then_some(Rejection::NotReady),
+    |rule, target| rule.sources.group.as_ref().filter(|group| group.excludes(target.seed)).map(Rejection::Excluded),
+    |rule, target| rule.sources.project.as_ref().filter(|own| own.excludes(target.seed)).map(Rejection::Excluded),
+    |rule, target| target.holder.filter(|holder| !rule.sources.contains(holder)).map(Rejection::Reserved),
+    profile_selector,
+    shoot_selector,
+    provider,
+    access_restrictions,
+    zones,
+    taints,
+    capacity,
+    region,
+];
+
+impl<'a> Rule<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot, shoot: &'a ShootEntry, choice: Choice) -> Self {
+        let same_region = snapshot.config.strategy == Strategy::SameRegion && !shoot.is_testing;
+        Rule {
+            shoot,
+            sources: snapshot.policy.sources(&shoot.key.namespace),
+            profile: snapshot.root_profile(shoot),
+            needs_region: same_region && choice == Choice::Scheduler,
+        }
+    }
+
+    /// Returns the name of the root CloudProfile. Without it, no Seed is feasible.
+    pub(super) fn profile(&self) -> Result<&'a str, Refusal> {
+        self.profile.map(|(name, _)| name).ok_or_else(|| {
+            let profile = self.shoot.profile.as_ref().map_or_else(|| "the profile".to_owned(), ToString::to_string);
+            let message = format!("{profile} or its parent does not exist or cannot be read; create or repair it");
+            Refusal { reason: PlacementReason::ProfileNotFound, message }
+        })
+    }
+
+    /// Evaluates the filters lazily, in order.
+    pub(super) fn rejections(&'a self, target: &'a Candidate<'a>) -> impl Iterator<Item = Rejection<'a>> {
+        FILTERS.into_iter().filter_map(move |filter| filter(self, target))
+    }
+
+    /// Fails with the first filter that rejects the Seed.
+    pub(super) fn check(&self, target: &Candidate<'_>) -> Result<(), Refusal> {
+        self.profile()?;
+        self.rejections(target).next().map_or(Ok(()), |rejection| Err(rejection.refusal(target.name)))
+    }
+}
+
+impl<'a> Candidate<'a> {
+    pub(super) fn new(policy: &'a Policy, seed: &'a Seed, usage: Usage) -> Self {
+        let name = seed.metadata.name.as_deref().unwrap_or_default();
+        let (holder, capacity, is_ready) = (policy.holder(name), seed.capacity(), seed.is_ready());
+        Candidate { name, seed, usage, holder, capacity, is_ready }
+    }
+
+    /// Returns the number of Shoots on the Seed other than `shoot`.
+    pub(super) fn load_without(&self, shoot: &ShootEntry) -> usize {
+        let is_counted = shoot.seed.as_deref() == Some(self.name) || self.usage.pending.contains_key(&shoot.uid);
+        self.usage.shoots.saturating_sub(usize::from(is_counted))
+    }
+}
+
+fn profile_selector<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let (name, selector) = rule.profile?;
+    (!matches_labels(selector, target.seed)).then_some(Rejection::ProfileSelector(name, selector))
+}
+
+fn shoot_selector<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    rule.shoot.selector.as_ref().filter(|selector| !selects(selector, target.seed)).map(Rejection::ShootSelector)
+}
+
+fn provider<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let ((profile, selector), actual) = (rule.profile?, &target.seed.spec.provider.type_);
+    let matches = matches_provider(selector, target.seed).unwrap_or_else(|| *actual == rule.shoot.provider);
+    (!matches).then_some(Rejection::Provider { profile, actual })
+}
+
+fn access_restrictions<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let supported = &target.seed.spec.access_restrictions;
+    let mut required = rule.shoot.access_restrictions.iter().map(String::as_str);
+    required.find(|name| supported.iter().all(|entry| entry.name != *name)).map(Rejection::AccessRestriction)
+}
+
+fn zones<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let count = target.seed.spec.provider.zones.len();
+    (rule.shoot.is_multi_zonal && count < MIN_ZONES).then_some(Rejection::Zones(count))
+}
+
+/// Checks the operators' taints. The taints of SeedBindings exist only for other schedulers.
+fn taints<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let is_tolerated = |taint: &Taint| {
+        let mut of_key = rule.shoot.tolerations.iter().filter(|toleration| toleration.key == taint.key);
+        of_key.any(|toleration| taint.value.is_none() || taint.value == toleration.value)
+    };
+    let mut taints = target.seed.spec.taints.iter();
+    taints.find(|taint| !taint.key.starts_with(TAINT_PREFIX) && !is_tolerated(taint)).map(Rejection::Taint)
+}
+
+fn capacity<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    target.capacity.filter(|capacity| target.load_without(rule.shoot) >= *capacity).map(Rejection::Full)
+}
+
+fn region<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let (wanted, actual) = (&rule.shoot.region, &target.seed.spec.provider.region);
+    (rule.needs_region && wanted != actual).then_some(Rejection::Region { wanted, actual })
+}

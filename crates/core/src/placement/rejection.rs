@@ -1,0 +1,124 @@
+//! The reasons for rejecting a Seed, and their wording.
+
+use allotment_api::catalog::SeedSelector;
+use allotment_api::placement::Taint;
+use allotment_api::reasons::PlacementReason;
+use serde::Serialize;
+
+use super::filters::MIN_ZONES;
+use super::selector::describe;
+use super::{Binding, Source};
+use crate::catalog::join_truncated;
+
+/// Maximum number of names that one message lists.
+pub(super) const MAX_NAMES: usize = 3;
+
+/// The reason why a Shoot cannot be bound.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[error("{reason}: {message}")]
+pub struct Refusal {
+    /// The machine-readable reason.
+    pub reason: PlacementReason,
+    /// The cause, for people.
+    pub message: String,
+}
+
+impl Refusal {
+    /// Returns the refusal for a `spec.seedName` that names no Seed.
+    pub fn seed_not_found(seed: &str) -> Self {
+        let message = format!("Seed {seed} does not exist; list the Seeds with `kubectl get seeds`");
+        Refusal { reason: PlacementReason::SeedNotFound, message }
+    }
+}
+
+/// A failed filter. It only borrows, so that a decision allocates nothing for the Seeds that it rejects.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Rejection<'a> {
+    Terminating,
+    NotVisible,
+    NotReady,
+    Excluded(&'a Source<'a>),
+    Reserved(&'a Binding),
+    ProfileSelector(&'a str, &'a SeedSelector),
+    ShootSelector(&'a SeedSelector),
+    Provider { profile: &'a str, actual: &'a str },
+    AccessRestriction(&'a str),
+    Zones(usize),
+    Taint(&'a Taint),
+    Full(usize),
+    Region { wanted: &'a str, actual: &'a str },
+}
+
+impl Rejection<'_> {
+    pub(super) fn reason(self) -> PlacementReason {
+        match self {
+            Self::Terminating => PlacementReason::NoReadySeed,
+            Self::NotVisible => PlacementReason::SeedNotVisible,
+            Self::NotReady => PlacementReason::SeedNotReady,
+            Self::Excluded(_) => PlacementReason::BindingSelectsNoSeed,
+            Self::Reserved(_) => PlacementReason::SeedReserved,
+            Self::ProfileSelector(..) | Self::ShootSelector(_) => PlacementReason::SelectorMismatch,
+            Self::Provider { .. } => PlacementReason::ProviderMismatch,
+            Self::AccessRestriction(_) => PlacementReason::AccessRestrictionMissing,
+            Self::Zones(_) => PlacementReason::TooFewZones,
+            Self::Taint(_) => PlacementReason::TaintNotTolerated,
+            Self::Full(_) => PlacementReason::CapacityExhausted,
+            Self::Region { .. } => PlacementReason::RegionMismatch,
+        }
+    }
+
+    /// Returns whether the filter also concerns the Shoots that the Seed already hosts.
+    pub(super) fn is_policy(self) -> bool {
+        !matches!(self, Self::Terminating | Self::NotVisible | Self::NotReady | Self::Full(_) | Self::Region { .. })
+    }
+
+    /// Describes the cause, as the predicate of a sentence about the Seed.
+    pub(super) fn cause(self) -> String {
+        match self {
+            Self::Terminating => "is being deleted".to_owned(),
+            Self::NotVisible => "is hidden from scheduling".to_owned(),
+            Self::NotReady => "is not ready".to_owned(),
+            Self::Excluded(source) => {
+                let names = join_truncated(source.bindings.iter().map(|binding| &binding.key.name), MAX_NAMES);
+                format!("is not selected by the SeedBindings of {} {} ({names})", source.kind, source.name)
+            }
+            Self::Reserved(holder) => format!("is reserved by SeedBinding {}", holder.key.name),
+            Self::ProfileSelector(profile, selector) => {
+                format!("does not match the seedSelector of CloudProfile {profile} ({})", describe(selector))
+            }
+            Self::ShootSelector(selector) => format!("does not match spec.seedSelector ({})", describe(selector)),
+            Self::Provider { actual, .. } => format!("has the provider type {actual}"),
+            Self::AccessRestriction(name) => format!("does not support the access restriction {name}"),
+            Self::Zones(count) => format!("has {count} of the {MIN_ZONES} zones that the control plane needs"),
+            Self::Taint(Taint { key, value: None }) => format!("has the taint {key}"),
+            Self::Taint(Taint { key, value: Some(value) }) => format!("has the taint {key}={value}"),
+            Self::Full(capacity) => format!("has reached its capacity of {capacity}"),
+            Self::Region { wanted, actual } => format!("is in region {actual}, not {wanted}"),
+        }
+    }
+
+    /// Describes what would make the Seed pass the filter.
+    pub(super) fn remedy(self) -> String {
+        match self {
+            Self::Terminating => "choose another Seed".to_owned(),
+            Self::NotVisible => "ask an operator to set its spec.settings.scheduling.visible".to_owned(),
+            Self::NotReady => "wait for its Ready condition".to_owned(),
+            Self::Excluded(source) => format!("select it with a SeedBinding in namespace {}", source.namespace),
+            Self::Reserved(_) => "use a project to which that binding applies".to_owned(),
+            Self::ProfileSelector(..) => "ask an operator to label the Seed, or use another profile".to_owned(),
+            Self::ShootSelector(_) => "change or remove spec.seedSelector".to_owned(),
+            Self::Provider { profile, .. } => {
+                format!("ask an operator to list that type in seedSelector.providerTypes of CloudProfile {profile}")
+            }
+            Self::AccessRestriction(_) => "remove it from spec.accessRestrictions".to_owned(),
+            Self::Zones(_) => "set the failureTolerance type to node".to_owned(),
+            Self::Taint(_) => "add it to spec.tolerations, if a whitelist allows that".to_owned(),
+            Self::Full(_) => "delete a Shoot there, or ask an operator to raise status.allocatable.shoots".to_owned(),
+            Self::Region { .. } => "name the Seed in spec.seedName, or use its region".to_owned(),
+        }
+    }
+
+    pub(super) fn refusal(self, seed: &str) -> Refusal {
+        Refusal { reason: self.reason(), message: format!("Seed {seed} {}; {}", self.cause(), self.remedy()) }
+    }
+}

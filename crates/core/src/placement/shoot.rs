@@ -1,0 +1,87 @@
+//! A Shoot, reduced to the fields that placement reads and writes.
+
+use allotment_api::catalog::{SeedSelector, Shoot, ShootSpec, Stored};
+use allotment_api::placement::{DEFAULT_SCHEDULER, ShootStatus, Toleration};
+use k8s_openapi::jiff::Timestamp;
+
+use super::policy::created;
+use crate::catalog::{ProfileKey, used_profile};
+use crate::write::ObjectKey;
+
+/// The placement requirements and the current placement of a Shoot.
+#[derive(Clone, Debug)]
+pub struct ShootEntry {
+    /// The namespace and name.
+    pub key: ObjectKey,
+    /// The UID.
+    pub uid: String,
+    /// The resourceVersion, or 0 if the Shoot is not stored yet.
+    pub version: u64,
+    /// The creation time. Older Shoots are placed first.
+    pub created: Option<Timestamp>,
+    /// The Shoot's profile, if its reference is valid.
+    pub profile: Option<ProfileKey>,
+    /// The Seed in `spec.seedName`.
+    pub seed: Option<String>,
+    /// The stored status.
+    pub status: ShootStatus,
+    /// Whether the platform maintains the placement. It leaves terminating and undecodable Shoots alone.
+    pub is_active: bool,
+    /// The scheduler that places the Shoot, unless it is the built-in one.
+    pub(super) other_scheduler: Option<String>,
+    pub(super) region: String,
+    pub(super) provider: String,
+    pub(super) is_testing: bool,
+    pub(super) is_multi_zonal: bool,
+    pub(super) selector: Option<SeedSelector>,
+    pub(super) tolerations: Vec<Toleration>,
+    pub(super) access_restrictions: Vec<String>,
+}
+
+impl ShootEntry {
+    /// Returns whether the Shoot is waiting for the built-in scheduler.
+    pub fn is_pending(&self) -> bool {
+        self.is_active && self.seed.is_none() && self.other_scheduler.is_none()
+    }
+}
+
+impl From<Shoot> for ShootEntry {
+    fn from(Shoot { metadata, spec, status }: Shoot) -> Self {
+        let key = ObjectKey::of(&metadata);
+        let profile = used_profile(&spec).map(|reference| ProfileKey::of(&reference, &key.namespace));
+        let tolerance = spec.control_plane.and_then(|plane| plane.high_availability?.failure_tolerance);
+        ShootEntry {
+            key,
+            created: created(&metadata),
+            uid: metadata.uid.unwrap_or_default(),
+            version: metadata.resource_version.and_then(|text| text.parse().ok()).unwrap_or(0),
+            profile,
+            seed: spec.seed_name.filter(|name| !name.is_empty()),
+            status: status.unwrap_or_default(),
+            is_active: metadata.deletion_timestamp.is_none(),
+            other_scheduler: spec.scheduler_name.filter(|name| !name.is_empty() && name != DEFAULT_SCHEDULER),
+            region: spec.region.unwrap_or_default(),
+            provider: spec.provider.map(|provider| provider.type_).unwrap_or_default(),
+            is_testing: spec.purpose.as_deref() == Some("testing"),
+            is_multi_zonal: tolerance.is_some_and(|tolerance| tolerance.type_ == "zone"),
+            selector: spec.seed_selector,
+            tolerations: spec.tolerations,
+            access_restrictions: spec.access_restrictions.into_iter().map(|restriction| restriction.name).collect(),
+        }
+    }
+}
+
+impl From<Stored<Shoot>> for ShootEntry {
+    /// Converts a stored Shoot. An undecodable one still uses the capacity of its Seed.
+    fn from(stored: Stored<Shoot>) -> Self {
+        match stored {
+            Stored::Read(shoot) => shoot.into(),
+            Stored::Unread(raw) => {
+                let seed_name = raw.spec["seedName"].as_str().map(str::to_owned);
+                let spec = ShootSpec { seed_name, ..ShootSpec::default() };
+                let shoot = Shoot { metadata: raw.metadata, spec, status: None };
+                ShootEntry { is_active: false, ..ShootEntry::from(shoot) }
+            }
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! The filters, the bindings, the strategies and their reports.
+
+use allotment_api::placement::{CONFIG_PROFILES_ANNOTATION, CONFIG_PURPOSE_LABEL};
+use allotment_api::reasons::PlacementReason::*;
+use allotment_api::tenancy::names::COPIED_FROM;
+use allotment_core::placement::views::{Diagram, PlacementMap};
+use allotment_core::placement::{SchedulerConfig, Strategy, bound_status, pending_status, status_events};
+use k8s_openapi::api::core::v1::ConfigMap;
+
+use super::*;
+
+fn in_region(region: &str) -> Value {
+    json!({"spec": {"provider": {"region": region}}})
+}
+
+fn with_seeds(names: &[&str]) -> Snapshot {
+    let mut snapshot = platform();
+    names.iter().for_each(|name| add_seed(&mut snapshot, name, &json!({})));
+    snapshot
+}
+
+fn reach(snapshot: &Snapshot, namespace: &str) -> String {
+    feasible(snapshot, &shoot(namespace, "s", &json!({}))).concat()
+}
+
+#[test]
+fn each_filter_has_its_reason() {
+    let tainted = |taint: Value| json!({"spec": {"taints": [taint]}});
+    let tolerates = |value: Option<&str>| json!({"tolerations": [{"key": "k", "value": value}]});
+    let zonal = json!({"controlPlane": {"highAvailability": {"failureTolerance": {"type": "zone"}}}});
+    let restricted = json!({"accessRestrictions": [{"name": "eu-only"}]});
+    for (seed, spec, expected) in [
+        (json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}), json!({}), Some(NoReadySeed)),
+        (json!({"spec": {"settings": {"scheduling": {"visible": false}}}}), json!({}), Some(SeedNotVisible)),
+        (json!({"status": null}), json!({}), Some(SeedNotReady)),
+        (json!({}), json!({"cloudProfileName": "other"}), Some(ProfileNotFound)),
+        (json!({}), json!({"seedSelector": {"matchLabels": {"id": "y"}}}), Some(SelectorMismatch)),
+        (json!({}), json!({"seedSelector": {"matchLabels": {"name.seed.gardener.cloud/x": "true"}}}), None),
+        (json!({}), json!({"seedSelector": {"providerTypes": ["gcp"]}}), Some(SelectorMismatch)),
+        (json!({"spec": {"provider": {"type": "gcp"}}}), json!({}), Some(ProviderMismatch)),
+        (json!({}), restricted.clone(), Some(AccessRestrictionMissing)),
+        (json!({"spec": restricted}), restricted, None),
+        (json!({"spec": {"provider": {"zones": ["a", "b"]}}}), zonal.clone(), Some(TooFewZones)),
+        (json!({"spec": {"provider": {"zones": ["a", "b", "c"]}}}), zonal, None),
+        (tainted(json!({"key": "k"})), json!({}), Some(TaintNotTolerated)),
+        (tainted(json!({"key": "k"})), tolerates(Some("v")), None),
+        (tainted(json!({"key": "k", "value": "v"})), tolerates(None), Some(TaintNotTolerated)),
+        (tainted(json!({"key": "k", "value": "v"})), tolerates(Some("v")), None),
+        (tainted(json!({"key": "seedbinding.allotment.dev/stale"})), json!({}), None),
+        (json!({"status": {"allocatable": {"shoots": "0"}}}), json!({}), Some(CapacityExhausted)),
+        (in_region("us"), json!({}), Some(RegionMismatch)),
+        (in_region("us"), json!({"purpose": "testing"}), None),
+        // Earlier releases stored these fields without a schema.
+        (json!({}), json!({"purpose": 5, "tolerations": "all", "seedName": []}), None),
+    ] {
+        let mut snapshot = platform();
+        add_seed(&mut snapshot, "x", &seed);
+        let reason = place(&snapshot, &shoot("team", "s", &spec)).err().map(|refusal| refusal.reason);
+        assert_eq!(reason, expected, "{seed} {spec}");
+    }
+}
+
+#[test]
+fn root_profile_selects_seeds_and_provider_types() {
+    let mut snapshot = with_seeds(&["x"]);
+    add_seed(&mut snapshot, "y", &json!({"spec": {"provider": {"type": "gcp"}}}));
+    snapshot.set_parent(&ObjectKey::new("team", "own"), Some("central".to_owned()));
+    let shoot = shoot("team", "s", &json!({"cloudProfile": {"kind": "PrivateCloudProfile", "name": "own"}}));
+    for (selector, expected) in [
+        (json!({"providerTypes": ["gcp"]}), "y"),
+        (json!({"providerTypes": ["*"]}), "xy"),
+        (json!({"matchLabels": {"id": "y"}}), ""),
+    ] {
+        snapshot.set_profile("central", Some(decode(selector)));
+        assert_eq!(feasible(&snapshot, &shoot).concat(), expected);
+    }
+}
+
+#[test]
+fn bindings_unite_within_a_source_and_intersect_across_sources() {
+    let mut snapshot = with_seeds(&["x", "y", "z"]);
+    add_binding(&mut snapshot, GROUP, "one", 0, false, &["x"]);
+    add_binding(&mut snapshot, GROUP, "two", 0, false, &["y"]);
+    add_binding(&mut snapshot, "garden-a", "own", 0, false, &["y", "z"]);
+    let copy = json!({"metadata": {"labels": {COPIED_FROM: "acme"}}, "taintSeed": true, "seedSelector": {}});
+    snapshot.policy.set_binding(&ObjectKey::new("garden-a", "forged"), Some(&decode(copy)));
+    assert_eq!(["garden-a", "garden-b", "team"].map(|namespace| reach(&snapshot, namespace)), ["y", "xy", "xyz"]);
+
+    add_project(&mut snapshot, "b", "recreated");
+    assert_eq!(reach(&snapshot, "garden-b"), "xyz", "a new project with the same name is no member");
+}
+
+#[test]
+fn oldest_binding_holds_a_seed_and_a_name() {
+    let mut snapshot = with_seeds(&["x", "y"]);
+    add_binding(&mut snapshot, "garden-c", "later", 2, true, &["x"]);
+    add_binding(&mut snapshot, GROUP, "older", 1, true, &["x"]);
+    add_binding(&mut snapshot, "garden-c", "older", 3, true, &["y"]);
+    assert_eq!(["garden-a", "garden-c", "team"].map(|namespace| reach(&snapshot, namespace)), ["x", "", "y"]);
+    snapshot.policy.set_binding(&ObjectKey::new(GROUP, "older"), None);
+    assert_eq!(["garden-a", "garden-c"].map(|namespace| reach(&snapshot, namespace)), ["", "xy"]);
+}
+
+#[test]
+fn refusal_counts_seeds_and_names_the_furthest_reason() {
+    let mut snapshot = with_seeds(&["x", "y"]);
+    add_seed(&mut snapshot, "z", &in_region("us"));
+    add_binding(&mut snapshot, GROUP, "private", 0, true, &["x", "y"]);
+    let refusal = place(&snapshot, &shoot("team", "s", &json!({}))).unwrap_err();
+    assert_eq!(refusal.to_string(), "RegionMismatch: 3 seeds: 2 SeedReserved (by private), 1 RegionMismatch");
+}
+
+#[test]
+fn fewest_shoots_win_and_the_name_breaks_ties() {
+    let mut snapshot = with_seeds(&["x", "y", "z"]);
+    store(&mut snapshot, &shoot("team", "bound", &json!({"seedName": "x"})));
+    let mut scheduler = Scheduler::new(&snapshot, NOW);
+    assert_eq!(["1", "2", "3"].map(|name| scheduler.place(&shoot("team", name, &json!({}))).unwrap()), ["y", "z", "x"]);
+}
+
+#[test]
+fn minimal_distance_prefers_the_region_map_to_similar_names() {
+    let mut snapshot = platform();
+    for region in ["ap-west-1", "eu-north-1", "us-east-2"] {
+        add_seed(&mut snapshot, region, &in_region(region));
+    }
+    for (profiles, distances, expected, errors) in [
+        ("other, central", "us-east-2: 10\nap-west-1: 20", "us-east-2", 0),
+        ("other", "us-east-2: 10", "eu-north-1", 0),
+        ("central", "nowhere: 1", "eu-north-1", 0),
+        ("central", "us-east-2: near", "eu-north-1", 1),
+    ] {
+        let maps: [ConfigMap; 2] = decode(json!([
+            {"metadata": {"name": "allotment-scheduler"}, "data": {"strategy": "MinimalDistance"}},
+            {"metadata": {"labels": {CONFIG_PURPOSE_LABEL: "region-config"},
+                "annotations": {CONFIG_PROFILES_ANNOTATION: profiles}}, "data": {"eu-west-1": distances}}]));
+        snapshot.config = SchedulerConfig::read(Strategy::SameRegion, &maps);
+        assert_eq!(place(&snapshot, &shoot("team", "s", &json!({}))), Ok(expected), "{distances}");
+        assert_eq!(snapshot.config.errors.len(), errors);
+    }
+}
+
+#[test]
+fn status_changes_only_with_its_text() {
+    let (mut snapshot, mut shoot) = (platform(), shoot("garden-a", "s", &json!({})));
+    let refusal = place(&snapshot, &shoot).unwrap_err();
+    shoot.status = pending_status(&shoot, &refusal, NOW);
+    assert_eq!(pending_status(&shoot, &refusal, Timestamp::MAX), shoot.status);
+
+    add_seed(&mut snapshot, "x", &json!({"spec": {"taints": [{"key": "k"}]}}));
+    add_binding(&mut snapshot, "garden-c", "private", 0, true, &["x"]);
+    let bound = bound_status(&snapshot, &shoot, "x", NOW);
+    let events = status_events(&shoot.status, &bound);
+    let events: Vec<_> = events.iter().map(|(type_, condition)| format!("{type_} {}", condition.reason)).collect();
+    assert_eq!(events, ["Normal Scheduled", "Warning TaintNotTolerated", "Warning SeedReserved"]);
+    assert_eq!(bound.last_operation, None);
+    shoot.status = bound;
+    assert_eq!(bound_status(&snapshot, &shoot, "x", Timestamp::MAX), shoot.status);
+}
+
+#[test]
+fn diagrams_group_seeds_and_escape_text() {
+    let mut snapshot = with_seeds(&["x", "y"]);
+    add_seed(&mut snapshot, "z", &in_region("<b>\""));
+    add_binding(&mut snapshot, GROUP, "private", 0, true, &["x", "y"]);
+    let diagram = Diagram::new(&PlacementMap::new(&snapshot, None));
+    for (text, edge) in [(diagram.to_dot(), "->"), (diagram.to_svg(), "<path")] {
+        assert_eq!(text.matches(edge).count(), 2, "{text}");
+        assert!(text.contains("reserved by private") && text.contains("&#60;b&#62;&#34;"), "{text}");
+    }
+}
