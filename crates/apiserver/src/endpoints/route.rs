@@ -99,7 +99,10 @@ fn check_custom(resource: &RegisteredResource, info: &RequestInfo, parts: &Parts
         "" => resource.version().verbs.contains(&info.verb),
         "status" if subresources.status => SUBRESOURCE_VERBS.contains(&info.verb),
         "scale" if subresources.scale.is_some() => SUBRESOURCE_VERBS.contains(&info.verb),
-        _ => return Err(ApiError::not_found(subject(resource, &info.name))),
+        name => match subresources.others.iter().find(|other| other.name == name) {
+            Some(other) => other.verbs.contains(&info.verb),
+            None => return Err(ApiError::not_found(subject(resource, &info.name))),
+        },
     };
     if !supported {
         return Err(not_supported(resource, info.verb));

@@ -7,6 +7,7 @@ use allotment_store::Tenant;
 use async_trait::async_trait;
 
 use crate::auth::UserInfo;
+use crate::registry::Subresource;
 use crate::status::ApiError;
 
 /// The operation under admission.
@@ -63,6 +64,11 @@ pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     /// Returns whether the plugin handles writes to this resource. `namespace` is empty for cluster-scoped objects.
     /// Other writes skip the plugin entirely.
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool;
+
+    /// Returns the subresources to add to a custom resource of the platform tenant, which its CRD cannot declare.
+    fn subresources(&self, _group: &str, _resource: &str) -> Vec<Subresource> {
+        Vec::new()
+    }
 
     /// Acquires the locks that serialize this write with conflicting ones. The server holds the guard until the write
     /// succeeds or fails.

@@ -116,7 +116,7 @@ impl ApiServer {
             if is_cached(&event.entry.resource)
                 && let Some(tenant) = self.known_tenant(&event.tenant)
             {
-                tenant.apply(&event).await;
+                tenant.apply(&event, self).await;
                 if event.entry.resource.as_str() == CLUSTER_ROLES {
                     self.aggregation().enqueue(&event.tenant);
                 }
@@ -164,7 +164,7 @@ impl ApiServer {
         let query = ListQuery { scope, at: None, after: None, limit: 0 };
         let page = self.store().list(query).await.map_err(|error| crate::endpoints::api_error(&error))?;
         // Replace all custom kinds, because a reload may follow missed deletions.
-        let kinds: Vec<_> = page.entries.iter().filter_map(|entry| tenant.kind_of(entry)).collect();
+        let kinds: Vec<_> = page.entries.iter().filter_map(|entry| tenant.kind_of(entry, self)).collect();
         let registry = tenant.registry();
         if !kinds.is_empty() || registry.custom_kinds().next().is_some() {
             tenant.set_registry(Arc::new(registry.with_custom(kinds)));
@@ -175,19 +175,19 @@ impl ApiServer {
 }
 
 impl TenantState {
-    async fn apply(&self, event: &Event) {
+    async fn apply(&self, event: &Event, server: &ApiServer) {
         if event.entry.resource.as_str() != CRDS {
             self.access.apply(event);
         } else if event.revision > *self.loaded.lock().await {
             // The initial list includes older events. Replaying them could restore a deleted CRD.
-            self.apply_crd(event);
+            self.apply_crd(event, server);
         }
     }
 
     /// Updates the registry for a changed CRD.
-    fn apply_crd(&self, event: &Event) {
+    fn apply_crd(&self, event: &Event, server: &ApiServer) {
         let deleted = event.kind == EventKind::Deleted;
-        let kind = if deleted { None } else { self.kind_of(&event.entry) };
+        let kind = if deleted { None } else { self.kind_of(&event.entry, server) };
         let registry = self.registry();
         // A CRD is named `PLURAL.GROUP`.
         let others =
@@ -196,13 +196,20 @@ impl TenantState {
         self.set_registry(Arc::new(registry.with_custom(kinds)));
     }
 
-    fn kind_of(&self, entry: &Arc<Entry>) -> Option<Arc<crate::registry::Kind>> {
+    fn kind_of(&self, entry: &Arc<Entry>, server: &ApiServer) -> Option<Arc<crate::registry::Kind>> {
         let Ok(Value::Object(object)) = json::parse(&entry.body()) else { return None };
         if !crd::is_established(&object) {
             return None;
         }
         match crd::kind_from_crd(&object, Some(entry), &self.interner) {
-            Ok(kind) => Some(Arc::new(kind)),
+            Ok(mut kind) => {
+                for plugin in server.admission().iter().filter(|_| self.tenant.is_platform()) {
+                    for version in &mut kind.versions {
+                        version.subresources.others.extend(plugin.subresources(&kind.group, &kind.plural));
+                    }
+                }
+                Some(Arc::new(kind))
+            }
             Err(errors) => {
                 // The CRD passed validation, so a newer server version must have written it.
                 let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();

@@ -1,5 +1,6 @@
 //! The ordered chain of admission plugins for the platform API.
 
+use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use async_trait::async_trait;
@@ -32,6 +33,10 @@ impl Chain {
 impl InProcessAdmission for Chain {
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
         self.plugins.iter().any(|plugin| plugin.covers(group, resource, namespace))
+    }
+
+    fn subresources(&self, group: &str, resource: &str) -> Vec<Subresource> {
+        self.plugins.iter().flat_map(|plugin| plugin.subresources(group, resource)).collect()
     }
 
     async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
