@@ -12,6 +12,7 @@ pub mod controlplanes;
 mod deprecated;
 mod error;
 pub mod framework;
+pub mod placement;
 pub mod providers;
 pub mod releases;
 mod remote;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use allotment_core::placement::Strategy;
 use allotment_pki::KeySource;
 use kube::Client;
 
@@ -77,7 +78,8 @@ impl ControllersBuilder {
         self.registry.start()
     }
 
-    fn default_areas(self, settings: &Settings, providers: ProviderRegistry) -> Self {
+    /// Adds the requests area, and the catalog unless `settings` disables it.
+    pub fn default_areas(self, settings: &Settings, providers: ProviderRegistry) -> Self {
         let builder = self.requests(settings, providers);
         if settings.without_catalog { builder } else { builder.catalog() }
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
 use allotment_core::controlplanes::kubernetes::ServiceType;
+use allotment_core::placement::Strategy;
 use allotment_machinery::names::dns1123_subdomain;
 use clap::Args;
 
@@ -17,6 +18,10 @@ pub(crate) struct ControlPlaneFlags {
     /// kubernetes for `controllers`]
     #[arg(long, value_name = "RUNTIME", help_heading = HEADING)]
     pub(crate) controlplane_runtime: Option<RuntimeKind>,
+    /// How a Shoot's region affects the choice of its Seed: SameRegion or MinimalDistance. The ConfigMap
+    /// garden/allotment-scheduler overrides it
+    #[arg(long, value_name = "STRATEGY", default_value = "SameRegion", help_heading = HEADING)]
+    pub(crate) scheduling_strategy: Strategy,
     /// Directory of channels and templates that replaces the embedded one. Start from `allot channels export`
     #[arg(long, value_name = "DIR", help_heading = HEADING)]
     pub(crate) channels: Option<PathBuf>,

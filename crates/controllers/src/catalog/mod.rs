@@ -9,4 +9,4 @@ mod refresh;
 mod setup;
 mod undecodable;
 
-pub(crate) use setup::register;
+pub(crate) use setup::{PAGE_SIZE, PRIVATE_PAGE_SIZE, register};

@@ -18,9 +18,9 @@ use super::undecodable::UndecodableShootController;
 use crate::framework::{Controllers, ObjectKey, Registry, WatchOptions};
 
 /// List page size for CloudProfiles and Shoots.
-const PAGE_SIZE: u32 = 500;
+pub(crate) const PAGE_SIZE: u32 = 500;
 /// List page size for private profiles, which can exceed 100 KB each with their rendered result.
-const PRIVATE_PAGE_SIZE: u32 = 100;
+pub(crate) const PRIVATE_PAGE_SIZE: u32 = 100;
 /// Delay before retrying the refresh of a profile's dependents when the cache is too stale.
 const REFRESH_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 

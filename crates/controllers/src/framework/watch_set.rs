@@ -100,6 +100,8 @@ where
         let Watch { options, mut sinks } = *self;
         let api = (options.api)(client, &options.namespace);
         tasks.spawn(run_watcher(api, options.config, synced, move |event: Event<K>| {
+            // Caches drop the managed fields, which cost more to clone than the rest of the object.
+            let event = event.modify(|object| object.meta_mut().managed_fields = None);
             // The last sink gets the original, so a watch with one sink never clones.
             let events = std::iter::repeat_n(event, sinks.len());
             sinks.iter_mut().zip(events).for_each(|(sink, event)| sink(event));
