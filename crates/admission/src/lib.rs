@@ -10,6 +10,7 @@ pub mod catalog;
 pub mod controlplanes;
 mod deprecated;
 pub mod lookup;
+pub mod placement;
 mod requests;
 pub mod tenancy;
 mod warnings;

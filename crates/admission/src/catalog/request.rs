@@ -4,6 +4,8 @@ use allotment_api::catalog::{
     CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileSpec, PrivateCloudProfileStatus, REMOVED_VERSIONS,
     RemovedVersion, ShootSpec,
 };
+use allotment_api::placement::BINDING_SUBRESOURCE;
+use allotment_api::names::CLUSTER_UID;
 use allotment_core::catalog::{reference, reference_fields, removed_versions};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::Value;
@@ -111,14 +113,16 @@ impl<'a> ParsedRequest<'a> {
         write: &'a Write<'a>,
         parse: impl FnOnce(&Write<'_>) -> Subject,
     ) -> Result<Option<Self>, Denial> {
-        if !handles_kind(GROUP, write.kind) || config.is_own(write.caller) {
+        // The Shoots of the provider `gardener` come from templates, so they are validated like a user's.
+        let is_templated = write.kind == "Shoot" && write.object.at(&["metadata", "labels", CLUSTER_UID]).is_some();
+        if !handles_kind(GROUP, write.kind) || (config.is_own(write.caller) && !is_templated) {
             return Ok(None);
         }
         let platform = config.is_platform(write.caller);
         if !write.subresource.is_empty() {
             let (subresource, kind) = (write.subresource, write.kind);
             let message = format!("only the platform may write the {subresource} of a {kind}; change the spec instead");
-            return if platform || write.operation == Operation::Delete {
+            return if platform || write.operation == Operation::Delete || subresource == BINDING_SUBRESOURCE {
                 Ok(None)
             } else {
                 Err(Denial::Forbidden(message))

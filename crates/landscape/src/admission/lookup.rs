@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 /// Timeout for one plugin's lookups in one stage: half of the webhook timeout.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit that stops rules which never run out of lookups. The current rules need at most four rounds.
+/// Limit that stops rules which never run out of lookups. The current rules need at most six rounds.
 const MAX_ROUNDS: usize = 8;
 /// Objects per page of a list. One private profile can be a hundred kilobytes.
 const PAGE_SIZE: u32 = 100;
@@ -129,7 +129,7 @@ where
     }
 }
 
-/// A verb on an object. Empty fields are omitted from the review.
+/// A verb on an object, or on its `resource/subresource`. Empty fields are omitted from the review.
 pub(super) struct Permission<'a> {
     pub(super) verb: &'a str,
     pub(super) group: &'a str,
@@ -145,12 +145,14 @@ pub(super) async fn is_allowed(
     permission: Permission<'_>,
 ) -> Result<bool, LookupError> {
     let Permission { verb, group, resource, namespace, name } = permission;
+    let (main_resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
     let non_empty = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let attributes = ResourceAttributes {
         group: non_empty(group),
         name: non_empty(name),
         namespace: non_empty(namespace),
-        resource: non_empty(resource),
+        resource: non_empty(main_resource),
+        subresource: non_empty(subresource),
         verb: non_empty(verb),
         ..ResourceAttributes::default()
     };

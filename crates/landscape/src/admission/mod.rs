@@ -10,6 +10,7 @@ pub(crate) mod controlplanes;
 mod locks;
 mod lookup;
 mod pending_writes;
+pub(crate) mod placement;
 pub(crate) mod releases;
 pub(crate) mod requests;
 pub(crate) mod tenancy;

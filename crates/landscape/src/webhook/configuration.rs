@@ -183,7 +183,8 @@ impl Configurations<'_> {
             match_policy: Some("Equivalent".to_owned()),
             namespace_selector: Some(LabelSelector::default()),
             object_selector: Some(LabelSelector::default()),
-            side_effects: "None".to_owned(),
+            // Admitting a `spec.seedName` reserves capacity on the Seed.
+            side_effects: "NoneOnDryRun".to_owned(),
             timeout_seconds: Some(TIMEOUT_SECS),
             admission_review_versions: vec!["v1".to_owned()],
         };

@@ -1,0 +1,101 @@
+//! Seeds: their fields, their labels and the metadata that only the platform writes.
+
+use allotment_api::placement::{SEED_FINALIZER, Seed, SeedSpec};
+use allotment_api::tenancy::names::TAINT_SEEDS;
+use allotment_core::metadata::has_finalizer;
+use allotment_core::placement::{Strategy, Usage, seed_labels, seed_metadata};
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::names;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::{Halt, Lookup, LookupResults, decode, deny_if_any, invalid};
+use crate::{Config, Denial, Operation, Write};
+
+/// Returns the metadata to store for a client's write: derived labels, the finalizer and the stored usage record.
+pub fn maintained_metadata(config: &Config, write: &Write<'_>) -> Option<ObjectMeta> {
+    if config.is_own(write.caller) || !write.subresource.is_empty() {
+        return None;
+    }
+    let (mut new, old) = (decode::<Seed>(write.object).ok()?, decode::<Seed>(write.old).ok());
+    let (usage, strategy) = old.as_ref().map(|old| (Usage::of(old), Strategy::published_on(old))).unwrap_or_default();
+    new.metadata.deletion_timestamp = old.and_then(|old| old.metadata.deletion_timestamp);
+    Some(seed_metadata(&new, &usage, strategy))
+}
+
+/// Validates a client's write and returns warnings.
+pub fn validate(config: &Config, write: &Write<'_>, results: &LookupResults) -> Result<Vec<String>, Halt> {
+    if config.is_own(write.caller) {
+        return Ok(Vec::new());
+    }
+    let old = decode::<Seed>(write.old).ok();
+    let name = old.as_ref().and_then(|old| old.metadata.name.clone()).unwrap_or_default();
+    let is_used = || results.answer(Lookup::HostsShoots(name.clone()));
+    if write.operation == Operation::Delete {
+        let warning = format!("Seed {name} hosts Shoots: deletion will complete when they are migrated or deleted");
+        return Ok(is_used()?.then_some(warning).into_iter().collect());
+    }
+    let new: Seed = decode(write.object)?;
+    if !write.subresource.is_empty() {
+        return deny_if_any(check_capacity(&new).into_iter().collect()).map(|()| Vec::new());
+    }
+    let mut errors = check_spec(&new.spec);
+    let path = Path::new("metadata").child("name");
+    errors.extend(invalid(&path, new.metadata.name.as_deref().unwrap_or_default(), names::dns1123_label));
+    deny_if_any(errors)?;
+
+    let Some(old) = old else { return Ok(Vec::new()) };
+    let is_released = has_finalizer(&old.metadata, SEED_FINALIZER) && !has_finalizer(&new.metadata, SEED_FINALIZER);
+    let is_admin = config.is_platform(write.caller);
+    let message = if Usage::of(&new) != Usage::of(&old) {
+        "metadata.annotations: only the platform may change the usage record; keep the stored value".to_owned()
+    } else if seed_labels(&new) != seed_labels(&old) && !is_admin && !results.answer(Lookup::IsOperator)? {
+        format!("changing a Seed's labels, provider or region requires the verb {TAINT_SEEDS} on seedbindings")
+    } else if new.is_externally_managed() != old.is_externally_managed() && is_used()? {
+        "spec: a Seed with Shoots cannot start or stop being externally managed; create another Seed".to_owned()
+    } else if is_released && !is_admin && is_used()? {
+        format!("metadata.finalizers: the platform removes {SEED_FINALIZER} when the Seed's Shoots have left")
+    } else {
+        return Ok(Vec::new());
+    };
+    Err(Denial::Forbidden(message).into())
+}
+
+fn check_spec(spec: &SeedSpec) -> Vec<FieldError> {
+    let (path, provider) = (Path::new("spec").child("provider"), &spec.provider);
+    let mut errors = invalid(&path.child("region"), &provider.region, names::label_value);
+    for (field, value) in [("type", &provider.type_), ("region", &provider.region)] {
+        if value.is_empty() {
+            errors.push(FieldError::required(&path.child(field), "the scheduler compares it with that of a Shoot"));
+        }
+    }
+    for (index, zone) in provider.zones.iter().enumerate() {
+        let path = path.child("zones").index(index);
+        errors.extend(invalid(&path, zone, names::label_value));
+        if provider.zones[..index].contains(zone) {
+            errors.push(FieldError::duplicate(&path, zone));
+        }
+    }
+    for (index, taint) in spec.taints.iter().enumerate() {
+        let path = Path::new("spec").child("taints").index(index);
+        errors.extend(invalid(&path.child("key"), &taint.key, names::qualified_name));
+        errors.extend(invalid(&path.child("value"), taint.value.as_deref().unwrap_or_default(), names::label_value));
+    }
+    for (field, reference) in [("clusterRef", &spec.cluster_ref), ("secretRef", &spec.secret_ref)] {
+        let (path, Some(reference)) = (Path::new("spec").child(field), reference) else { continue };
+        errors.extend(invalid(&path.child("name"), &reference.name, names::dns1123_subdomain));
+        if let Some(namespace) = &reference.namespace {
+            errors.extend(invalid(&path.child("namespace"), namespace, names::dns1123_label));
+        }
+    }
+    if spec.cluster_ref.is_some() && spec.secret_ref.is_some() {
+        errors.push(FieldError::forbidden(&Path::new("spec").child("secretRef"), "set either clusterRef or secretRef"));
+    }
+    errors
+}
+
+fn check_capacity(seed: &Seed) -> Option<FieldError> {
+    let amount = seed.status.as_ref()?.allocatable.as_ref()?.shoots.as_ref()?;
+    let path = Path::new("status").child("allocatable").child("shoots");
+    let is_invalid = amount.quantity().is_none_or(|quantity| quantity.nanos() < 0);
+    is_invalid.then(|| FieldError::invalid(&path, amount.text(), "must be a number that is not negative"))
+}
