@@ -9,6 +9,7 @@ mod controlplanes;
 mod inspect;
 mod limits;
 mod local;
+mod placement;
 #[cfg(test)]
 mod reference;
 mod release;
@@ -111,8 +112,14 @@ pub(crate) enum Command {
     Tree(Tree),
     /// Show cluster capacity, pending requests and provider health
     Top(Top),
-    /// Preview how requests would be scheduled, without changing anything
+    /// Preview how requests would be scheduled, or what a SeedBinding or ProjectGroup would change
     Simulate(Simulate),
+    /// Show where Shoots can be placed
+    #[command(subcommand)]
+    Placement(PlacementCommand),
+    /// Manage Shoots
+    #[command(subcommand)]
+    Shoot(ShootCommand),
     /// Render, lint and compare cloud profiles
     #[command(subcommand)]
     Catalog(Catalog),

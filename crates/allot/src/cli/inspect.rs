@@ -122,20 +122,26 @@ Examples:
   allot simulate -n team-a -f shape.yaml --count 500 --purpose-file purposes.yaml
   allot simulate --drain allot-clusters/workload-x7k2 --purpose workload --count 20
   allot simulate --without-provider local --purpose mcp -o json
+  allot simulate -f seedbinding.yaml
+  allot simulate --without-binding gardenprojectgroup-acme/eu-only
 
 Runs the real scheduler on a snapshot of the platform, with the clock stopped. Nothing is written. Requests that \
 are already pending take part, and without options only those are reported.
 
 Requires permission to list Namespaces, ClusterProviders, Purposes, TraitEquivalences, Clusters, ClusterRequests \
-and ClusterRequestGrants.")]
+and ClusterRequestGrants.
+
+For SeedBindings and ProjectGroups, shows which projects lose or gain Seeds and which Shoots fall out of policy, as \
+far as you can read them.")]
 pub(crate) struct Simulate {
-    /// Namespace of the simulated requests [default: from the file or the kubeconfig context]
+    /// Namespace of the simulated objects [default: from the file or the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
     /// Number of requests to simulate
     #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100_000), requires = "spec_source")]
     pub(crate) count: u32,
-    /// YAML or JSON file with a ClusterRequest to use as the template, or `-` for stdin
+    /// YAML or JSON file with a ClusterRequest to use as the template, or with new or changed SeedBindings and
+    /// ProjectGroups, or `-` for stdin
     #[arg(short, long, value_name = "FILE", conflicts_with = "purposes")]
     pub(crate) file: Option<PathBuf>,
     #[command(flatten)]
@@ -149,6 +155,12 @@ pub(crate) struct Simulate {
     /// Simulate that this ClusterProvider is not ready (repeatable)
     #[arg(long, value_name = "NAME")]
     pub(crate) without_provider: Vec<String>,
+    /// Simulate that this SeedBinding is deleted (repeatable)
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
+    pub(crate) without_binding: Vec<String>,
+    /// Simulate that this ProjectGroup and its SeedBindings are deleted (repeatable)
+    #[arg(long, value_name = "NAME", value_parser = super::object_name)]
+    pub(crate) without_group: Vec<String>,
     /// The --provisioning-deadline that the platform runs with
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) provisioning_deadline: Duration,

@@ -125,7 +125,7 @@ pub(crate) enum Explain {
     /// Show a NestedControlPlane's components, their restarts, and what they wait for
     #[command(visible_alias = "nestedcontrolplane")]
     Ncp(super::ExplainNcp),
-    /// Check a Shoot against its cloud profile, and list the profiles it can switch to
+    /// Check a Shoot against its cloud profile and every Seed, and list the profiles it can switch to
     Shoot(ExplainShoot),
     /// Show a CloudProfile's dependents, the versions they use, and what blocks its deletion
     #[command(name = "cloudprofile")]

@@ -19,6 +19,7 @@ mod listing;
 mod local;
 mod manifests;
 mod merge;
+mod placement;
 mod profiles;
 mod provider_guard;
 mod release;
@@ -36,7 +37,8 @@ mod versions;
 mod wait;
 
 use crate::cli::{
-    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Share, Store,
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, PlacementCommand,
+    Share, ShootCommand, Store,
 };
 use crate::exit::Outcome;
 
@@ -70,6 +72,8 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         }
         Command::Tree(arguments) => tree::run(target, arguments).await,
         Command::Top(arguments) => top::run(target, arguments).await,
+        Command::Placement(PlacementCommand::Map(arguments)) => placement::map::run(target, arguments).await,
+        Command::Shoot(ShootCommand::Migrate(arguments)) => placement::migrate::run(target, arguments).await,
         Command::Simulate(arguments) => simulate::run(target, arguments).await,
         Command::Catalog(Catalog::Render(arguments)) => catalog::render(&arguments),
         Command::Catalog(Catalog::Lint(arguments)) => catalog::lint(target, &arguments).await,

@@ -31,30 +31,52 @@ pub(super) fn manifest(file: Option<&Path>, spec_args: &SpecArgs) -> anyhow::Res
         let spec = serde_json::to_value(spec(spec_args))?;
         return Ok(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "metadata": {}, "spec": spec}));
     };
-    let mut documents = documents(path, "ClusterRequest")?;
-    match (documents.pop(), documents.len()) {
-        (Some(only), 0) => Ok(only),
-        (None, _) => bail!("{} contains no ClusterRequest", display_name(path)),
-        (Some(_), more) => bail!("{} contains {} ClusterRequests; pass only one", display_name(path), more + 1),
-    }
+    ManifestFile::read(path)?.request()
 }
 
 /// Reads the objects of one Allotment kind from a file, or from stdin for `-`. Skips other kinds.
 pub(super) fn documents(path: &Path, kind: &str) -> anyhow::Result<Vec<Value>> {
-    let group = names::API_VERSION.split('/').next();
-    let text = files::text(path)?;
-    let read = yaml::parse_stream(&text)
-        .map_err(|error| anyhow!("{} is neither YAML nor JSON: {error}", display_name(path)))?;
-    let mut objects = Vec::new();
-    let mut other = None;
-    for document in read {
-        for key in &document.duplicates {
-            let text = format!("warning: {}: {}: {key}; using the last value", display_name(path), key.path);
-            output::note(&output::sanitize(&text));
+    ManifestFile::read(path)?.objects(names::API_VERSION, kind)
+}
+
+/// The documents of a YAML or JSON file.
+pub(crate) struct ManifestFile {
+    name: String,
+    documents: Vec<Value>,
+}
+
+impl ManifestFile {
+    /// Reads a file, or stdin for `-`.
+    pub(super) fn read(path: &Path) -> anyhow::Result<Self> {
+        let (name, text) = (display_name(path), files::text(path)?);
+        let mut documents = Vec::new();
+        for document in
+            yaml::parse_stream(&text).map_err(|error| anyhow!("{name} is neither YAML nor JSON: {error}"))?
+        {
+            for key in &document.duplicates {
+                output::note(&output::sanitize(&format!("warning: {name}: {}: {key}; using the last value", key.path)));
+            }
+            documents.push(serde_json::from_slice(&document.value.to_vec())?);
         }
-        for mut value in items(serde_json::from_slice(&document.value.to_vec())?, kind) {
+        Ok(ManifestFile { name, documents })
+    }
+
+    /// Returns the only ClusterRequest.
+    pub(super) fn request(&self) -> anyhow::Result<Value> {
+        let mut requests = self.objects(names::API_VERSION, "ClusterRequest")?;
+        match (requests.pop(), requests.len()) {
+            (Some(only), 0) => Ok(only),
+            (None, _) => bail!("{} contains no ClusterRequest", self.name),
+            (Some(_), more) => bail!("{} contains {} ClusterRequests; pass only one", self.name, more + 1),
+        }
+    }
+
+    /// Returns the objects of one kind, in any version. Fails if the file has only other kinds.
+    pub(super) fn objects(&self, api_version: &str, kind: &str) -> anyhow::Result<Vec<Value>> {
+        let (mut objects, mut other) = (Vec::new(), None);
+        for mut value in self.documents.iter().flat_map(|document| items(document.clone(), kind)) {
             let (found, version) = (string_field(&value, "kind"), string_field(&value, "apiVersion"));
-            if found != kind || version.split('/').next() != group {
+            if found != kind || version.split('/').next() != api_version.split('/').next() {
                 other = Some(match found {
                     "" => "an object without a kind".to_owned(),
                     found => format!("a {found} ({version})"),
@@ -66,10 +88,10 @@ pub(super) fn documents(path: &Path, kind: &str) -> anyhow::Result<Vec<Value>> {
             }
             objects.push(value);
         }
-    }
-    match other.filter(|_| objects.is_empty()) {
-        Some(other) => bail!("{} contains {other}; expected a {kind} ({})", display_name(path), names::API_VERSION),
-        None => Ok(objects),
+        match other.filter(|_| objects.is_empty()) {
+            Some(other) => bail!("{} contains {other}; expected a {kind} ({api_version})", self.name),
+            None => Ok(objects),
+        }
     }
 }
 

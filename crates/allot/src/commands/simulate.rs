@@ -20,7 +20,8 @@ use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use super::listing::{self, ListError, ListItem, ListScope, without_managed_fields};
-use super::request_spec;
+use super::placement;
+use super::request_spec::{self, ManifestFile};
 use crate::cli::{ExplainFormat, Simulate, Target};
 use crate::client::Platform;
 use crate::exit::Outcome;
@@ -37,10 +38,14 @@ const DECISIONS_PER_UPDATE: usize = 100;
 
 /// Runs the simulation and prints its report.
 pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
-    let has_spec = arguments.file.is_some() || !arguments.spec_args.purposes.is_empty();
-    let manifest = match has_spec {
-        true => Some(request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?),
-        false => None,
+    let file = arguments.file.as_deref().map(ManifestFile::read).transpose()?;
+    if let Some(changes) = placement::simulate::Changes::read(&arguments, file.as_ref())? {
+        return placement::simulate::run(target, &arguments, changes).await;
+    }
+    let manifest = match file {
+        Some(file) => Some(file.request()?),
+        None if arguments.spec_args.purposes.is_empty() => None,
+        None => Some(request_spec::manifest(None, &arguments.spec_args)?),
     };
     let purposes = purposes(&arguments)?;
     let platform = Platform::connect(target).await?;

@@ -30,6 +30,7 @@ mod merge;
 mod oidc;
 mod payloads;
 mod permissions;
+mod placement;
 mod policy;
 mod prefix_enforcement;
 mod prefixes;

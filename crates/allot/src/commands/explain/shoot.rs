@@ -1,4 +1,4 @@
-//! `allot explain shoot`: checks a Shoot against its rendered profile, and lists the profiles it can switch to.
+//! `allot explain shoot`: checks a Shoot against its profile and the Seeds, and lists the profiles it can switch to.
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot, Stored};
 use allotment_core::catalog::{
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::input::{Files, Overrides};
 use crate::cli::{ExplainFormat, ExplainShoot, Target};
 use crate::client::Platform;
+use crate::commands::placement::explain::PlacementReport;
 use crate::commands::profiles::{self, CatalogView};
 use crate::exit::Outcome;
 use crate::output;
@@ -59,6 +60,7 @@ struct ShootReport {
     omissions: Vec<String>,
     /// The profile or parent that does not exist.
     absent: Vec<String>,
+    placement: Option<PlacementReport>,
 }
 
 impl ShootReport {
@@ -83,10 +85,13 @@ impl ShootReport {
             candidates: Vec::new(),
             omissions: Vec::new(),
             absent: Vec::new(),
+            placement: None,
         };
         if let Ok(profile) = report.profile.clone() {
             report.load_profile(platform, &profile, overrides).await?;
         }
+        let (shoot, root) = (report.shoot.clone(), report.root.as_ref());
+        report.placement = PlacementReport::load(platform, namespace, shoot, root, is_stored).await?;
         report.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}")));
         Ok(report)
     }
@@ -219,6 +224,7 @@ impl ShootReport {
             "summary": self.stable_summary(),
             "uses": self.used,
             "couldChangeTo": self.candidates,
+            "placement": self.placement,
             "unseen": self.omissions,
         })
     }
@@ -254,6 +260,7 @@ impl ShootReport {
             ));
         }
         lines.push(format!("  verdict    {}", self.verdict()));
+        lines.extend(self.placement.iter().flat_map(PlacementReport::summary));
         let mut text = output::lines(&lines);
         if !self.used.is_empty() {
             let rows: Vec<Vec<String>> = self.used.iter().map(|used| self.row(used)).collect();
@@ -262,6 +269,9 @@ impl ShootReport {
         if !self.candidates.is_empty() {
             let rows: Vec<Vec<String>> = self.candidates.iter().map(candidate).collect();
             text.push_str(&format!("\n\n{}", output::table(&["COULD CHANGE TO", "ALLOWED", "DETAIL"], &rows)));
+        }
+        if let Some(seeds) = self.placement.as_ref().and_then(PlacementReport::table) {
+            text.push_str(&format!("\n\n{seeds}"));
         }
         text
     }

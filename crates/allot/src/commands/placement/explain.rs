@@ -1,0 +1,112 @@
+//! The placement section of `allot explain shoot`.
+
+use allotment_api::catalog::Shoot;
+use allotment_api::tenancy::{Project, ProjectSpec};
+use allotment_core::catalog::{IndexedCloudProfile, ProfileKey};
+use allotment_core::placement::views::{Explanation, Outcome, SeedVerdict};
+use allotment_core::placement::{ShootEntry, is_whitelisted};
+
+use super::bindings;
+use super::state::{Report, Scope, VisibleState};
+use crate::client::Platform;
+use crate::commands::listing::{ListError, NotServed};
+use crate::output;
+use crate::platform::system_env;
+
+pub(crate) type PlacementReport = Report<Explanation>;
+
+impl PlacementReport {
+    /// Evaluates a Shoot whose profile is based on `root`. Returns `None` if the Seeds cannot be listed.
+    pub(crate) async fn load(
+        platform: &Platform,
+        namespace: &str,
+        mut shoot: Shoot,
+        root: Option<&IndexedCloudProfile>,
+        is_stored: bool,
+    ) -> anyhow::Result<Option<Self>> {
+        let mut state = match VisibleState::read(platform, Scope::of(namespace)).await {
+            Ok(state) => state,
+            Err(ListError::Forbidden(cause)) => {
+                output::note(&format!("not shown: {cause}"));
+                return Ok(None);
+            }
+            Err(ListError::Failed(error)) if error.is::<NotServed>() => return Ok(None),
+            Err(ListError::Failed(error)) => return Err(error),
+        };
+        state.read_config().await?;
+        shoot.metadata.namespace = Some(namespace.to_owned());
+        if !is_stored {
+            add_default_tolerations(&mut state, namespace, &mut shoot).await?;
+        }
+        let mut shoot = ShootEntry::from(shoot);
+        if let Some(IndexedCloudProfile { parent, .. }) = root {
+            let selector = parent.spec().seed_selector.as_deref().cloned().unwrap_or_default();
+            state.snapshot.set_profile(parent.name(), Some(selector));
+            shoot.profile = Some(ProfileKey::Cloud(parent.name().to_owned()));
+        }
+        let explanation = Explanation::new(&state.snapshot, shoot, is_stored, system_env().now());
+        Ok(Some(state.report(explanation)))
+    }
+
+    /// Returns the lines for the head of the text output.
+    pub(crate) fn summary(&self) -> Vec<String> {
+        let outcome = match &self.view.outcome {
+            Outcome::Bound { seed } => format!("bound to Seed {seed}"),
+            Outcome::Schedulable { seed } => format!("would be bound to Seed {seed}"),
+            Outcome::Unschedulable(refusal) => format!("pending: {refusal}"),
+            Outcome::Rejected(refusal) => format!("would be rejected: {refusal}"),
+            Outcome::Delegated { scheduler } => format!("left to the scheduler {scheduler}"),
+        };
+        let mut lines = vec![format!("  placement  {outcome}")];
+        if !self.view.sources.is_empty() {
+            lines.push(format!("  bindings   {}", bindings(&self.view.sources)));
+        }
+        lines
+    }
+
+    /// Returns a table with a row for each feasible Seed and each failed filter, unless there are no Seeds.
+    pub(crate) fn table(&self) -> Option<String> {
+        let mut rows = Vec::new();
+        for SeedVerdict { seed, failures } in &self.view.seeds {
+            let row = |verdict: &str, detail| {
+                vec![seed.name.clone(), seed.region.clone(), seed.load(), verdict.to_owned(), detail]
+            };
+            if matches!(&self.view.outcome, Outcome::Bound { seed: host } if *host == seed.name) {
+                rows.push(row("bound", String::new()));
+            } else if failures.is_empty() {
+                rows.push(row("feasible", String::new()));
+            }
+            for failure in failures {
+                rows.push(row(failure.reason.as_str(), format!("{}; {}", failure.cause, failure.remedy)));
+            }
+        }
+        (!rows.is_empty()).then(|| output::table(&["SEED", "REGION", "SHOOTS", "VERDICT", "DETAIL"], &rows))
+    }
+}
+
+/// Adds the tolerations that admission would add, and notes those that the project's whitelist lacks.
+async fn add_default_tolerations(
+    state: &mut VisibleState<'_>,
+    namespace: &str,
+    shoot: &mut Shoot,
+) -> anyhow::Result<()> {
+    let project = match state.snapshot.policy.project_of(namespace) {
+        Some(name) => state.get_or(Project::new(name, ProjectSpec::default())).await?,
+        None => None,
+    };
+    if project.as_ref().is_some_and(|project| project.metadata.uid.is_none()) {
+        state.unseen.push("the Project's default tolerations".to_owned());
+        return Ok(());
+    }
+    let (mut project, own) =
+        (project.and_then(|project| project.spec.tolerations).unwrap_or_default(), &mut shoot.spec.tolerations);
+    for toleration in own.iter().filter(|toleration| !is_whitelisted(&project.whitelist, toleration)) {
+        output::note(&format!(
+            "note: the toleration {} is accepted only if the global whitelist has it",
+            toleration.key
+        ));
+    }
+    project.defaults.retain(|default| own.iter().all(|toleration| toleration.key != default.key));
+    own.append(&mut project.defaults);
+    Ok(())
+}

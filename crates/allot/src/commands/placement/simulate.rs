@@ -1,0 +1,180 @@
+//! `allot simulate` for SeedBindings and ProjectGroups: shows the effect of a change without applying it.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use allotment_api::catalog::API_VERSION;
+use allotment_api::tenancy::{ProjectGroup, SeedBinding};
+use allotment_core::placement::Policy;
+use allotment_core::placement::views::{Impact, ShootImpact};
+use allotment_core::write::ObjectKey;
+use allotment_machinery::names::dns1123_label;
+use anyhow::{Context as _, Result, bail, ensure};
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Resource, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::names;
+use super::state::{Scope, VisibleState};
+use crate::cli::{ExplainFormat, Simulate, Target};
+use crate::client::{self, Platform};
+use crate::commands::request_spec::ManifestFile;
+use crate::exit::Outcome;
+use crate::output;
+
+/// The objects to apply and to delete.
+pub(crate) struct Changes {
+    groups: Vec<ProjectGroup>,
+    bindings: Vec<SeedBinding>,
+    deleted_groups: Vec<String>,
+    deleted_bindings: Vec<ObjectKey>,
+}
+
+#[derive(Serialize)]
+struct Simulation {
+    #[serde(flatten)]
+    impact: Impact,
+    /// The API server's objections to the manifests.
+    rejections: Vec<String>,
+}
+
+impl Changes {
+    /// Collects the changes. Returns `None` if the simulation is about ClusterRequests.
+    pub(crate) fn read(arguments: &Simulate, file: Option<&ManifestFile>) -> Result<Option<Self>> {
+        let changes = Changes {
+            groups: decode(file)?,
+            bindings: decode(file)?,
+            deleted_groups: arguments.without_group.clone(),
+            deleted_bindings: arguments.without_binding.iter().filter_map(|key| ObjectKey::parse(key)).collect(),
+        };
+        let deletes = !changes.deleted_groups.is_empty() || !changes.deleted_bindings.is_empty();
+        let applies = !changes.groups.is_empty() || !changes.bindings.is_empty();
+        let has_request = file.is_some_and(|file| file.request().is_ok());
+        if !deletes && (!applies || has_request) {
+            return Ok(None);
+        }
+        let options = [&arguments.spec_args.purposes, &arguments.drain, &arguments.without_provider];
+        let has_options = options.iter().any(|values| !values.is_empty()) || !arguments.purpose_file.is_empty();
+        ensure!(!has_request && !has_options, "simulate ClusterRequests and SeedBindings in separate runs");
+        Ok(Some(changes))
+    }
+
+    fn scope(&self) -> Scope {
+        let deleted = self.deleted_bindings.iter().map(|key| key.namespace.clone());
+        Scope {
+            namespaces: self.bindings.iter().filter_map(ResourceExt::namespace).chain(deleted).collect(),
+            groups: self.groups.iter().map(ResourceExt::name_any).chain(self.deleted_groups.clone()).collect(),
+            projects: self.groups.iter().flat_map(|group| group.spec.projects.clone()).collect(),
+        }
+    }
+
+    fn apply_to(&self, mut policy: Policy) -> Result<Policy> {
+        for key in &self.deleted_bindings {
+            ensure!(policy.set_binding(key, None), "SeedBinding {key} does not exist, is a copy or cannot be read");
+        }
+        for name in &self.deleted_groups {
+            let namespace =
+                policy.group_namespace(name).with_context(|| format!("ProjectGroup {name} does not exist"))?;
+            for key in policy.bindings_in(namespace).map(|binding| binding.key.clone()).collect::<Vec<_>>() {
+                policy.set_binding(&key, None);
+            }
+            policy.set_group(name, None);
+        }
+        self.groups.iter().for_each(|group| policy.assume_group(&group.name_any(), group));
+        for binding in self.bindings.iter().filter(|binding| !binding.is_copy()) {
+            let key = ObjectKey::of(&binding.metadata);
+            let owner = policy.project_of(&key.namespace).or(policy.group_in(&key.namespace));
+            ensure!(owner.is_some(), "SeedBinding {key} must be in the namespace of a Project or ProjectGroup");
+            policy.assume_binding(&key, binding);
+        }
+        Ok(policy)
+    }
+}
+
+pub(crate) async fn run(target: &Target, arguments: &Simulate, mut changes: Changes) -> Outcome {
+    let platform = Platform::connect(target).await?;
+    for binding in &mut changes.bindings {
+        let namespace = arguments.namespace.clone().or(binding.namespace());
+        binding.metadata.namespace = namespace.or_else(|| Some(platform.namespace.clone()));
+    }
+    let mut state = VisibleState::read(&platform, changes.scope()).await?;
+    state.read_shoots().await?;
+    if !state.is_complete {
+        state.unseen.push("other projects, so the effect on them is not shown".to_owned());
+    }
+    let impact = Impact::new(&state.snapshot, &changes.apply_to(state.snapshot.policy.clone())?);
+    let mut rejections = Vec::new();
+    for group in &changes.groups {
+        rejections.extend(dry_run(&Api::all(platform.client.clone()), group).await?);
+    }
+    for binding in &changes.bindings {
+        let api = Api::namespaced(platform.client.clone(), &binding.namespace().unwrap_or_default());
+        rejections.extend(dry_run(&api, binding).await?);
+    }
+    let report = state.report(Simulation { impact, rejections });
+    output::data(&match arguments.output {
+        ExplainFormat::Json => output::json(&report)?,
+        ExplainFormat::Yaml => output::yaml(&report)?,
+        ExplainFormat::Text => text(&report.view),
+    })
+}
+
+fn decode<K: Resource<DynamicType = ()> + DeserializeOwned>(file: Option<&ManifestFile>) -> Result<Vec<K>> {
+    let (kind, mut objects) = (K::kind(&()), Vec::new());
+    for document in file.and_then(|file| file.objects(API_VERSION, &kind).ok()).unwrap_or_default() {
+        let mut object: K = serde_json::from_value(document).with_context(|| format!("cannot decode a {kind}"))?;
+        for name in std::iter::once(object.name_any()).chain(object.namespace()) {
+            ensure!(dns1123_label(&name).is_empty(), "{name:?} in the metadata of a {kind} must be a DNS label");
+        }
+        let metadata = object.meta_mut();
+        (metadata.managed_fields, metadata.resource_version, metadata.uid) = (None, None, None);
+        objects.push(object);
+    }
+    Ok(objects)
+}
+
+/// Returns the API server's objection to applying an object now.
+async fn dry_run<K>(api: &Api<K>, object: &K) -> Result<Option<String>>
+where
+    K: Resource + Clone + Debug + DeserializeOwned + Serialize,
+{
+    match api.patch(&object.name_any(), &PatchParams::apply("allot").force().dry_run(), &Patch::Apply(object)).await {
+        Ok(_) => Ok(None),
+        // The namespace belongs to a group that the same change creates.
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        Err(kube::Error::Api(status)) if status.code < 500 => Ok(Some(status.message)),
+        Err(error) => bail!("cannot check {}: {}", object.name_any(), client::explain(&error)),
+    }
+}
+
+fn text(Simulation { impact, rejections }: &Simulation) -> String {
+    let mut head = vec![format!(
+        "Nothing was applied. The change affects {}, causes {} and ends {}.",
+        output::counted(impact.projects.len(), "project"),
+        output::counted(impact.out_of_policy.len(), "policy violation"),
+        impact.resolved.len()
+    )];
+    head.extend(rejections.iter().map(|message| format!("Applying it now would be rejected: {message}")));
+    let mut alike = BTreeMap::<_, Vec<String>>::new();
+    for project in &impact.projects {
+        alike.entry((project.remaining, &project.loses, &project.gains)).or_default().push(project.name.clone());
+    }
+    let projects = alike.iter().map(|((remaining, loses, gains), projects)| {
+        vec![names(projects), names(loses), names(gains), remaining.to_string()]
+    });
+    let tables = [
+        (["PROJECTS", "LOSE", "GAIN", "SEEDS LEFT"], projects.collect::<Vec<_>>()),
+        (["OUT OF POLICY", "SEED", "CONDITION", "DETAIL"], shoot_rows(&impact.out_of_policy)),
+        (["RESOLVED", "SEED", "CONDITION", "UNTIL NOW"], shoot_rows(&impact.resolved)),
+    ];
+    let tables = tables.iter().filter(|(_, rows)| !rows.is_empty()).map(|(heading, rows)| output::table(heading, rows));
+    std::iter::once(output::lines(&head)).chain(tables).collect::<Vec<_>>().join("\n\n")
+}
+
+fn shoot_rows(shoots: &[ShootImpact]) -> Vec<Vec<String>> {
+    let row = |ShootImpact { namespace, name, seed, condition, cause, .. }: &ShootImpact| {
+        vec![format!("{namespace}/{name}"), seed.clone(), condition.to_string(), format!("the Seed {cause}")]
+    };
+    shoots.iter().map(row).collect()
+}
