@@ -1,11 +1,11 @@
 //! Runs one seed and prints its trace and invariant violations:
 //! `cargo run -p allotment-sim --example seed -- SEED [BUG]`.
 //!
-//! Pass `catalog` or a catalog bug as `BUG` to run the catalog scenario.
+//! Pass `catalog` or a catalog bug as `BUG` to run the catalog scenario, or `placement` for the placement scenario.
 
 use std::process::ExitCode;
 
-use allotment_sim::{Bug, simulate, simulate_catalog};
+use allotment_sim::{Bug, simulate, simulate_catalog, simulate_placement};
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "this example prints its results")]
 fn main() -> ExitCode {
@@ -16,7 +16,8 @@ fn main() -> ExitCode {
     };
     let argument = arguments.next();
     let is_catalog = argument.as_deref() == Some("catalog");
-    let bug = match argument.filter(|_| !is_catalog) {
+    let is_placement = argument.as_deref() == Some("placement");
+    let bug = match argument.filter(|_| !is_catalog && !is_placement) {
         None => None,
         Some(name) => match Bug::ALL.into_iter().find(|bug| format!("{bug:?}") == name) {
             Some(bug) => Some(bug),
@@ -27,7 +28,13 @@ fn main() -> ExitCode {
         },
     };
     let is_catalog = is_catalog || bug.is_some_and(Bug::affects_catalog);
-    let outcome = if is_catalog { simulate_catalog(seed, bug) } else { simulate(seed, bug) };
+    let outcome = if is_placement {
+        simulate_placement(seed, bug)
+    } else if is_catalog {
+        simulate_catalog(seed, bug)
+    } else {
+        simulate(seed, bug)
+    };
     outcome.trace.lines.iter().for_each(|line| println!("{line}"));
     if outcome.violations.is_empty() {
         return ExitCode::SUCCESS;

@@ -103,7 +103,7 @@ fn check_write(model: &mut Model, event: &Event, now: Timestamp, violations: &mu
             }
             "secrets" => change::<Secret>(&mut model.secrets, event).map(drop),
             "namespaces" => change::<Namespace>(&mut model.namespaces, event).map(drop),
-            _ => model.catalog.apply(event, now, violations),
+            _ => model.catalog.apply(event, now, violations).and(model.placement.apply(event, now, violations)),
         };
     violations.extend(outcome.err());
 }

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::catalog::CatalogModel;
+use crate::placement::PlacementModel;
 
 /// An object before and after a write.
 pub(crate) struct Change<T> {
@@ -53,6 +54,8 @@ pub(crate) struct Model {
     pub(crate) cluster_scoped: BTreeSet<(String, String, String)>,
     /// Profiles and Shoots.
     pub(crate) catalog: CatalogModel,
+    /// Seeds, SeedBindings and the placement of Shoots.
+    pub(crate) placement: PlacementModel,
     /// UIDs of Grants that were forged.
     pub(crate) forged: BTreeSet<String>,
 }

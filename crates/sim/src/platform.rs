@@ -60,6 +60,14 @@ const NO_FAULTS: Faults = Faults {
 };
 const LOSSES: Losses = Losses { calls: 5, replies: 10, watches: 10 };
 
+/// The scenario, which selects the controllers. Those that it does not need would only add store steps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scenario {
+    Requests,
+    Catalog,
+    Placement,
+}
+
 /// One instance of the controllers.
 struct Instance {
     tasks: Tasks,
@@ -84,14 +92,13 @@ pub(crate) struct Platform {
     crash_timer: Arc<CrashTimer>,
     network: Network,
     injected: Option<Arc<InjectedBug>>,
-    /// Whether the catalog controllers run. Their lists and watches would add store steps to other scenarios.
-    with_catalog: bool,
+    scenario: Scenario,
     process: Option<Process>,
 }
 
 impl Platform {
     /// Starts a new platform with faults disabled.
-    pub(crate) async fn start(seed: u64, bug: Option<Bug>, with_catalog: bool) -> Platform {
+    pub(crate) async fn start(seed: u64, bug: Option<Bug>, scenario: Scenario) -> Platform {
         let clock = Arc::new(SimulatedClock::new());
         let checker = Arc::new(InvariantChecker::new(clock.clone()));
         let mut store_seed = Rng::new(seed, stream::STORE);
@@ -115,7 +122,7 @@ impl Platform {
             crash_timer: Arc::default(),
             network: Network::new(Rng::new(seed, stream::NETWORK)),
             injected: None,
-            with_catalog,
+            scenario,
             process: None,
         };
         platform.ensure_running().await;
@@ -158,7 +165,7 @@ impl Platform {
                 let settings = Settings {
                     access_token_lifetime: TOKEN_LIFETIME,
                     provisioning_deadline: PROVISIONING_DEADLINE,
-                    without_catalog: !self.with_catalog,
+                    without_catalog: self.scenario == Scenario::Requests,
                 };
                 let client = self.network.wrap(direct);
                 let controllers = process.landscape.start_controllers(&tasks, &client, &settings);
@@ -183,6 +190,7 @@ impl Platform {
             programs: Arc::new(NoPrograms),
         };
         let landscape = Landscape::serve(config).await.ok()?;
+        let landscape = if self.scenario == Scenario::Placement { landscape.with_tenancy() } else { landscape };
         if landscape.ensure().await.is_err() {
             landscape.server().stopping().cancel();
             crashed.cancel();

@@ -11,15 +11,17 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::bugs::Bug;
 use crate::model::Model;
-use crate::platform::Platform;
+use crate::platform::{Platform, Scenario};
 use crate::rng::Rng;
 use crate::trace::Trace;
-use crate::{catalog, steady_state, thread, workload};
+use crate::{catalog, placement, steady_state, thread, workload};
 
 /// Random stream of the requests workload.
 const WORKLOAD_STREAM: u64 = 6;
 /// Random stream of the catalog workload.
 const CATALOG_STREAM: u64 = 7;
+/// Random stream of the placement workload.
+const PLACEMENT_STREAM: u64 = 8;
 /// Number of workload steps: slightly more than a Cluster's lifecycle, because more seeds are cheaper than more steps.
 const STEPS: usize = 30;
 /// Time without writes that counts as convergence. The longest retry delay is 30 seconds.
@@ -44,7 +46,7 @@ pub struct Outcome {
 /// Runs one seed to its end, or to the first violation.
 pub fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut platform = Platform::start(seed, bug, false).await;
+        let mut platform = Platform::start(seed, bug, Scenario::Requests).await;
         let violations = run_scenario(&mut platform, Rng::new(seed, WORKLOAD_STREAM)).await;
         outcome(platform, violations)
     })
@@ -53,8 +55,17 @@ pub fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
 /// Runs the catalog scenario for one seed. It is separate from [`simulate`], so neither affects the other's traces.
 pub fn simulate_catalog(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut platform = Platform::start(seed, bug, true).await;
+        let mut platform = Platform::start(seed, bug, Scenario::Catalog).await;
         let violations = catalog::run_scenario(&mut platform, Rng::new(seed, CATALOG_STREAM)).await;
+        outcome(platform, violations)
+    })
+}
+
+/// Runs the placement scenario for one seed.
+pub fn simulate_placement(seed: u64, bug: Option<Bug>) -> Outcome {
+    thread::run(seed, move || async move {
+        let mut platform = Platform::start(seed, bug, Scenario::Placement).await;
+        let violations = placement::run_scenario(&mut platform, Rng::new(seed, PLACEMENT_STREAM)).await;
         outcome(platform, violations)
     })
 }

@@ -356,6 +356,6 @@ where
 }
 
 /// Sends a request and ignores errors and timeouts.
-async fn best_effort<T>(call: impl Future<Output = Result<T, kube::Error>>) {
+pub(crate) async fn best_effort<T>(call: impl Future<Output = Result<T, kube::Error>>) {
     let _ = tokio::time::timeout(REQUEST_TIMEOUT, call).await;
 }

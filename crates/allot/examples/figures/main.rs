@@ -13,6 +13,7 @@ mod create;
 mod groups;
 mod logical;
 mod payload;
+mod placement;
 mod pods;
 mod process;
 mod requests;

@@ -1,6 +1,6 @@
 //! Runs without injected bugs: all invariants hold, and each seed reproduces its trace.
 
-use allotment_sim::{Outcome, simulate, simulate_catalog};
+use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_placement};
 
 /// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
 const SEEDS: u64 = 6;
@@ -52,6 +52,18 @@ fn request_invariants_hold_for_thousands_of_seeds() {
 fn catalog_invariants_hold_for_thousands_of_seeds() {
     let from = env_number("FROM", 1);
     check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_catalog(seed, None));
+}
+
+#[test]
+fn placement_invariants_hold_under_faults() {
+    check_seeds(1..=SEEDS / 2, |seed| simulate_placement(seed, None));
+}
+
+#[test]
+#[ignore = "long; part of the soak"]
+fn placement_invariants_hold_for_thousands_of_seeds() {
+    let from = env_number("FROM", 1);
+    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_placement(seed, None));
 }
 
 #[test]
