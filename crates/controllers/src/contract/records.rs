@@ -1,9 +1,14 @@
 //! Helpers for cluster records: Secrets in `allot-planes` that hold a provider's state for one Cluster.
 
+use std::collections::BTreeMap;
+
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
 use kube::{Api, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::ClusterContext;
 use crate::error::ProviderError;
@@ -11,6 +16,7 @@ use crate::framework::is_not_found;
 
 /// Annotation with the `namespace/name` of the Cluster.
 pub(crate) const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
+const JSON_KEY: &str = "record";
 
 /// Returns the first 16 hexadecimal digits of the SHA-256 of a Cluster's UID.
 pub(crate) fn uid_hash(cluster_uid: &str) -> String {
@@ -44,6 +50,16 @@ pub(crate) fn check(secret: &Secret, context: &ClusterContext) -> Result<(), Pro
 /// Returns the value of `key`, or `None` if it is missing or not UTF-8.
 pub(crate) fn entry<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
     std::str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok()
+}
+
+/// Returns the data of a Secret that holds `record` as JSON.
+pub(crate) fn encode(record: &impl Serialize) -> BTreeMap<String, ByteString> {
+    [(JSON_KEY.to_owned(), ByteString(serde_json::json!(record).to_string().into_bytes()))].into()
+}
+
+/// Reads what [`encode`] wrote.
+pub(crate) fn decode<T: DeserializeOwned>(secret: &Secret) -> Option<T> {
+    serde_json::from_str(entry(secret, JSON_KEY)?).ok()
 }
 
 /// Deletes the record with a UID precondition. Succeeds if it no longer exists.

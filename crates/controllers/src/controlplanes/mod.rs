@@ -4,6 +4,7 @@ mod cache;
 mod certificates;
 mod cluster_api;
 mod controller;
+mod objects;
 mod options;
 mod orphans;
 mod runtime;
@@ -11,6 +12,7 @@ mod setup;
 pub mod transfer;
 mod writes;
 
+pub(crate) use objects::PlaneObjects;
 pub use options::ControlPlaneOptions;
 pub use runtime::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
 pub(crate) use setup::register;

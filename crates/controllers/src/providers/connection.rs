@@ -116,13 +116,7 @@ impl ClusterConnection {
                 }
             },
         };
-        let result = match timeout(REQUEST_TIMEOUT, probe_cluster(&remote)).await {
-            Ok(result) => result,
-            Err(_) => {
-                let (server, limit) = (&remote.endpoint.server, REQUEST_TIMEOUT.as_secs());
-                ProbeResult::Unreachable { message: format!("{server} did not respond within {limit} s") }
-            }
-        };
+        let result = probe_cluster(&remote.client, &remote.endpoint.server).await;
         Ok(self.record(result, Some(remote)))
     }
 
@@ -166,11 +160,13 @@ fn connect(text: &str, hash: [u8; 32]) -> Result<ClusterClient, String> {
 }
 
 /// Probes the cluster's health and the platform's permissions in it.
-async fn probe_cluster(remote: &ClusterClient) -> ProbeResult {
-    let server = remote.endpoint.server.as_str();
-    match run_checks(&remote.client).await {
-        Ok(result) => result,
-        Err(error) => failed_probe(server, &error),
+pub(crate) async fn probe_cluster(client: &Client, server: &str) -> ProbeResult {
+    match timeout(REQUEST_TIMEOUT, run_checks(client)).await {
+        Ok(result) => result.unwrap_or_else(|error| failed_probe(server, &error)),
+        Err(_) => {
+            let limit = REQUEST_TIMEOUT.as_secs();
+            ProbeResult::Unreachable { message: format!("{server} did not respond within {limit} s") }
+        }
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod kubeconfig;
 pub mod local;
 mod nested;
 mod registry;
+mod remote_client;
 mod secret_ref;
 mod status;
 
@@ -26,8 +27,10 @@ pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
 use crate::framework::ObjectKey;
 pub(crate) use configs::ConfigController;
+pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
 pub use registry::ProviderRegistry;
+pub(crate) use remote_client::{KubeconfigSecret, RemoteClient};
 pub use status::ProviderController;
 
 /// A version that a profile offers.

@@ -1,7 +1,5 @@
 //! The `nested` provider: each Cluster has a NestedControlPlane in `allot-planes`, which the control plane area runs.
 
-mod objects;
-
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,15 +14,12 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 
-use self::objects::{Objects, key_of};
-use super::circuit_breaker::with_circuit_breaker;
-use super::kubeconfig::UntrustedKubeconfig;
 use super::{
-    AdminAccess, ClusterContext, Config, Endpoint, Health, Offers, Provider, ProviderError, Readiness, Removal,
+    AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, Readiness, RemoteClient, Removal,
 };
 use crate::cache::RequestsCache;
 use crate::contract::records;
-use crate::controlplanes::{ControlPlaneOptions, Runtime};
+use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
 use crate::framework::{ObjectKey, Registry, WatchOptions, with_timeout};
 
 /// Interval between checks for newly installed programs.
@@ -34,17 +29,10 @@ const PROGRAM_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Nested {
     cache: Arc<RequestsCache>,
     options: ControlPlaneOptions,
-    objects: Objects,
+    client: Client,
     secrets: Api<Secret>,
     /// Admin connections by Cluster UID, which saves a TLS handshake per call.
-    connections: Mutex<BTreeMap<String, Connection>>,
-}
-
-#[derive(Clone)]
-struct Connection {
-    kubeconfig_hash: [u8; 32],
-    client: Client,
-    endpoint: Endpoint,
+    connections: Mutex<BTreeMap<String, RemoteClient>>,
 }
 
 impl fmt::Debug for Nested {
@@ -62,7 +50,7 @@ impl Nested {
         Nested {
             cache: cache.clone(),
             options,
-            objects: Objects::new(registry.client.clone(), cache.clone()),
+            client: registry.client.clone(),
             secrets: Api::namespaced(registry.client.clone(), PLANES_NAMESPACE),
             connections: Mutex::default(),
         }
@@ -96,7 +84,11 @@ impl Nested {
         Ok(decide(&cluster, &key.name, plane.as_deref(), config, |runtime| self.inventory(runtime)))
     }
 
-    fn connections(&self) -> MutexGuard<'_, BTreeMap<String, Connection>> {
+    fn objects(&self, context: &ClusterContext) -> PlaneObjects<'_> {
+        PlaneObjects { client: &self.client, manager: "allot-nested", key: key_of(context) }
+    }
+
+    fn connections(&self) -> MutexGuard<'_, BTreeMap<String, RemoteClient>> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -104,7 +96,7 @@ impl Nested {
 #[async_trait]
 impl Provider for Nested {
     fn package(&self) -> &'static str {
-        "builtin:nested"
+        crate::cache::NESTED
     }
 
     fn finalizer(&self) -> &'static str {
@@ -135,10 +127,17 @@ impl Provider for Nested {
     }
 
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        match self.plan(context)? {
+        let objects = self.objects(context);
+        let written = match self.plan(context)? {
             Plan::Report(health) => return Ok(health),
-            Plan::Create { runtime, components } => self.objects.create(context, runtime, components).await?,
-            Plan::SetVersion(version) => self.objects.set_version(context, &version).await?,
+            Plan::Create { runtime, components } => {
+                let metadata = records::metadata(objects.key.name.clone(), context);
+                objects.create(metadata, runtime, components, &context.version).await?
+            }
+            Plan::SetVersion(version) => objects.set_version(&version, &context.version).await?,
+        };
+        if let Some(plane) = written {
+            self.cache.apply_response(plane);
         }
         self.observe(context).await
     }
@@ -154,7 +153,7 @@ impl Provider for Nested {
 
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         self.connections().remove(&context.uid);
-        let is_gone = self.objects.delete(context).await?;
+        let is_gone = self.objects(context).delete().await?;
         // A forced deletion does not wait. The control plane controller finishes on its own.
         Ok(if is_gone || context.forced { Removal::Gone } else { Removal::Going })
     }
@@ -163,23 +162,17 @@ impl Provider for Nested {
         let name = SecretKind::Kubeconfig.name(&key_of(context).name);
         let secret = with_timeout(self.secrets.get_opt(&name)).await?.ok_or_else(|| absent(context))?;
         let text = records::entry(&secret, "value").ok_or_else(|| records::invalid(&secret, "missing key value"))?;
-        let kubeconfig_hash = allotment_pki::sha256(text.as_bytes());
-        let cached =
-            self.connections().get(&context.uid).filter(|known| known.kubeconfig_hash == kubeconfig_hash).cloned();
-        let connection = match cached {
-            Some(connection) => connection,
-            None => {
-                let unusable =
-                    |fault| ProviderError::Kubeconfig { whose: format!("Secret {PLANES_NAMESPACE}/{name}"), fault };
-                let kubeconfig = UntrustedKubeconfig::read(text).map_err(unusable)?;
-                let client = with_circuit_breaker(kubeconfig.client().map_err(unusable)?, Arc::default());
-                let connection = Connection { kubeconfig_hash, client, endpoint: kubeconfig.endpoint() };
-                self.connections().insert(context.uid.clone(), connection.clone());
-                connection
-            }
-        };
+        let cached = self.connections().get(&context.uid).cloned();
+        let unusable = |fault| ProviderError::Kubeconfig { whose: format!("Secret {PLANES_NAMESPACE}/{name}"), fault };
+        let connection = RemoteClient::new(text, cached).map_err(unusable)?;
+        self.connections().insert(context.uid.clone(), connection.clone());
         Ok(AdminAccess::foreign(connection.client, connection.endpoint))
     }
+}
+
+/// Returns the key of a Cluster's objects.
+fn key_of(context: &ClusterContext) -> ObjectKey {
+    ObjectKey::new(PLANES_NAMESPACE, format!("c-{}", records::uid_hash(&context.uid)))
 }
 
 fn absent(context: &ClusterContext) -> ProviderError {
