@@ -60,12 +60,12 @@ impl LogicalTenants {
         LogicalTenants { server, template, base_url, home, root_ca_pem, index, quotas, certificates: OnceLock::new() }
     }
 
-    fn config(&self, id: &str, version: String, authorities: CaBundle, keys: ServiceAccountKeys) -> TenantConfig {
+    fn config(&self, id: &str, version: String, access: AccessConfig) -> TenantConfig {
         let server_url = self.server_url(id);
         TenantConfig {
             tenant: StorageTenant::logical(id),
             version,
-            access: access(authorities, keys, &server_url),
+            access,
             server_url,
             root_ca_pem: Arc::clone(&self.root_ca_pem),
             template: Arc::clone(&self.template),
@@ -103,7 +103,8 @@ impl Tenants for LogicalTenants {
         // Register the Cluster before serving it, so that no request bypasses the name prefix policy.
         self.index.set(&tenant.id, tenant.cluster.clone(), tenant.cluster_uid.clone());
         let keys = ServiceAccountKeys::new(tenant.service_account_key.clone(), &[]).map_err(failed)?;
-        let config = self.config(&tenant.id, tenant.version.clone(), tenant.authority.bundle(), keys);
+        let access = access(tenant.authority.bundle(), keys, &self.server_url(&tenant.id));
+        let config = self.config(&tenant.id, tenant.version.clone(), access);
         self.server.ensure_tenant(config).await.map(drop).map_err(failed)
     }
 
@@ -204,7 +205,8 @@ impl NestedTenants for LogicalTenants {
     async fn serve(&self, id: &str, server: NestedServer) -> Result<(), TenantError> {
         let NestedServer { version, authorities, service_account_keys, seats } = server;
         let root_ca_pem = authorities.to_pem().into();
-        let config = TenantConfig { root_ca_pem, ..self.config(id, version, authorities, service_account_keys) };
+        let access = access(authorities, service_account_keys, NESTED_ISSUER);
+        let config = TenantConfig { root_ca_pem, ..self.config(id, version, access) };
         self.server.set_tenant_seats(&config.tenant, seats);
         self.server.apply_tenant(config).await.map_err(failed)
     }

@@ -31,6 +31,16 @@ pub trait Runtime: Debug + Send + Sync + 'static {
         None
     }
 
+    /// Returns a runtime with the same storage, for the control planes of another API server, such as a Seed's.
+    fn fork(&self) -> Option<Arc<dyn Runtime>> {
+        None
+    }
+
+    /// Replaces the data of `target` with that of `source`. Both sleep, and belong to this runtime or its forks.
+    async fn copy_data(&self, _source: &ControlPlane, _target: &ControlPlane) -> Result<(), RuntimeError> {
+        Err(RuntimeError::other(format!("the {} runtime cannot copy data directly", self.kind())))
+    }
+
     /// Does background work and reports state changes. Each start of the controllers calls it, possibly after other
     /// methods, and drops the future when they stop.
     async fn run(&self, _notifier: Notifier) {}

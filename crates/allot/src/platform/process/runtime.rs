@@ -39,7 +39,7 @@ pub(crate) struct ProcessRuntime {
     notifier: Arc<Mutex<Notifier>>,
     /// The supervised control planes, by UID.
     planes: Mutex<BTreeMap<String, Arc<AsyncMutex<Plane>>>>,
-    port_reservation: Mutex<()>,
+    port_reservation: Arc<Mutex<()>>,
 }
 
 struct Plane {
@@ -55,7 +55,7 @@ impl ProcessRuntime {
             assets,
             notifier: Arc::default(),
             planes: Mutex::default(),
-            port_reservation: Mutex::default(),
+            port_reservation: Arc::default(),
         }
     }
 
@@ -154,6 +154,16 @@ impl Runtime for ProcessRuntime {
 
     fn has_program(&self, kind: ComponentKind, version: &str) -> bool {
         self.assets.find(kind.program(), version).is_ok_and(|program| program.version == version)
+    }
+
+    fn fork(&self) -> Option<Arc<dyn Runtime>> {
+        Some(Arc::new(ProcessRuntime {
+            root: self.root.clone(),
+            assets: self.assets.clone(),
+            notifier: Arc::default(),
+            planes: Mutex::default(),
+            port_reservation: self.port_reservation.clone(),
+        }))
     }
 
     fn install_command(&self) -> Option<String> {

@@ -146,6 +146,14 @@ impl Runtime for NestedLogicalRuntime {
         RuntimeKind::Logical
     }
 
+    fn fork(&self) -> Option<Arc<dyn Runtime>> {
+        Some(Arc::new(NestedLogicalRuntime::new(self.tenants.clone())))
+    }
+
+    async fn copy_data(&self, source: &ControlPlane, target: &ControlPlane) -> Result<(), RuntimeError> {
+        self.tenants.copy_storage(&source.uid, &target.uid).await.map_err(RuntimeError::other)
+    }
+
     async fn run(&self, notifier: Notifier) {
         // A control plane may have been deleted while the controllers were stopped.
         self.lock().values().for_each(|applied| notifier.notify(&applied.key));
