@@ -4,6 +4,7 @@
 //! All durable state is in the API.
 
 mod access;
+mod agent;
 mod cache;
 mod catalog;
 mod clusters;
@@ -22,6 +23,7 @@ mod settings;
 mod setup;
 mod tenancy;
 
+pub use agent::{AdminKubeconfig, AdminKubeconfigError};
 pub use cache::kubeconfig_fault;
 #[expect(deprecated, reason = "keeps the former name available")]
 pub use deprecated::take_prefixes_out;

@@ -30,22 +30,26 @@ use crate::{catalog, requests};
 #[must_use = "nothing runs until `start` is called"]
 pub struct ControllersBuilder {
     registry: Registry,
+    providers: Option<Arc<ProviderRegistry>>,
 }
 
 impl ControllersBuilder {
     /// Creates a builder whose watches and controllers run in `tasks`.
     pub fn new(tasks: &Tasks, client: &Client, env: &Env) -> Self {
-        ControllersBuilder { registry: Registry::new(tasks.clone(), client.clone(), Some(env.clone())) }
+        ControllersBuilder {
+            registry: Registry::new(tasks.clone(), client.clone(), Some(env.clone())),
+            providers: None,
+        }
     }
 
     /// Creates a builder that fills the caches but runs no controllers, for admission on a standby replica.
     pub fn watch_only(tasks: &Tasks, client: &Client) -> Self {
-        ControllersBuilder { registry: Registry::new(tasks.clone(), client.clone(), None) }
+        ControllersBuilder { registry: Registry::new(tasks.clone(), client.clone(), None), providers: None }
     }
 
     /// Adds ClusterRequests, Clusters, AccessRequests and providers.
     pub fn requests(mut self, settings: &Settings, providers: ProviderRegistry) -> Self {
-        requests::register(&mut self.registry, settings, providers);
+        self.providers = requests::register(&mut self.registry, settings, providers);
         self
     }
 
@@ -70,6 +74,14 @@ impl ControllersBuilder {
     /// Adds NestedControlPlanes and their components. The area needs no other, so it can run against any cluster.
     pub fn control_planes(mut self, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) -> Self {
         controlplanes::register(&mut self.registry, options, keys);
+        self
+    }
+
+    /// Adds the seed agent, which runs the control planes of Shoots. Add the requests area first.
+    pub fn seed_agent(mut self, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) -> Self {
+        if let Some(providers) = self.providers.clone() {
+            crate::agent::register(&mut self.registry, providers, options, keys);
+        }
         self
     }
 

@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 pub mod access;
+pub mod agent;
 pub mod catalog;
 pub mod conditions;
 pub mod controlplanes;

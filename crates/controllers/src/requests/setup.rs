@@ -21,14 +21,20 @@ use crate::providers::{ConfigController, ExternalProviders, ProviderController, 
 use crate::remote::PrefixPolicies;
 use crate::settings::Settings;
 
-pub(crate) fn register(registry: &mut Registry, settings: &Settings, providers: ProviderRegistry) {
+/// Returns the started providers, unless this is a standby replica.
+pub(crate) fn register(
+    registry: &mut Registry,
+    settings: &Settings,
+    providers: ProviderRegistry,
+) -> Option<Arc<ProviderRegistry>> {
     let cache = registry.add_cache(State::new(settings.provisioning_deadline));
     register_watches(registry, &cache);
 
-    let Some(env) = registry.env.clone() else { return };
+    let env = registry.env.clone()?;
     cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());
+    let providers = providers.register_gardener(registry, &cache);
     let providers = Arc::new(providers.with_external(external).register_nested(registry, &cache));
     let policies = Arc::new(PrefixPolicies::new(registry.tasks.clone(), client.clone(), cache.clone(), env.clone()));
     let scheduling_lock = SchedulingLock::default();
@@ -42,7 +48,8 @@ pub(crate) fn register(registry: &mut Registry, settings: &Settings, providers: 
     let provisioning = ProvisioningController::new(client.clone(), cache.clone(), providers.clone(), env.clone());
     let cleanup =
         CleanupController::new(client.clone(), cache.clone(), providers.clone(), policies.clone(), env.clone());
-    let access = AccessController::new(client, cache.clone(), providers, policies, env, token_lifetime_secs);
+    let fleets = FleetController::new(registry, cache.clone(), providers.clone(), env.clone());
+    let access = AccessController::new(client, cache.clone(), providers.clone(), policies, env, token_lifetime_secs);
 
     registry.controller(&cache, &queues.requests, scheduler);
     registry.controller(&cache, &queues.configs, configs);
@@ -52,6 +59,8 @@ pub(crate) fn register(registry: &mut Registry, settings: &Settings, providers: 
     registry.controller(&cache, &queues.provisioning, provisioning);
     registry.controller(&cache, &queues.cleanup, cleanup);
     registry.controller(&cache, &queues.access, access);
+    registry.controller(&cache, &queues.fleets, fleets);
+    Some(providers)
 }
 
 fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {

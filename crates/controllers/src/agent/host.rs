@@ -1,0 +1,189 @@
+//! A cluster that hosts control planes. All Seeds that refer to the same cluster share one [`Host`].
+//!
+//! Unless the cluster has control plane controllers of its own, the platform installs the CRDs and runs the
+//! controllers against it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use allotment_api::controlplanes::{self, ComponentKind, ComponentSpec, NestedControlPlane, RuntimeKind, names};
+use allotment_core::agent::Record;
+use allotment_pki::KeySource;
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::{DeleteParams, ListParams};
+use kube::runtime::watcher::Event;
+use kube::{Api, Client, CustomResourceExt, ResourceExt};
+use serde_json::json;
+
+use super::{FIELD_MANAGER, SHOOT_UID_LABEL, records};
+use crate::ControllersBuilder;
+use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
+use crate::framework::{Env, ObjectKey, Operation, Queue, Synced, Tasks, is_conflict, run_watch, with_timeout};
+
+/// CRD annotation with the UID of the `kube-system` namespace of the platform that runs the controllers.
+const OPERATED_BY: &str = "agent.allotment.dev/operated-by";
+
+/// The dependencies that all hosts share.
+pub(super) struct HostContext {
+    pub(super) platform: Client,
+    pub(super) tasks: Tasks,
+    pub(super) shoots: Arc<Queue<ObjectKey>>,
+    pub(super) options: ControlPlaneOptions,
+    pub(super) keys: Arc<dyn KeySource>,
+    pub(super) env: Env,
+}
+
+pub(super) struct Host {
+    pub(super) identity: String,
+    /// A client that always uses the latest credentials.
+    pub(super) client: Client,
+    pub(super) context: Arc<HostContext>,
+    latest: Arc<Mutex<Client>>,
+    running: tokio::sync::Mutex<Option<Running>>,
+}
+
+/// The tasks of a host. Dropping them leaves the control planes running.
+struct Running {
+    tasks: Tasks,
+    runs_controllers: bool,
+    enabled: BTreeSet<RuntimeKind>,
+    runtimes: Vec<Arc<dyn Runtime>>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.tasks.stopping().cancel();
+    }
+}
+
+impl Host {
+    pub(super) fn new(identity: String, client: Client, context: Arc<HostContext>) -> Self {
+        let latest = Arc::new(Mutex::new(client));
+        let shared = latest.clone();
+        let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let client = lock(&shared).clone();
+            async move { client.send(request).await }
+        });
+        Host { identity, client: Client::new(service, "default"), context, latest, running: Default::default() }
+    }
+
+    /// Switches to `client` and starts or restarts the tasks. Returns whether the cluster has its own controllers.
+    ///
+    /// Only the `needed` runtimes are enabled, because they let the cluster's administrators use the platform's machine.
+    pub(super) async fn ensure(&self, client: Client, mut needed: BTreeSet<RuntimeKind>) -> kube::Result<bool> {
+        *lock(&self.latest) = client;
+        let mut running = self.running.lock().await;
+        if let Some(current) = running.as_ref() {
+            if current.tasks.failure_signal().reason().is_none() && needed.is_subset(&current.enabled) {
+                return Ok(current.runs_controllers);
+            }
+            needed.extend(&current.enabled);
+        }
+        let runs_controllers = !self.claim_crds().await?;
+        if let Some(old) = running.take() {
+            old.tasks.stop().await;
+        }
+        *running = Some(self.start(runs_controllers, needed));
+        Ok(runs_controllers)
+    }
+
+    /// Returns the runtimes that keep this cluster's control planes on the platform's machine.
+    pub(super) async fn runtimes(&self) -> Vec<Arc<dyn Runtime>> {
+        self.running.lock().await.as_ref().map(|running| running.runtimes.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn objects(&self, record: &Record) -> PlaneObjects<'_> {
+        PlaneObjects { client: &self.client, manager: FIELD_MANAGER, key: record.key() }
+    }
+
+    pub(super) async fn create(&self, shoot: &ObjectKey, record: &Record, version: &str) -> kube::Result<()> {
+        self.ensure_namespace(record).await?;
+        let etcd = self.installed_etcd(record.site.runtime).await;
+        let components = BTreeMap::from(ComponentKind::ALL.map(|kind| {
+            let version = if kind == ComponentKind::Etcd { etcd.clone() } else { Some(version.to_owned()) };
+            (kind, ComponentSpec { version, ..ComponentSpec::default() })
+        }));
+        let metadata = records::metadata(record.key(), shoot, record);
+        self.objects(record).create(metadata, record.site.runtime, components, version).await.map(drop)
+    }
+
+    pub(super) async fn ensure_namespace(&self, record: &Record) -> kube::Result<()> {
+        let metadata = json!({"name": record.namespace, "labels": {SHOOT_UID_LABEL: record.shoot_uid}});
+        let body = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}).to_string();
+        let key = ObjectKey::cluster_wide(&record.namespace);
+        match Operation::Create(&body).send::<Namespace>(&self.client, FIELD_MANAGER, &key).await {
+            Err(error) if !is_conflict(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Deletes a control plane with its data, and then its namespace. Returns whether the control plane is gone.
+    pub(super) async fn remove(&self, record: &Record) -> kube::Result<bool> {
+        if !self.objects(record).delete().await? {
+            return Ok(false);
+        }
+        // The namespace can predate the Shoot, or hold the control plane of another one.
+        let namespaces = Api::<Namespace>::all(self.client.clone());
+        let planes = Api::<NestedControlPlane>::namespaced(self.client.clone(), &record.namespace);
+        if let Some(namespace) = namespaces.get_opt(&record.namespace).await?
+            && namespace.labels().contains_key(SHOOT_UID_LABEL)
+            && namespace.metadata.deletion_timestamp.is_none()
+            && planes.list_metadata(&ListParams::default().limit(1)).await?.items.is_empty()
+        {
+            namespaces.delete(&record.namespace, &DeleteParams::default()).await?;
+        }
+        Ok(true)
+    }
+
+    /// Returns the newest etcd that a local runtime has. Without one, the default channel decides.
+    async fn installed_etcd(&self, kind: RuntimeKind) -> Option<String> {
+        let runtime = self.runtimes().await.into_iter().find(|runtime| runtime.kind() == kind)?;
+        let versions = self.context.options.channels.versions(ComponentKind::Etcd).map(|(version, _)| version);
+        let mut releases = versions.filter(|version| !version.is_pre_release()).map(ToString::to_string);
+        releases.rfind(|version| runtime.has_program(ComponentKind::Etcd, version))
+    }
+
+    /// Installs or updates the CRDs. Returns false if they belong to another installation.
+    async fn claim_crds(&self) -> kube::Result<bool> {
+        let platform = with_timeout(Api::<Namespace>::all(self.context.platform.clone()).get("kube-system")).await?;
+        let platform = platform.uid().unwrap_or_default();
+        let crds = Api::<CustomResourceDefinition>::all(self.client.clone());
+        let existing = crds.get_metadata_opt(NestedControlPlane::crd_name()).await?;
+        if existing.is_some_and(|existing| existing.annotations().get(OPERATED_BY) != Some(&platform)) {
+            return Ok(false);
+        }
+        for mut crd in controlplanes::crds().into_iter().filter(|crd| crd.spec.group == names::GROUP) {
+            crd.annotations_mut().insert(OPERATED_BY.to_owned(), platform.clone());
+            let (key, body) = (ObjectKey::of(&crd.metadata), json!(crd).to_string());
+            Operation::Apply(&body).send::<CustomResourceDefinition>(&self.client, FIELD_MANAGER, &key).await?;
+        }
+        Ok(true)
+    }
+
+    fn start(&self, runs_controllers: bool, enabled: BTreeSet<RuntimeKind>) -> Running {
+        let HostContext { tasks, shoots, options, keys, env, .. } = self.context.as_ref();
+        let (tasks, shoots) = (tasks.child(), shoots.clone());
+        let planes = Api::<NestedControlPlane>::all(self.client.clone());
+        tasks.spawn(run_watch(planes, SHOOT_UID_LABEL, Synced::default(), move |event| {
+            if let Event::Apply(plane) | Event::InitApply(plane) | Event::Delete(plane) = event
+                && let Some(shoot) = records::shoot_of(&plane.metadata)
+            {
+                shoots.add(shoot);
+            }
+        }));
+        let mut runtimes = Vec::new();
+        if !runs_controllers {
+            let local = options.runtimes.iter().filter(|runtime| enabled.contains(&runtime.kind()));
+            runtimes.extend(local.filter_map(|runtime| runtime.fork()));
+            let options =
+                ControlPlaneOptions { runtimes: runtimes.clone(), disabled: BTreeSet::new(), ..options.clone() };
+            ControllersBuilder::new(&tasks, &self.client, env).control_planes(&options, keys.clone()).start();
+        }
+        Running { tasks, runs_controllers, enabled, runtimes }
+    }
+}
+
+fn lock(client: &Mutex<Client>) -> MutexGuard<'_, Client> {
+    client.lock().unwrap_or_else(PoisonError::into_inner)
+}

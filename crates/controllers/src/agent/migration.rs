@@ -1,0 +1,92 @@
+//! Carries out the phases of a migration. Each can be repeated, and the record says which one is current.
+
+use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::reasons::ConditionType;
+use allotment_core::agent::{Hosting, Move, MovePhase, Outcome, PlaneState, Record, Site, check_transfer};
+use allotment_core::conditions;
+
+use super::records::StoredRecord;
+use super::shoots::{Applied, ShootController};
+use crate::controlplanes::RuntimeError;
+use crate::controlplanes::transfer::{Location, Migration, MigrationStep};
+use crate::framework::ObjectKey;
+
+impl ShootController {
+    /// Returns the site on `seed`, or the reason why the control plane cannot move there.
+    ///
+    /// Admission checks only the Seeds, whose runtime may have changed since the control plane was created.
+    pub(super) async fn target(&self, record: &Record, seed: &str) -> Result<Site, String> {
+        let (_, source) = self.cache.read().reach(&record.site.seed)?;
+        let (_, target) = self.cache.read().reach(seed)?;
+        check_transfer(&Hosting { site: record.site.clone(), ..source }, &target).map_err(|error| error.to_string())?;
+        match self.observe(record, &target.site).await {
+            PlaneState::Unreachable(message) => Err(message),
+            // An outdated copy would be taken for a finished one.
+            PlaneState::Found(_) if target.site.cluster != record.site.cluster => {
+                Err(format!("Seed {seed} still has an earlier NestedControlPlane {}; delete it there", record.key()))
+            }
+            _ => Ok(target.site),
+        }
+    }
+
+    pub(super) async fn migrate(
+        &self,
+        key: &ObjectKey,
+        stored: &StoredRecord,
+        Move { phase, other }: &Move,
+    ) -> Applied {
+        let record = &stored.record;
+        match phase {
+            MovePhase::Copying | MovePhase::Committing => return self.transfer(key, stored, other).await,
+            // The target has never started, so the source need not wait for its removal.
+            MovePhase::Cancelling => self.location(record, &record.site)?.wake().await?,
+            MovePhase::Cleaning => {}
+        }
+        if !self.remove(key, record, other).await? {
+            return waiting(90, format!("removing the stopped control plane from Seed {}", other.seed));
+        }
+        self.save(key, Some(stored), &Record { migration: None, ..record.clone() }).await?;
+        Ok(None)
+    }
+
+    async fn transfer(&self, key: &ObjectKey, stored: &StoredRecord, site: &Site) -> Applied {
+        let (record, host) = (&stored.record, self.host(site)?);
+        let (source, target) = (self.location(record, &record.site)?, self.location(record, site)?);
+        let migration = Migration { source, target, runtime: site.runtime };
+        host.ensure_namespace(record).await?;
+        match migration.prepare().await? {
+            MigrationStep::Waiting(message) => return waiting(25, message),
+            MigrationStep::Copy { source, target } => {
+                let runtimes = host.runtimes().await;
+                if site.runtime == RuntimeKind::Logical {
+                    let logical = runtimes.iter().find(|runtime| runtime.kind() == RuntimeKind::Logical);
+                    let logical = logical.ok_or_else(|| RuntimeError::other("the Seed has no logical runtime"))?;
+                    logical.copy_data(&source, &target).await?;
+                } else {
+                    migration.copy_etcd(&runtimes, &self.env).await?;
+                }
+                self.save(key, Some(stored), &record.moving(MovePhase::Committing, site)).await?;
+                migration.commit().await?;
+            }
+            MigrationStep::Committed => {
+                let status =
+                    host.objects(record).get().await?.and_then(|plane| plane.status).unwrap_or_default().common;
+                if !status.is_ready() {
+                    let ready = conditions::find(&status.conditions, ConditionType::Ready);
+                    let detail = ready.map_or("no status yet", |ready| &ready.message);
+                    return waiting(70, format!("starting the control plane on Seed {}: {detail}", site.seed));
+                }
+                self.save(key, Some(stored), &record.moving(MovePhase::Cleaning, site)).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    fn location(&self, record: &Record, site: &Site) -> Result<Location, RuntimeError> {
+        Ok(Location { client: self.host(site)?.client.clone(), key: record.key() })
+    }
+}
+
+fn waiting(progress: i32, message: String) -> Applied {
+    Ok(Some(Outcome::Waiting { progress, message }))
+}

@@ -1,0 +1,28 @@
+//! The seed agent. It probes Seeds, and runs, moves and removes the control planes of the Shoots that are bound to them.
+//!
+//! # Guarantees
+//! - A Shoot's record names every site before a control plane is created there, and until that one is gone.
+//! - At most one of a Shoot's control planes accepts writes.
+//! - The agent deletes data only with its Shoot, or after a copy of it has been ready.
+
+mod cache;
+mod credentials;
+mod deletion;
+mod host;
+mod migration;
+mod records;
+mod seeds;
+mod setup;
+mod shoots;
+
+pub(crate) use cache::AgentCache;
+pub use credentials::{AdminKubeconfig, AdminKubeconfigError};
+pub(crate) use setup::{register, shared_cache};
+
+const FIELD_MANAGER: &str = "allot-seed-agent";
+/// Finalizer that holds a Shoot until its control plane is gone.
+const FINALIZER: &str = "allotment.dev/control-plane";
+/// Label with the Shoot's UID, on its record and its objects on the Seed.
+const SHOOT_UID_LABEL: &str = "agent.allotment.dev/shoot-uid";
+/// Annotation with the Shoot's `namespace/name`, on the same objects.
+const SHOOT_ANNOTATION: &str = "agent.allotment.dev/shoot";

@@ -1,0 +1,78 @@
+//! Stores each Shoot's record in a Secret in `allot-planes`.
+
+use std::sync::Arc;
+
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_core::agent::Record;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::ObjectMeta;
+
+use super::shoots::ShootController;
+use super::{SHOOT_ANNOTATION, SHOOT_UID_LABEL};
+use crate::contract::records;
+use crate::framework::{ObjectKey, Operation, is_not_found};
+
+/// A record, and the version of the Secret that it was read from.
+pub(super) struct StoredRecord {
+    pub(super) record: Record,
+    secret: Arc<Secret>,
+}
+
+impl ShootController {
+    pub(super) fn load(&self, shoot: &ObjectKey) -> Option<StoredRecord> {
+        let state = self.cache.read();
+        Some(StoredRecord {
+            record: state.records.get(shoot)?.clone(),
+            secret: state.secrets.get(&key(shoot))?.clone(),
+        })
+    }
+
+    /// Writes the record, and fails with a conflict unless it replaces `old`.
+    pub(super) async fn save(&self, shoot: &ObjectKey, old: Option<&StoredRecord>, new: &Record) -> kube::Result<()> {
+        let (key, data) = (key(shoot), Some(records::encode(new)));
+        let Some(StoredRecord { secret, .. }) = old else {
+            let secret = Secret { metadata: metadata(key.clone(), shoot, new), data, ..Secret::default() };
+            let body = serde_json::json!(secret).to_string();
+            return self.executor.write::<Secret>(&key, &Operation::Create(&body)).await.map(drop);
+        };
+        match Operation::update(secret.as_ref(), &Secret { data, ..Secret::clone(secret) })? {
+            Some(update) => self.executor.write::<Secret>(&key, &update).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn delete_record(&self, StoredRecord { secret, .. }: &StoredRecord) -> kube::Result<()> {
+        let (key, uid) = (ObjectKey::of(&secret.metadata), secret.metadata.uid.as_deref().unwrap_or_default());
+        let delete = Operation::Delete { uid, resource_version: secret.metadata.resource_version.as_deref() };
+        match self.executor.write::<Secret>(&key, &delete).await {
+            Err(error) if !is_not_found(&error) => return Err(error),
+            _ => self.cache.evict::<Secret>(&key, uid),
+        }
+        Ok(())
+    }
+}
+
+/// Returns the metadata of an object that belongs to `shoot`.
+pub(super) fn metadata(object: ObjectKey, shoot: &ObjectKey, record: &Record) -> ObjectMeta {
+    ObjectMeta {
+        namespace: Some(object.namespace),
+        name: Some(object.name),
+        labels: Some([(SHOOT_UID_LABEL.to_owned(), record.shoot_uid.clone())].into()),
+        annotations: Some([(SHOOT_ANNOTATION.to_owned(), shoot.to_string())].into()),
+        ..ObjectMeta::default()
+    }
+}
+
+/// Returns the Shoot that an object belongs to.
+pub(super) fn shoot_of(metadata: &ObjectMeta) -> Option<ObjectKey> {
+    ObjectKey::parse(metadata.annotations.as_ref()?.get(SHOOT_ANNOTATION)?)
+}
+
+pub(super) fn decode(secret: &Secret) -> Option<(ObjectKey, Record)> {
+    shoot_of(&secret.metadata).zip(records::decode(secret))
+}
+
+/// Returns the key of a record. It contains the namespace, so that the Shoots of two projects cannot collide.
+fn key(shoot: &ObjectKey) -> ObjectKey {
+    ObjectKey::new(PLANES_NAMESPACE, format!("shoot.{}.{}", shoot.namespace, records::uid_hash(&shoot.name)))
+}

@@ -1,0 +1,11 @@
+//! Decisions of the seed agent, which runs the control planes of Shoots on Seeds.
+
+mod migration;
+mod plan;
+mod record;
+mod status;
+
+pub use migration::{Hosting, MigrationBlocker, check_migration, check_transfer};
+pub use plan::{Observed, Plan, decide};
+pub use record::{Move, MovePhase, Record, Site, technical_id};
+pub use status::{Outcome, PlaneState, SeedFault, seed_status, shoot_status};
