@@ -19,6 +19,10 @@ rules:
 - apiGroups: [cluster.openmcp.cloud, existing.cluster.openmcp.cloud, kind.cluster.openmcp.cloud, local.cluster.openmcp.cloud]
   resources: ["*"]
   verbs: ["*"]
+# Without this rule, the controllers start with the provider builtin:gardener disabled.
+- apiGroups: [gardener.cluster.openmcp.cloud]
+  resources: ["*"]
+  verbs: ["*"]
 # Manage the catalog, unless --without-catalog is set. SubjectAccessReviews check whether a user may change the
 # expiration dates and images in a private profile.
 - apiGroups: [core.gardener.cloud]

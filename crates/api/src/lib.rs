@@ -11,6 +11,7 @@ pub mod catalog;
 pub mod controlplanes;
 mod crds;
 mod deprecated;
+pub mod gardener;
 pub mod names;
 pub mod placement;
 pub mod reasons;

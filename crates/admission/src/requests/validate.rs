@@ -150,6 +150,7 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
         }
         let provider = snapshot.and_then(|snapshot| snapshot.provider(&reference.name));
         let package = provider.map(|provider| provider.spec.package.as_str());
+        let package = package.filter(|package| *package != allotment_api::gardener::PACKAGE);
         if let Some(package) = package.filter(|package| matches!(PackageRef::parse(package), PackageRef::BuiltIn(_))) {
             let detail = "has no ClusterConfigs, so this field is ignored; configure its Clusters with ProviderConfigs";
             report.warnings.push(format!("{at}: {package} {detail}"));

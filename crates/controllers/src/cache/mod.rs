@@ -1,6 +1,7 @@
 //! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues.
 
 mod access_secret;
+mod gardener;
 mod kinds;
 mod kubeconfig;
 mod nested;
@@ -12,6 +13,7 @@ use std::sync::{Arc, RwLockWriteGuard};
 use std::time::Duration;
 
 use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
+use allotment_api::gardener::{ClusterConfig, GardenerConfig};
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
@@ -49,6 +51,9 @@ pub struct Queues {
     pub providers: Arc<Queue<ObjectKey>>,
     /// ProviderConfigs. The key's namespace holds the provider package.
     pub configs: Arc<Queue<ObjectKey>>,
+    /// Fleets, by ProviderConfig. The key's namespace holds the ClusterProvider.
+    pub(crate) fleets: Arc<Queue<ObjectKey>>,
+    pub(crate) gardener_configs: Arc<Queue<ObjectKey>>,
 }
 
 /// All objects that the controllers read.
@@ -71,6 +76,9 @@ pub struct State {
     pub(crate) nested_configs: ObjectCache<NestedConfig>,
     /// The control planes of provider `nested`.
     pub(crate) control_planes: ObjectCache<NestedControlPlane>,
+    /// ProviderConfigs and ClusterConfigs of provider `gardener`.
+    pub(crate) gardener_configs: ObjectCache<GardenerConfig>,
+    pub(crate) cluster_configs: ObjectCache<ClusterConfig>,
     pub equivalences: ObjectCache<TraitEquivalence>,
     pub access: ObjectCache<AccessRequest>,
     pub policies: ObjectCache<AccessPolicy>,

@@ -5,6 +5,7 @@ mod configs;
 mod connection;
 pub mod existing;
 pub(crate) mod external;
+mod gardener;
 pub mod kind;
 pub(crate) mod kubeconfig;
 pub mod local;
@@ -170,6 +171,11 @@ pub trait Provider: Debug + Send + Sync + 'static {
     /// Returns further profiles of the ClusterProvider `provider`, from ProviderConfigs that this provider reads itself.
     fn own_profiles(&self, _provider: &str) -> Vec<Profile> {
         Vec::new()
+    }
+
+    /// Returns a message for each such ProviderConfig that is unusable, or `None` until all have been checked.
+    fn own_problems(&self, _provider: &str) -> Option<Vec<String>> {
+        Some(Vec::new())
     }
 
     /// Probes the infrastructure behind a ProviderConfig. Called when it changes and after each requested delay.

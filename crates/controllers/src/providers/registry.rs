@@ -6,6 +6,7 @@ use allotment_api::names::is_platform_finalizer;
 use allotment_api::requests::Cluster;
 use kube::ResourceExt;
 
+use super::gardener::Gardener;
 use super::nested::Nested;
 use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
 use crate::cache::RequestsCache;
@@ -19,6 +20,7 @@ pub struct ProviderRegistry {
     runner: Arc<dyn Runner>,
     /// The settings of the provider `nested`, until the controllers start it.
     nested: Option<ControlPlaneOptions>,
+    has_gardener: bool,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
 }
@@ -31,7 +33,14 @@ impl ProviderRegistry {
             providers.iter().all(|provider| is_platform_finalizer(provider.finalizer())),
             "provider finalizers must be in the platform's domain"
         );
-        ProviderRegistry { providers, runner: Arc::new(NoopRunner), nested: None, external: None }
+        ProviderRegistry {
+            providers,
+            runner: Arc::new(NoopRunner),
+            fleets: FleetOptions::default(),
+            nested: None,
+            has_gardener: false,
+            external: None,
+        }
     }
 
     /// Sets the runner for external providers.
@@ -48,6 +57,19 @@ impl ProviderRegistry {
     pub(crate) fn register_nested(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
         if let Some(options) = self.nested.take() {
             self.providers.push(Arc::new(Nested::register(registry, cache, options)));
+        }
+        self
+    }
+
+    /// Enables the provider `gardener`. Its CRDs must be installed.
+    pub fn with_gardener(self) -> Self {
+        ProviderRegistry { has_gardener: true, ..self }
+    }
+
+    /// Adds the provider `gardener` and its watches, if it is enabled.
+    pub(crate) fn register_gardener(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
+        if let Some(env) = registry.env.clone().filter(|_| self.has_gardener) {
+            self.providers.push(Gardener::register(registry, cache, env));
         }
         self
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessType, ClusterProvider, NameRef, Profile, SupportedTrait, SupportedVersion};
+use allotment_api::traits::SIMULATED_ROLLOUTS;
 use allotment_core::providers::{
     Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, external_group,
     is_served,
@@ -13,7 +14,7 @@ use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 
 use super::{Config, OfferedProfile, ProviderRegistry};
-use crate::cache::{RequestsCache, State};
+use crate::cache::{LOCAL, RequestsCache, State};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 
 const MANAGER: &str = "allot-providers";
@@ -51,7 +52,13 @@ impl ProviderController {
     ) -> Result<Option<Package>, ReconcileError> {
         let (name, package) = (provider.name_any(), provider.spec.package.as_str());
         if let Some(built_in) = self.providers.by_package(package) {
-            let offers = built_in.offers(&self.configs(built_in.package(), &name));
+            let Some(problems) = built_in.own_problems(&name) else { return Ok(None) };
+            let mut offers = built_in.offers(&self.configs(built_in.package(), &name));
+            offers.unusable.extend(problems);
+            let publish = |offer: OfferedProfile| {
+                let simulates = package == LOCAL && self.cache.read().simulates_rollouts(&offer.config);
+                publish(offer, simulates.then_some(SIMULATED_ROLLOUTS))
+            };
             let profiles = offers.profiles.into_iter().map(publish).chain(built_in.own_profiles(&name)).collect();
             let package = Package::BuiltIn { readiness: readiness.clone(), profiles, unusable: offers.unusable };
             return Ok(offers.settled.then_some(package));
@@ -111,7 +118,8 @@ impl ProviderController {
     }
 }
 
-fn publish(offer: OfferedProfile) -> Profile {
+fn publish(mut offer: OfferedProfile, opt_in_trait: Option<&str>) -> Profile {
+    offer.traits.extend(opt_in_trait.map(str::to_owned));
     let version =
         |offer: super::OfferedVersion| SupportedVersion { version: offer.version, deprecated: offer.deprecated };
     let types = offer.oidc.as_ref().map(|_| vec![AccessType::Token, AccessType::Oidc]);
@@ -127,6 +135,7 @@ fn publish(offer: OfferedProfile) -> Profile {
         max_clusters: offer.max_clusters,
         access_types: types.unwrap_or_default(),
         oidc: offer.oidc,
+        opt_in_trait: opt_in_trait.map(str::to_owned),
         ..Profile::default()
     }
 }

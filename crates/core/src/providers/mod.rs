@@ -8,6 +8,7 @@ mod credentials;
 mod deployment;
 mod deprecated;
 mod existing;
+pub mod gardener;
 mod heartbeat;
 mod identity;
 mod kind;

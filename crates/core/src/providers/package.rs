@@ -139,7 +139,9 @@ pub fn external_group(provider: &str, package: PackageRef<'_>, built_in: &[&str]
              letters, digits and hyphens"
         )));
     };
-    if built_in.iter().any(|package| package.strip_prefix("builtin:") == Some(name.as_str())) {
+    // External Gardener providers predate the built-in one, so they keep their group.
+    let mut reserved = built_in.iter().filter(|package| **package != allotment_api::gardener::PACKAGE);
+    if reserved.any(|package| package.strip_prefix("builtin:") == Some(name.as_str())) {
         return Err(Refusal::not_allowed(format!(
             "\"{text}\" would use API group {name}.{GROUP}, which is reserved for builtin:{name}; rename the package"
         )));

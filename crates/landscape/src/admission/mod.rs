@@ -7,6 +7,7 @@ pub(crate) mod catalog;
 mod chain;
 mod context;
 pub(crate) mod controlplanes;
+pub(crate) mod gardener;
 mod locks;
 mod lookup;
 mod pending_writes;

@@ -6,6 +6,7 @@
 pub(crate) mod catalog;
 pub(crate) mod controlplanes;
 mod descriptor;
+pub(crate) mod gardener;
 mod rbac;
 pub(crate) mod releases;
 pub(crate) mod requests;

@@ -163,7 +163,10 @@ impl<'a> Installer<'a> {
         existing: &CustomResourceDefinition,
         desired: &CustomResourceDefinition,
     ) -> Result<bool, LandscapeError> {
-        let Some(throttle) = &self.foreign_log else { return Ok(false) };
+        let Some(throttle) = &self.foreign_log else {
+            // Even on the embedded server, an external Gardener provider may have installed its own kinds.
+            return Ok(desired.spec.group == allotment_api::gardener::GROUP && !is_installed_by_us(existing, desired)?);
+        };
         if area.ownership == Ownership::Groups || is_installed_by_us(existing, desired)? {
             return Ok(false);
         }

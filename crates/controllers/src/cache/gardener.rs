@@ -1,0 +1,66 @@
+//! The kinds that the provider `gardener` reads. They are watched only if that provider is enabled.
+
+use std::sync::Arc;
+
+use allotment_api::gardener::{ClusterConfig, GardenerConfig};
+use allotment_core::providers::gardener::WORKERLESS_SUFFIX;
+
+use super::kinds::provisioned_in;
+use super::{Queues, RequestsCache, State};
+use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
+
+impl Cached<State> for GardenerConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.gardener_configs
+    }
+
+    fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
+        Some(&queues.gardener_configs)
+    }
+
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        super::fleets::enqueue_config(queues, change);
+        for config in [&change.before, &change.after].into_iter().flatten() {
+            let provider = &config.spec.provider_ref;
+            queues.providers.add(ObjectKey::cluster_wide(provider));
+            state.snapshot.clusters_of_provider(provider).for_each(|key| queues.provisioning.add(key.clone()));
+        }
+    }
+}
+
+impl Cached<State> for ClusterConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.cluster_configs
+    }
+
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        for (key, cluster) in state.clusters.in_namespace(&change.key.namespace) {
+            if cluster.spec.cluster_config_ref.as_ref().is_some_and(|config| config.name == change.key.name) {
+                queues.provisioning.add(key.clone());
+            }
+        }
+    }
+}
+
+impl State {
+    /// Returns the ProviderConfig behind a profile of a `gardener` provider. An exact name takes precedence.
+    pub(crate) fn gardener_config(&self, provider: &str, profile: &str) -> Option<&Arc<GardenerConfig>> {
+        let names = [profile].into_iter().chain(profile.strip_suffix(WORKERLESS_SUFFIX));
+        let mut configs = names.filter_map(|name| self.gardener_configs.get(&ObjectKey::cluster_wide(name)));
+        configs.find(|config| config.spec.provider_ref == provider)
+    }
+}
+
+impl RequestsCache {
+    /// Checks the kubeconfigs that were issued for a Cluster, because its endpoint or CA may have changed.
+    pub(crate) fn recheck_access(&self, cluster_uid: &str) {
+        let mut guard = self.write();
+        let state = &mut *guard;
+        for (key, access) in state.access.iter() {
+            if provisioned_in(access).is_some_and(|(_, uid)| uid == cluster_uid) {
+                state.needs_drift_check.insert(key.clone());
+                self.queues.access.add(key.clone());
+            }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! The controller that reads the versions for each ProviderConfig from its garden.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_api::gardener::{GardenerConfig, GardenerConfigSpec, PACKAGE};
+use allotment_api::requests::SupportedVersion;
+use allotment_core::providers::gardener::{CloudProfileSource, offered_versions};
+use async_trait::async_trait;
+
+use super::garden::{Address, Garden};
+use super::{Gardener, lock};
+use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError, is_not_found, redacted_error};
+
+/// Interval for the platform's own API, and after a failure.
+const SHORT_PROBE_INTERVAL: Duration = Duration::from_secs(2);
+const REMOTE_PROBE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The state of a ProviderConfig.
+#[derive(Clone, Default)]
+pub(super) struct Offer {
+    /// The versions that were last read. They are kept during an outage, so that the profiles are not withdrawn.
+    pub(super) versions: Vec<SupportedVersion>,
+    pub(super) problem: Option<String>,
+    garden: Option<Arc<Garden>>,
+}
+
+pub(super) struct GardenerConfigController(pub(super) Arc<Gardener>);
+
+#[async_trait]
+impl Reconcile for GardenerConfigController {
+    fn name(&self) -> &'static str {
+        "gardener-configs"
+    }
+
+    fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        Some(ConcurrencyKey::new(PACKAGE, &key.name))
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let Gardener { cache, offers, .. } = self.0.as_ref();
+        let Some(config) = self.served_config(key) else {
+            lock(offers).remove(&key.name);
+            return Ok(Next::Change);
+        };
+        let mut offer = lock(offers).get(&key.name).cloned().unwrap_or_default();
+        offer.problem = self.probe(&config.spec, &mut offer).await.err();
+        let old = lock(offers).insert(key.name.clone(), offer.clone());
+        if old.is_none_or(|old| old.versions != offer.versions || old.problem != offer.problem) {
+            cache.queues.providers.add(ObjectKey::cluster_wide(&config.spec.provider_ref));
+        }
+        let is_remote = offer.problem.is_none() && config.spec.garden_kubeconfig_ref.is_some();
+        Ok(Next::After(if is_remote { REMOTE_PROBE_INTERVAL } else { SHORT_PROBE_INTERVAL }))
+    }
+}
+
+impl GardenerConfigController {
+    /// Returns the ProviderConfig, unless it belongs to an external provider of the same API group.
+    fn served_config(&self, key: &ObjectKey) -> Option<Arc<GardenerConfig>> {
+        let state = self.0.cache.read();
+        let config = state.gardener_configs.get(key)?;
+        let provider = state.providers.get(&ObjectKey::cluster_wide(&config.spec.provider_ref))?;
+        (provider.spec.package == PACKAGE).then(|| config.clone())
+    }
+
+    async fn probe(&self, config: &GardenerConfigSpec, offer: &mut Offer) -> Result<(), String> {
+        let CloudProfileSource { label, path, pointer } = CloudProfileSource::of(&config.shoot_template)?;
+        let garden = self.0.gardens.connect(&Address::of(config)).await.map_err(|error| redacted_error(&error))??;
+        let profile = match offer.garden.insert(garden).read(&path).await {
+            Ok(profile) => profile,
+            Err(error) if is_not_found(&error) => {
+                offer.versions.clear();
+                return Err(format!("the garden has no {label}; create it, or correct spec.shootTemplate"));
+            }
+            Err(error) => return Err(format!("cannot read {label} from the garden: {}", redacted_error(&error))),
+        };
+        offer.versions =
+            profile.pointer(pointer).map(|spec| offered_versions(spec, self.0.env.now())).unwrap_or_default();
+        match offer.versions.is_empty() {
+            true => Err(format!("{label} has no unexpired Kubernetes version; add one")),
+            false => Ok(()),
+        }
+    }
+}

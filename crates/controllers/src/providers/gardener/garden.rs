@@ -1,0 +1,139 @@
+//! The requests that the provider sends to a garden, and one watch for each project namespace.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use allotment_api::catalog::Shoot;
+use allotment_api::gardener::{GardenKubeconfigRef, GardenerConfigSpec};
+use allotment_api::names::CLUSTER_UID;
+use k8s_openapi::ByteString;
+use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
+use kube::core::PartialObjectMeta;
+use kube::runtime::watcher::Event;
+use kube::{Api, Client, ResourceExt};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{FIELD_MANAGER, lock};
+use crate::contract::records::CLUSTER;
+use crate::framework::{ObjectKey, Queue, Synced, Tasks, Writer, run_watch, with_timeout};
+use crate::providers::{KubeconfigSecret, RemoteClient};
+
+/// Gardener rejects the deletion of a Shoot unless this annotation is `true`.
+const DELETION_CONFIRMATION: &str = "confirmation.gardener.cloud/deletion";
+const CREDENTIAL_LIFETIME_SECS: i64 = 3600;
+
+/// A project namespace in a garden.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Address {
+    /// `None` for the platform's own API.
+    pub(super) kubeconfig: Option<GardenKubeconfigRef>,
+    pub(super) namespace: String,
+}
+
+/// The open connections, which end when no ProviderConfig or Cluster holds them.
+pub(super) struct Gardens {
+    pub(super) platform: Client,
+    pub(super) tasks: Tasks,
+    /// Receives the Cluster of every changed Shoot.
+    pub(super) clusters: Arc<Queue<ObjectKey>>,
+    pub(super) open: Mutex<BTreeMap<String, Weak<Garden>>>,
+}
+
+pub(super) struct Garden {
+    remote: Option<RemoteClient>,
+    shoots: Api<DynamicObject>,
+    watch: Tasks,
+}
+
+impl Address {
+    pub(super) fn of(config: &GardenerConfigSpec) -> Self {
+        let namespace = config.shoot_template.metadata.namespace.clone();
+        Address { kubeconfig: config.garden_kubeconfig_ref.clone(), namespace }
+    }
+}
+
+impl Gardens {
+    /// Returns a connection with the current kubeconfig. The inner error is a message for users.
+    pub(super) async fn connect(&self, address: &Address) -> kube::Result<Result<Arc<Garden>, String>> {
+        let id = json!(address).to_string();
+        let known = lock(&self.open).get(&id).and_then(Weak::upgrade);
+        let mut remote = None;
+        if let Some(GardenKubeconfigRef { namespace, name, key, .. }) = &address.kubeconfig {
+            let secret = KubeconfigSecret { namespace: namespace.as_deref(), name, key: key.as_deref() };
+            match secret.connect(&self.platform, known.as_ref().and_then(|known| known.remote.clone())).await? {
+                Ok(client) => remote = Some(client),
+                Err(message) => return Ok(Err(format!("spec.gardenKubeconfigRef: {message}"))),
+            }
+        }
+        let hash = |remote: &Option<RemoteClient>| remote.as_ref().map(|remote| remote.kubeconfig_hash);
+        let mut open = lock(&self.open);
+        let known = open.get(&id).and_then(Weak::upgrade).filter(|known| hash(&known.remote) == hash(&remote));
+        let garden = known.unwrap_or_else(|| Arc::new(self.start(remote, &address.namespace)));
+        open.retain(|_, garden| garden.strong_count() > 0);
+        open.insert(id, Arc::downgrade(&garden));
+        Ok(Ok(garden))
+    }
+
+    fn start(&self, remote: Option<RemoteClient>, namespace: &str) -> Garden {
+        let client = remote.as_ref().map_or(&self.platform, |remote| &remote.client).clone();
+        let (watch, clusters) = (self.tasks.child(), self.clusters.clone());
+        let metadata = Api::<PartialObjectMeta<Shoot>>::namespaced(client.clone(), namespace);
+        watch.spawn(run_watch(metadata, CLUSTER_UID, Synced::default(), move |event| {
+            if let Event::Apply(shoot) | Event::InitApply(shoot) | Event::Delete(shoot) = event
+                && let Some(cluster) = shoot.annotations().get(CLUSTER).and_then(|text| ObjectKey::parse(text))
+            {
+                clusters.add(cluster);
+            }
+        }));
+        Garden { remote, shoots: Api::namespaced_with(client, namespace, &ApiResource::erase::<Shoot>(&())), watch }
+    }
+}
+
+impl Garden {
+    pub(super) fn is_own(&self) -> bool {
+        self.remote.is_none()
+    }
+
+    pub(super) async fn read(&self, path: &str) -> kube::Result<Value> {
+        let request = http::Request::get(path).body(Vec::new()).map_err(kube::Error::HttpError)?;
+        with_timeout(self.shoots.clone().into_client().request(request)).await
+    }
+
+    pub(super) async fn get(&self, name: &str) -> kube::Result<Option<DynamicObject>> {
+        with_timeout(self.shoots.get_opt(name)).await
+    }
+
+    pub(super) async fn create(&self, shoot: &Value) -> kube::Result<DynamicObject> {
+        let shoot = DynamicObject::deserialize(shoot).map_err(kube::Error::SerdeError)?;
+        Writer::new(FIELD_MANAGER).create(&self.shoots, &shoot).await
+    }
+
+    pub(super) async fn patch(&self, shoot: &DynamicObject, mut patch: Value) -> kube::Result<DynamicObject> {
+        patch["metadata"]["uid"] = json!(shoot.uid());
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        with_timeout(self.shoots.patch(&shoot.name_any(), &params, &Patch::Merge(patch))).await
+    }
+
+    pub(super) async fn delete(&self, shoot: &DynamicObject) -> kube::Result<()> {
+        self.patch(shoot, json!({"metadata": {"annotations": {DELETION_CONFIRMATION: "true"}}})).await?;
+        let params = DeleteParams::default().preconditions(Preconditions { uid: shoot.uid(), resource_version: None });
+        with_timeout(self.shoots.delete(&shoot.name_any(), &params)).await.map(drop)
+    }
+
+    pub(super) async fn admin_kubeconfig(&self, name: &str) -> kube::Result<String> {
+        let request = json!({"apiVersion": "authentication.gardener.cloud/v1alpha1", "kind": "AdminKubeconfigRequest",
+            "spec": {"expirationSeconds": CREDENTIAL_LIFETIME_SECS}});
+        let params = PostParams::default();
+        let response: Value =
+            with_timeout(self.shoots.create_subresource("adminkubeconfig", name, &params, &request)).await?;
+        let bytes = ByteString::deserialize(&response["status"]["kubeconfig"]).map_err(kube::Error::SerdeError)?;
+        Ok(String::from_utf8_lossy(&bytes.0).into_owned())
+    }
+}
+
+impl Drop for Garden {
+    fn drop(&mut self) {
+        self.watch.stopping().cancel();
+    }
+}

@@ -1,0 +1,234 @@
+//! The `gardener` provider: each Cluster has a Shoot, in the platform's own API or in another garden.
+
+mod configs;
+mod garden;
+mod shoots;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::requests::{Cluster, Profile};
+use allotment_core::providers::gardener::{profiles, shoot_health};
+use allotment_core::requests::is_provisioned;
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::DynamicObject;
+use kube::core::DeserializeGuard;
+use kube::{Api, ResourceExt};
+use serde_json::json;
+use tokio::time::Instant;
+
+use self::configs::{GardenerConfigController, Offer};
+use self::garden::{Garden, Gardens};
+use self::shoots::{Fault, Located, garden_fault};
+use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
+use crate::agent::{self, AgentCache};
+use crate::cache::RequestsCache;
+use crate::framework::{Env, ObjectKey, Registry, WatchOptions};
+
+const FIELD_MANAGER: &str = "allot-gardener";
+/// Time after which admin credentials are requested again, so that a rotated CA is noticed.
+const CREDENTIAL_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval for reading a Shoot, in case its watch has missed a deletion.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The provider `builtin:gardener`.
+pub(super) struct Gardener {
+    cache: Arc<RequestsCache>,
+    agent: Arc<AgentCache>,
+    secrets: Api<Secret>,
+    gardens: Gardens,
+    env: Env,
+    /// The probed ProviderConfigs, by name.
+    offers: Mutex<BTreeMap<String, Offer>>,
+    /// The Shoots that have been seen, by Cluster UID.
+    tracked: Mutex<BTreeMap<String, Arc<Tracked>>>,
+}
+
+/// A Shoot at one address.
+struct Tracked {
+    garden: Arc<Garden>,
+    /// The parts of the status that change with the endpoint or the CA.
+    fingerprint: serde_json::Value,
+    admin: Mutex<Option<(Instant, RemoteClient)>>,
+}
+
+impl fmt::Debug for Gardener {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Gardener").finish_non_exhaustive()
+    }
+}
+
+impl Gardener {
+    /// Creates the provider and registers its watches and its controller.
+    pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, env: Env) -> Arc<Self> {
+        // An external provider can define these kinds with other fields.
+        registry.watch_with(cache, WatchOptions::default(), |config: DeserializeGuard<GardenerConfig>| {
+            config.0.unwrap_or_else(|foreign| GardenerConfig { metadata: foreign.metadata, spec: Default::default() })
+        });
+        registry.watch_with(cache, WatchOptions::default(), |config: DeserializeGuard<ClusterConfig>| {
+            config.0.unwrap_or_else(|foreign| ClusterConfig { metadata: foreign.metadata, spec: Default::default() })
+        });
+        let (platform, clusters) = (registry.client.clone(), cache.queues.provisioning.clone());
+        let provider = Arc::new(Gardener {
+            cache: cache.clone(),
+            agent: agent::shared_cache(registry),
+            secrets: Api::namespaced(platform.clone(), PLANES_NAMESPACE),
+            gardens: Gardens { platform, tasks: registry.tasks.clone(), clusters, open: Mutex::default() },
+            env,
+            offers: Mutex::default(),
+            tracked: Mutex::default(),
+        });
+        registry.controller(cache, &cache.queues.gardener_configs, GardenerConfigController(provider.clone()));
+        provider
+    }
+
+    /// Returns the ProviderConfigs of a ClusterProvider, each with its probe result if it has one.
+    fn configs(&self, provider: &str) -> Vec<(Arc<GardenerConfig>, Option<Offer>)> {
+        let state = self.cache.read();
+        let active = state
+            .gardener_configs
+            .iter()
+            .filter(|(_, config)| config.spec.provider_ref == provider && config.metadata.deletion_timestamp.is_none());
+        active.map(|(key, config)| (config.clone(), lock(&self.offers).get(&key.name).cloned())).collect()
+    }
+
+    fn cluster(&self, context: &ClusterContext) -> Result<Arc<Cluster>, ProviderError> {
+        let key = ObjectKey::new(&context.namespace, &context.name);
+        self.cache.read().clusters.get(&key).cloned().ok_or_else(|| absent(context))
+    }
+
+    /// Keeps the garden's watch open. If the Shoot has moved, discards its credentials and rechecks its kubeconfigs.
+    fn track(&self, context: &ClusterContext, garden: &Arc<Garden>, shoot: &DynamicObject) {
+        let status = &shoot.data["status"];
+        let fingerprint = json!([status["seedName"], status["advertisedAddresses"], status["credentials"]]);
+        let old = lock(&self.tracked).get(&context.uid).cloned();
+        if old.is_none_or(|old| old.fingerprint != fingerprint || !Arc::ptr_eq(&old.garden, garden)) {
+            let tracked = Tracked { garden: garden.clone(), fingerprint, admin: Mutex::default() };
+            lock(&self.tracked).insert(context.uid.clone(), Arc::new(tracked));
+            self.cache.recheck_access(&context.uid);
+        }
+    }
+
+    async fn request_credentials(&self, context: &ClusterContext) -> Result<RemoteClient, ProviderError> {
+        let Some(Located { garden, shoot: Some(shoot), .. }) = self.locate(context).await? else {
+            return Err(absent(context));
+        };
+        let key = ObjectKey::of(&shoot.metadata);
+        let text = match garden.admin_kubeconfig(&key.name).await {
+            // An external API server has no such subresource for custom resources.
+            Err(kube::Error::Api(status)) if status.code == 404 && garden.is_own() => {
+                let stored = self.agent.stored_kubeconfig(&key, &shoot.uid().unwrap_or_default()).await;
+                stored.map_err(|error| ProviderError::Unreachable(error.to_string()))?
+            }
+            response => response.map_err(garden_fault)?,
+        };
+        let whose = format!("the admin kubeconfig of Shoot {key}");
+        RemoteClient::new(&text, None).map_err(|fault| ProviderError::Kubeconfig { whose, fault })
+    }
+}
+
+#[async_trait]
+impl Provider for Gardener {
+    fn package(&self) -> &'static str {
+        PACKAGE
+    }
+
+    fn finalizer(&self) -> &'static str {
+        "gardener.cluster.openmcp.cloud/shoot"
+    }
+
+    fn offers(&self, _configs: &[Config]) -> Offers {
+        Offers::default()
+    }
+
+    fn own_profiles(&self, provider: &str) -> Vec<Profile> {
+        // The configs are in name order, so one that is called `NAME-workerless` replaces that profile of `NAME`.
+        let mut by_name = BTreeMap::new();
+        for (config, offer) in self.configs(provider) {
+            let Some(offer) = offer.filter(|offer| !offer.versions.is_empty()) else { continue };
+            let both = profiles(&config.name_any(), &config.spec, &offer.versions);
+            by_name.extend(both.map(|profile| (profile.name.clone(), profile)));
+        }
+        by_name.into_values().collect()
+    }
+
+    fn own_problems(&self, provider: &str) -> Option<Vec<String>> {
+        let (mut problems, mut is_settled) = (Vec::new(), true);
+        for (config, offer) in self.configs(provider) {
+            let name = config.name_any();
+            match offer {
+                Some(offer) => {
+                    problems.extend(offer.problem.map(|problem| format!("ProviderConfig {name}: {problem}")))
+                }
+                None => {
+                    // The ProviderConfig may be older than its ClusterProvider.
+                    self.cache.queues.gardener_configs.add(ObjectKey::cluster_wide(name));
+                    is_settled = false;
+                }
+            }
+        }
+        is_settled.then_some(problems)
+    }
+
+    fn is_remote(&self) -> bool {
+        true
+    }
+
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let cluster = self.cluster(context)?;
+        match self.ensure_shoot(context, &cluster).await {
+            Ok(health @ Health::Healthy { .. }) => {
+                self.cache.queues.provisioning.add_after(ObjectKey::of(&cluster.metadata), RESYNC_INTERVAL);
+                Ok(health)
+            }
+            Ok(health) => Ok(health),
+            Err(Fault::Reported(reason, message)) => Ok(Health::Unhealthy { reason, message }),
+            Err(Fault::Retry(error)) => Err(error),
+        }
+    }
+
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let shoot = self.locate(context).await?.and_then(|located| located.shoot).ok_or_else(|| absent(context))?;
+        Ok(shoot_health(&json!(shoot), is_provisioned(self.cluster(context)?.as_ref())))
+    }
+
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        let removal = match self.remove_shoot(context).await {
+            Ok(removal) => removal,
+            Err(Fault::Reported(reason, message)) => Removal::Waiting { reason, message },
+            Err(Fault::Retry(error)) => return Err(error),
+        };
+        if removal != Removal::Gone && !context.forced {
+            return Ok(removal);
+        }
+        self.delete_record(context).await?;
+        lock(&self.tracked).remove(&context.uid);
+        Ok(Removal::Gone)
+    }
+
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        let tracked = lock(&self.tracked).get(&context.uid).cloned();
+        let cached = tracked.as_ref().and_then(|tracked| lock(&tracked.admin).clone());
+        let (issued, remote) = match cached.filter(|(issued, _)| issued.elapsed() < CREDENTIAL_REFRESH_INTERVAL) {
+            Some(cached) => cached,
+            None => (Instant::now(), self.request_credentials(context).await?),
+        };
+        if let Some(tracked) = tracked {
+            *lock(&tracked.admin) = Some((issued, remote.clone()));
+        }
+        Ok(AdminAccess::foreign(remote.client, remote.endpoint))
+    }
+}
+
+fn absent(context: &ClusterContext) -> ProviderError {
+    ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

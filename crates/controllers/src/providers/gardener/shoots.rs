@@ -1,0 +1,243 @@
+//! Creates, updates and deletes the Shoot of a Cluster.
+//!
+//! A record in `allot-planes` is written before the Shoot and deleted after it, so the Shoot is found even if its
+//! ProviderConfig changes or is deleted.
+
+use std::sync::Arc;
+
+use allotment_api::gardener::{ClusterConfig, GROUP, ShootTemplate};
+use allotment_api::names::CLUSTER_UID;
+use allotment_api::reasons::ClusterConditionReason as Reason;
+use allotment_api::requests::Cluster;
+use allotment_core::providers::gardener::{
+    Placeholders, render_shoot, shoot_health, shoot_name, shoot_removal, without_workers,
+};
+use allotment_core::providers::one_line;
+use allotment_core::requests::{SupportedVersions, Version, is_provisioned};
+use allotment_core::write::merge_diff;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::DynamicObject;
+use kube::{Resource, ResourceExt};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::garden::{Address, Garden};
+use super::{FIELD_MANAGER, Gardener, lock};
+use crate::contract::records;
+use crate::framework::{ObjectKey, Writer, emit, new_event, redacted_error, with_timeout};
+use crate::providers::{ClusterContext, Health, ProviderError, Removal};
+
+const MAX_REJECTION_BYTES: usize = 1024;
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Record {
+    garden: Address,
+    /// The template that the Shoot was created from.
+    template: ShootTemplate,
+    /// The Shoot as it was last sent. Updates send only the difference, so they keep Gardener's own changes.
+    sent: Value,
+}
+
+/// A Cluster's record and what it points to.
+pub(super) struct Located {
+    secret: Secret,
+    record: Record,
+    pub(super) garden: Arc<Garden>,
+    pub(super) shoot: Option<DynamicObject>,
+}
+
+/// The reason why an operation stopped.
+pub(super) enum Fault {
+    /// A problem to show in the Cluster's status.
+    Reported(Reason, String),
+    Retry(ProviderError),
+}
+
+impl From<kube::Error> for Fault {
+    fn from(error: kube::Error) -> Self {
+        Fault::Retry(error.into())
+    }
+}
+
+impl From<Fault> for ProviderError {
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Reported(_, message) => ProviderError::Unreachable(message),
+            Fault::Retry(error) => error,
+        }
+    }
+}
+
+impl Gardener {
+    pub(super) async fn locate(&self, context: &ClusterContext) -> Result<Option<Located>, Fault> {
+        let Some(secret) = with_timeout(self.secrets.get_opt(&record_name(context))).await? else { return Ok(None) };
+        let record: Record =
+            records::decode(&secret).ok_or_else(|| Fault::Retry(records::invalid(&secret, "not a valid record")))?;
+        let garden = self.connect(&record.garden).await?;
+        let shoot = garden.get(&name(context)).await.map_err(garden_fault)?;
+        if shoot.as_ref().is_some_and(|shoot| shoot.labels().get(CLUSTER_UID) != Some(&context.uid)) {
+            let (name, uid) = (name(context), &context.uid);
+            let message = format!("Shoot {name} lacks the label {CLUSTER_UID}={uid}; add it, or delete the Shoot");
+            return Err(Fault::Reported(Reason::Taken, message));
+        }
+        Ok(Some(Located { secret, record, garden, shoot }))
+    }
+
+    pub(super) async fn ensure_shoot(&self, context: &ClusterContext, cluster: &Cluster) -> Result<Health, Fault> {
+        let located = self.locate(context).await?;
+        let shoot = match &located {
+            Some(located @ Located { shoot: Some(shoot), .. }) => {
+                self.track(context, &located.garden, shoot);
+                match self.update(context, cluster, located, shoot).await {
+                    // A change that cannot be applied leaves the cluster usable.
+                    Err(Fault::Reported(reason, message)) if reason != Reason::Unreachable => {
+                        let event = new_event(self.env.now(), cluster.object_ref(&()), "Warning", reason, &message);
+                        with_timeout(emit(&self.gardens.platform, &event)).await?;
+                    }
+                    result => result?,
+                }
+                json!(shoot)
+            }
+            // A replacement would be empty, and would hide the loss from the Cluster's users.
+            _ if context.going || is_provisioned(cluster) => {
+                let message = format!("Shoot {} does not exist; request a new cluster", name(context));
+                return Ok(Health::Unhealthy { reason: Reason::NotServed, message });
+            }
+            _ => json!(self.create(context, cluster, located.as_ref().map(|located| &located.secret)).await?),
+        };
+        Ok(shoot_health(&shoot, is_provisioned(cluster)))
+    }
+
+    pub(super) async fn remove_shoot(&self, context: &ClusterContext) -> Result<Removal, Fault> {
+        let Some(Located { garden, shoot: Some(shoot), .. }) = self.locate(context).await? else {
+            return Ok(Removal::Gone);
+        };
+        if shoot.metadata.deletion_timestamp.is_some() {
+            return Ok(shoot_removal(&json!(shoot)));
+        }
+        garden.delete(&shoot).await.map(|()| Removal::Going).map_err(garden_fault)
+    }
+
+    pub(super) async fn delete_record(&self, context: &ClusterContext) -> Result<(), ProviderError> {
+        match with_timeout(self.secrets.get_opt(&record_name(context))).await? {
+            Some(secret) => records::delete(&self.secrets, &secret).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn create(
+        &self,
+        context: &ClusterContext,
+        cluster: &Cluster,
+        old: Option<&Secret>,
+    ) -> Result<DynamicObject, Fault> {
+        let config = self.cache.read().gardener_config(&context.provider, &context.profile).cloned();
+        let missing = || unusable(format!("profile {} has no ProviderConfig; create it", context.profile));
+        let config = config.ok_or_else(missing)?;
+        let template = &config.spec.shoot_template;
+        let template = if config.name_any() == context.profile { template.clone() } else { without_workers(template) };
+        let sent = self.render(context, cluster, &template, None)?;
+        let record = Record { garden: Address::of(&config.spec), template, sent };
+        let garden = self.connect(&record.garden).await?;
+        self.save(context, old, &record).await?;
+        garden.create(&record.sent).await.map_err(garden_fault)
+    }
+
+    async fn update(
+        &self,
+        context: &ClusterContext,
+        cluster: &Cluster,
+        Located { secret, record, garden, .. }: &Located,
+        shoot: &DynamicObject,
+    ) -> Result<(), Fault> {
+        let sent =
+            self.render(context, cluster, &record.template, record.sent["spec"]["kubernetes"]["version"].as_str())?;
+        let Some(patch) = merge_diff(&record.sent, &sent) else { return Ok(()) };
+        garden.patch(shoot, patch).await.map_err(garden_fault)?;
+        Ok(self.save(context, Some(secret), &Record { sent, ..record.clone() }).await?)
+    }
+
+    fn render(
+        &self,
+        context: &ClusterContext,
+        cluster: &Cluster,
+        template: &ShootTemplate,
+        current_version: Option<&str>,
+    ) -> Result<Value, Fault> {
+        let (key, config) = (ObjectKey::of(&cluster.metadata), self.cluster_config(cluster)?);
+        let (shoot, version) = (name(context), self.version(context, current_version)?);
+        let values = Placeholders { cluster: &key, cluster_uid: &context.uid, shoot: &shoot, version: &version };
+        let mut shoot = render_shoot(template, config.as_ref().map(|config| &config.spec), &values);
+        shoot["metadata"]["annotations"][records::CLUSTER] = json!(key.to_string());
+        Ok(shoot)
+    }
+
+    /// Completes the Cluster's version. A Shoot keeps its `current` one while that matches.
+    fn version(&self, context: &ClusterContext, current: Option<&str>) -> Result<String, Fault> {
+        let requested = Version::parse(&context.version);
+        let fits = |text: &&str| {
+            Version::parse(text)
+                .is_some_and(|it| it.is_full() && requested.as_ref().is_none_or(|wanted| wanted.matches(&it)))
+        };
+        if let Some(version) = current.into_iter().chain([context.version.as_str()]).find(fits) {
+            return Ok(version.to_owned());
+        }
+        let config =
+            self.cache.read().gardener_config(&context.provider, &context.profile).map(|config| config.name_any());
+        let offer = config.and_then(|config| lock(&self.offers).get(&config).cloned()).unwrap_or_default();
+        SupportedVersions::of(&offer.versions).choose(requested.as_ref()).map(|chosen| chosen.text).map_err(|_| {
+            let message =
+                format!("spec.kubernetes.version: {:?} is not offered; see the cloud profile", context.version);
+            Fault::Reported(Reason::VersionNotOffered, message)
+        })
+    }
+
+    fn cluster_config(&self, cluster: &Cluster) -> Result<Option<Arc<ClusterConfig>>, Fault> {
+        let Some(reference) = &cluster.spec.cluster_config_ref else { return Ok(None) };
+        if reference.api_group != GROUP || reference.kind != ClusterConfig::kind(&()) {
+            return Err(unusable(format!("spec.clusterConfigRef: set apiGroup to {GROUP} and kind to ClusterConfig")));
+        }
+        let key = ObjectKey::new(cluster.namespace().unwrap_or_default(), &reference.name);
+        let missing = || unusable(format!("spec.clusterConfigRef: ClusterConfig {key} does not exist; create it"));
+        self.cache.read().cluster_configs.get(&key).cloned().ok_or_else(missing).map(Some)
+    }
+
+    async fn connect(&self, address: &Address) -> Result<Arc<Garden>, Fault> {
+        self.gardens.connect(address).await?.map_err(unusable)
+    }
+
+    async fn save(&self, context: &ClusterContext, old: Option<&Secret>, record: &Record) -> kube::Result<()> {
+        let (writer, data) = (Writer::new(FIELD_MANAGER), Some(records::encode(record)));
+        match old {
+            Some(old) => writer.update(&self.secrets, old, &Secret { data, ..old.clone() }).await.map(drop),
+            None => {
+                let metadata = records::metadata(record_name(context), context);
+                writer.create(&self.secrets, &Secret { metadata, data, ..Secret::default() }).await.map(drop)
+            }
+        }
+    }
+}
+
+/// Describes a failed request to the garden. It quotes only rejections, which say what to change.
+pub(super) fn garden_fault(error: kube::Error) -> Fault {
+    match &error {
+        kube::Error::Api(status) if matches!(status.code, 400 | 403 | 404 | 422) => {
+            unusable(format!("the garden rejected the request: {}", one_line(&status.message, MAX_REJECTION_BYTES)))
+        }
+        _ => {
+            Fault::Reported(Reason::Unreachable, format!("a request to the garden failed: {}", redacted_error(&error)))
+        }
+    }
+}
+
+fn unusable(message: String) -> Fault {
+    Fault::Reported(Reason::ConfigNotUsable, message)
+}
+
+fn name(context: &ClusterContext) -> String {
+    shoot_name(&records::uid_hash(&context.uid))
+}
+
+fn record_name(context: &ClusterContext) -> String {
+    format!("gardener-{}", records::uid_hash(&context.uid))
+}

@@ -1,0 +1,57 @@
+//! Derives a Cluster's health from the status of its Shoot.
+
+use allotment_api::reasons::{ClusterConditionReason, ConditionType};
+use serde_json::Value;
+
+use crate::providers::{Health, Removal, one_line};
+
+const MAX_MESSAGE_BYTES: usize = 1024;
+
+/// Returns the health of a Cluster. It is `provisioned` if it has been healthy before.
+pub fn shoot_health(shoot: &Value, provisioned: bool) -> Health {
+    let (status, operation) = (&shoot["status"], &shoot["status"]["lastOperation"]);
+    let unhealthy = |reason, message| Health::Unhealthy { reason, message: describe(shoot, message) };
+    if shoot["metadata"]["deletionTimestamp"].is_string() {
+        return unhealthy(ClusterConditionReason::Deleting, Some("it is being deleted; request a new cluster"));
+    }
+    // Gardener's conditions stay true while a Shoot is hibernated.
+    if status["hibernated"] == true {
+        return unhealthy(ClusterConditionReason::NotServed, Some("it is hibernated; unset spec.hibernation.enabled"));
+    }
+    let available = condition(shoot, ConditionType::APIServerAvailable);
+    // `Progressing` is Gardener's grace period before a condition becomes false.
+    let is_available = available["status"] == "True" || (provisioned && available["status"] == "Progressing");
+    if is_available && (provisioned || operation["state"] == "Succeeded") {
+        let version = [status, &shoot["spec"]].into_iter().find_map(|part| part["kubernetes"]["version"].as_str());
+        return Health::Healthy { version: version.unwrap_or_default().to_owned() };
+    }
+    if provisioned {
+        return unhealthy(ClusterConditionReason::NotServed, available["message"].as_str());
+    }
+    match operation["state"].as_str() {
+        Some("Failed") => unhealthy(ClusterConditionReason::Failed, operation["description"].as_str()),
+        _ => Health::Progressing { message: describe(shoot, operation["description"].as_str()) },
+    }
+}
+
+/// Returns the progress of a terminating Shoot.
+pub fn shoot_removal(shoot: &Value) -> Removal {
+    let operation = &shoot["status"]["lastOperation"];
+    match operation["state"].as_str() {
+        Some("Error" | "Failed") => Removal::Waiting {
+            reason: ClusterConditionReason::Deleting,
+            message: describe(shoot, operation["description"].as_str()),
+        },
+        _ => Removal::Going,
+    }
+}
+
+fn condition(shoot: &Value, kind: ConditionType) -> &Value {
+    let mut conditions = shoot["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.find(|condition| condition["type"] == kind.as_str()).unwrap_or(&Value::Null)
+}
+
+fn describe(shoot: &Value, message: Option<&str>) -> String {
+    let [namespace, name] = ["namespace", "name"].map(|field| shoot["metadata"][field].as_str().unwrap_or_default());
+    one_line(&format!("Shoot {namespace}/{name}: {}", message.unwrap_or("waiting for its status")), MAX_MESSAGE_BYTES)
+}

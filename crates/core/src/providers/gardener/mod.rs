@@ -1,0 +1,11 @@
+//! Decisions of the provider `gardener`, which gives each Cluster a Shoot.
+//!
+//! The garden can be a Gardener installation, whose objects have other fields than ours, so they are handled as JSON.
+
+mod health;
+mod profiles;
+mod template;
+
+pub use health::{shoot_health, shoot_removal};
+pub use profiles::{CloudProfileSource, WORKERLESS_SUFFIX, offered_versions, profiles};
+pub use template::{Placeholders, render_shoot, shoot_name, without_workers};

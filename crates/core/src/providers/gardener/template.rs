@@ -1,0 +1,83 @@
+//! Renders the Shoot of a Cluster.
+
+use allotment_api::catalog::API_VERSION;
+use allotment_api::gardener::{ClusterConfigSpec, ShootTemplate};
+use allotment_api::names::CLUSTER_UID;
+use serde_json::{Value, json};
+
+use crate::write::{ObjectKey, merge_apply};
+
+/// The workers, and the fields that Gardener forbids without them, by the JSON pointer to their parent in the spec.
+const WORKER_FIELDS: [(&str, &[&str]); 6] = [
+    ("", &["addons", "credentialsBindingName", "secretBindingName", "systemComponents"]),
+    ("/provider", &["workers", "workersSettings", "infrastructureConfig", "controlPlaneConfig"]),
+    ("/networking", &["type", "providerConfig", "pods", "nodes"]),
+    ("/maintenance/autoUpdate", &["machineImageVersion"]),
+    ("/kubernetes", &["kubeScheduler", "kubeProxy", "kubelet", "clusterAutoscaler", "verticalPodAutoscaler"]),
+    (
+        "/kubernetes/kubeControllerManager",
+        &["nodeCIDRMaskSize", "horizontalPodAutoscaler", "podEvictionTimeout", "nodeMonitorGracePeriod"],
+    ),
+];
+
+/// The values that differ between the Shoots of one template.
+#[derive(Clone, Copy, Debug)]
+pub struct Placeholders<'a> {
+    /// The Cluster.
+    pub cluster: &'a ObjectKey,
+    /// The Cluster's UID.
+    pub cluster_uid: &'a str,
+    /// The Shoot's name.
+    pub shoot: &'a str,
+    /// The full Kubernetes version.
+    pub version: &'a str,
+}
+
+/// Returns a name of 11 characters. Gardener allows 21 for project and Shoot together, and 10 for the project.
+pub fn shoot_name(uid_hash: &str) -> String {
+    format!("s{uid_hash:.10}")
+}
+
+/// Returns the template of the workerless profile.
+pub fn without_workers(template: &ShootTemplate) -> ShootTemplate {
+    let mut spec = json!(template.spec);
+    for (parent, fields) in WORKER_FIELDS {
+        if let Some(Value::Object(parent)) = spec.pointer_mut(parent) {
+            parent.retain(|field, _| !fields.contains(&field.as_str()));
+        }
+    }
+    ShootTemplate { metadata: template.metadata.clone(), spec: spec.as_object().cloned().unwrap_or_default() }
+}
+
+/// Returns the Shoot. A ClusterConfig cannot change its identity or version.
+pub fn render_shoot(template: &ShootTemplate, config: Option<&ClusterConfigSpec>, values: &Placeholders<'_>) -> Value {
+    let mut merged = json!(template);
+    if let Some(config) = config {
+        merge_apply(&mut merged, &json!(config.shoot_template));
+    }
+    substitute(&mut merged, values);
+    // An empty map instead of none, so that a later patch removes only the annotations that came from here.
+    let annotations = merged["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
+    let metadata = json!({"namespace": template.metadata.namespace, "name": values.shoot,
+        "labels": merged["metadata"]["labels"], "annotations": annotations});
+    let mut shoot = json!({"apiVersion": API_VERSION, "kind": "Shoot", "metadata": metadata, "spec": merged["spec"]});
+    let fixed = json!({"metadata": {"labels": {CLUSTER_UID: values.cluster_uid}},
+        "spec": {"kubernetes": {"version": values.version}}});
+    merge_apply(&mut shoot, &fixed);
+    shoot
+}
+
+fn substitute(value: &mut Value, values: &Placeholders<'_>) {
+    match value {
+        Value::String(text) if text.contains("${") => {
+            *text = text
+                .replace("${CLUSTER_NAME}", &values.cluster.name)
+                .replace("${CLUSTER_NAMESPACE}", &values.cluster.namespace)
+                .replace("${SHOOT_NAME}", values.shoot)
+                .replace("${KUBERNETES_VERSION}", values.version);
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| substitute(item, values)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| substitute(field, values)),
+        _ => {}
+    }
+}

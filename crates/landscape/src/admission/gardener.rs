@@ -1,0 +1,113 @@
+//! The admission plugin of the provider `gardener`, and the subresource `shoots/adminkubeconfig` that it uses.
+
+use std::sync::Arc;
+
+use allotment_api::catalog::{self, Shoot};
+use allotment_api::gardener::{self, GardenerConfig};
+use allotment_apiserver::registry::{Connect, Subresource};
+use allotment_apiserver::server::{self, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::{AdminKubeconfig, AdminKubeconfigError};
+use allotment_core::fleet::validate_release;
+use allotment_core::providers::gardener::CloudProfileSource;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kube::{Api, ResourceExt};
+
+use super::context::Context;
+
+const REQUEST_GROUP: &str = "authentication.gardener.cloud";
+const REQUEST_VERSION: &str = "v1alpha1";
+const REQUEST_KIND: &str = "AdminKubeconfigRequest";
+const MIN_LIFETIME_SECS: i64 = 600;
+const DEFAULT_LIFETIME_SECS: i64 = 3600;
+/// Longer requests are shortened, because a client certificate cannot be revoked.
+const MAX_LIFETIME_SECS: i64 = 24 * 3600;
+
+#[derive(Debug)]
+pub(crate) struct GardenerAdmission {
+    context: Arc<Context>,
+}
+
+#[derive(Debug)]
+struct AdminKubeconfigs(Arc<Context>);
+
+impl GardenerAdmission {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        GardenerAdmission { context }
+    }
+}
+
+#[async_trait]
+impl InProcessAdmission for GardenerAdmission {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        group == gardener::GROUP && resource == "providerconfigs"
+    }
+
+    fn subresources(&self, group: &str, resource: &str) -> Vec<Subresource> {
+        Vec::from_iter((group == catalog::GROUP && resource == "shoots").then(|| Subresource {
+            name: "adminkubeconfig",
+            group_version: Some((REQUEST_GROUP, REQUEST_VERSION)),
+            kind: REQUEST_KIND,
+            verbs: &["create"],
+            connect: Some(Arc::new(AdminKubeconfigs(self.context.clone()))),
+        }))
+    }
+
+    /// Only warns about the template, because an external provider may read it differently.
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let Ok(config) = serde_json::from_slice::<GardenerConfig>(&request.object.to_vec()) else {
+            return Ok(Vec::new());
+        };
+        let errors = validate_release(config.spec.release.as_ref());
+        if !errors.is_empty() {
+            return Err(ApiError::invalid(request.group, request.kind, request.name, &errors));
+        }
+        Ok(Vec::from_iter(CloudProfileSource::of(&config.spec.shoot_template).err()))
+    }
+}
+
+#[async_trait]
+impl Connect for AdminKubeconfigs {
+    async fn create(&self, cx: &server::Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
+        let (namespace, name) = (cx.info.namespace.as_str(), cx.info.name.as_str());
+        let lifetime =
+            lifetime_secs(&object).map_err(|error| ApiError::invalid(REQUEST_GROUP, REQUEST_KIND, name, &[error]))?;
+        let (Some(client), Some(controllers)) = (self.0.client(), self.0.controllers.get()) else {
+            return Err(ApiError::unavailable("the controllers are starting; retry the request"));
+        };
+        let subject = || ErrorSubject { group: catalog::GROUP, resource: "shoots", name };
+        let shoot = Api::<Shoot>::namespaced(client.clone(), namespace).get_metadata_opt(name).await;
+        let uid = shoot.map_err(|error| ApiError::internal(error.to_string()))?.and_then(|shoot| shoot.uid());
+        let uid = uid.ok_or_else(|| ApiError::not_found(subject()))?;
+        let issued =
+            controllers.admin_kubeconfig(&ObjectKey::new(namespace, name), &uid, &cx.user.name, lifetime).await;
+        let AdminKubeconfig { kubeconfig, expires } = issued.map_err(|error| match error {
+            AdminKubeconfigError::NoControlPlane => ApiError::conflict(subject(), &error.to_string()),
+            AdminKubeconfigError::Unavailable(_) => ApiError::unavailable(error.to_string()),
+        })?;
+        let kubeconfig = STANDARD.encode(kubeconfig.to_yaml().as_bytes());
+        Ok(json!({
+            "apiVersion": (format!("{REQUEST_GROUP}/{REQUEST_VERSION}")),
+            "kind": REQUEST_KIND,
+            "metadata": {"name": name, "namespace": namespace},
+            "spec": {"expirationSeconds": lifetime},
+            "status": {"kubeconfig": kubeconfig, "expirationTimestamp": (expires.to_string())}
+        }))
+    }
+}
+
+fn lifetime_secs(request: &Value) -> Result<i64, FieldError> {
+    let requested = request.at(&["spec", "expirationSeconds"]).filter(|value| !value.is_null());
+    let Some(requested) = requested else { return Ok(DEFAULT_LIFETIME_SECS) };
+    let seconds = requested.as_i64().filter(|seconds| *seconds >= MIN_LIFETIME_SECS).ok_or_else(|| {
+        let detail = format!("must be an integer of at least {MIN_LIFETIME_SECS}");
+        FieldError::invalid(&Path::new("spec").child("expirationSeconds"), requested, detail)
+    })?;
+    Ok(seconds.min(MAX_LIFETIME_SECS))
+}
