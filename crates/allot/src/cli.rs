@@ -274,8 +274,12 @@ pub(crate) struct Service {
 #[command(after_help = "\
 Examples:
   allot demo
+  allot demo --garden
   allot demo --keep")]
 pub(crate) struct Demo {
+    /// Show projects, a private seed and a request that becomes a Shoot
+    #[arg(long)]
+    pub(crate) garden: bool,
     /// Keep the platform running until you press Ctrl-C
     #[arg(long)]
     pub(crate) keep: bool,

@@ -1,11 +1,14 @@
 //! `allot demo`: starts a platform in a temporary directory, requests a cluster and uses it.
 
+mod garden;
+mod release;
+
 use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
 use allotment_controllers::framework::FailureSignal;
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
@@ -71,6 +74,11 @@ struct Steps {
 }
 
 impl Steps {
+    /// Prints a further line about the last step.
+    fn detail(&self, text: &str) {
+        note(&format!("{:13}{text}", ""));
+    }
+
     fn done(&mut self, text: &str) {
         let took = crate::duration::human(self.last.elapsed());
         note(&format!("{took:>9}  {text}"));
@@ -88,6 +96,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
         access_token_lifetime: Duration::from_secs(12 * 3600),
         provisioning_deadline: Duration::from_secs(30 * 60),
         tenant_limits: Default::default(),
+        simulate_rollouts: arguments.garden,
         leaf_lifetime: Duration::from_secs(24 * 3600),
         kubeconfig: None,
         provider_dir: None,
@@ -95,7 +104,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
     };
     let platform = Platform::start(options, failure_signal.clone()).await?;
     steps.done(&format!("platform ready at {}", platform.url()));
-    let result = request_and_use_cluster(&platform, &mut steps).await;
+    let result = run_scenario(&platform, dir, arguments, &mut steps).await;
     if let Err(failure) = result {
         platform.stop().await;
         return Err(failure);
@@ -108,30 +117,31 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
     Ok(platform)
 }
 
-async fn request_and_use_cluster(platform: &Platform, steps: &mut Steps) -> Outcome {
-    let text = std::fs::read_to_string(platform.kubeconfig())?;
-    let client = client_from_kubeconfig(&text).await?;
+async fn run_scenario(platform: &Platform, dir: &Path, arguments: &Demo, steps: &mut Steps) -> Outcome {
+    let client = client_from_kubeconfig(&std::fs::read_to_string(platform.kubeconfig())?).await?;
     create_namespace(&client).await?;
+    if arguments.garden {
+        return garden::run(&client, &release::prepare(dir)?, steps).await;
+    }
+    request_cluster(&client, steps, serde_json::from_value(json!({"purposes": ["mcp"]}))?).await?;
+    use_cluster(&client, steps).await
+}
 
-    let requests = Api::<ClusterRequest>::namespaced(client.clone(), NAMESPACE);
-    let request: ClusterRequest = serde_json::from_value(json!({
-        "apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
-        "metadata": {"name": "build"}, "spec": {"purposes": ["mcp"]},
-    }))?;
-    requests.create(&PostParams::default(), &request).await?;
-    steps.done("requested a cluster: ClusterRequest team-a/build, purpose mcp");
-    let granted = wait::until(requests, "build", STEP_TIMEOUT, |request| {
-        let status = request.status.clone().unwrap_or_default();
-        let ready = ConditionType::Ready.is_true(&status.conditions);
-        match status.status {
-            Some(Verdict::Granted) if ready => WaitStatus::Done,
-            _ => WaitStatus::Pending("            waiting for the ClusterRequest".to_owned()),
-        }
+async fn request_cluster(client: &Client, steps: &mut Steps, spec: ClusterRequestSpec) -> Outcome {
+    let (requests, purposes) = (Api::namespaced(client.clone(), NAMESPACE), spec.purposes.join(", "));
+    requests.create(&PostParams::default(), &ClusterRequest::new("build", spec)).await?;
+    steps.done(&format!("requested a cluster: ClusterRequest team-a/build, purpose {purposes}"));
+    let granted = wait_until(requests, "build", |request| {
+        request.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions))
     })
     .await?;
     let cluster = granted.status.and_then(|status| status.cluster_ref).map(|cluster| cluster.name).unwrap_or_default();
     steps.done(&format!("granted and ready: dedicated cluster {cluster}"));
+    Ok(())
+}
 
+/// Requests limited access, and shows what it allows and forbids.
+async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
     let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
     let request: AccessRequest = serde_json::from_value(json!({
         "apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest", "metadata": {"name": "build"},
@@ -140,17 +150,13 @@ async fn request_and_use_cluster(platform: &Platform, steps: &mut Steps) -> Outc
     }))?;
     access.create(&PostParams::default(), &request).await?;
     steps.done("requested access: AccessRequest team-a/build, only to get and list namespaces");
-    let granted = wait::until(access, "build", STEP_TIMEOUT, |request| {
-        let status = request.status.clone().unwrap_or_default();
-        match status.status {
-            Some(Verdict::Granted) => WaitStatus::Done,
-            _ => WaitStatus::Pending("            waiting for the AccessRequest".to_owned()),
-        }
+    let granted = wait_until(access, "build", |request| {
+        request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted))
     })
     .await?;
     let secret = granted.status.and_then(|status| status.access).map(|access| access.secret_ref.name);
     let secret = secret.ok_or_else(|| anyhow!("AccessRequest team-a/build is Granted but refers to no Secret"))?;
-    let secret = Api::<Secret>::namespaced(client, NAMESPACE).get(&secret).await?;
+    let secret = Api::<Secret>::namespaced(client.clone(), NAMESPACE).get(&secret).await?;
     steps.done("granted: a Secret holds a kubeconfig with exactly those permissions");
 
     let text = super::access::text(&secret, access_secret::KUBECONFIG)?;
@@ -184,6 +190,14 @@ async fn delete_requests(platform: &Platform, steps: &mut Steps) -> Outcome {
     wait_for_deletion(requests, "build").await?;
     steps.done("deleted the ClusterRequest: the cluster is deleted after its idle grace period");
     Ok(())
+}
+
+async fn wait_until<K>(api: Api<K>, name: &str, is_done: impl Fn(&K) -> bool) -> Result<K, Failure>
+where
+    K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
+{
+    let pending = || WaitStatus::Pending(format!("            waiting for the {}", K::kind(&())));
+    wait::until(api, name, STEP_TIMEOUT, |object| if is_done(object) { WaitStatus::Done } else { pending() }).await
 }
 
 /// Waits until the object is deleted.
