@@ -6,3 +6,4 @@ mod control_planes;
 mod deployment;
 mod harness;
 mod transfer;
+mod seeds;

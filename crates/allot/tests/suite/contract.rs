@@ -146,6 +146,24 @@ async fn nested_provider_conforms() {
     assert!(crate::harness::control_plane_pids(&env).is_empty(), "control plane processes are still running");
 }
 
+#[tokio::test]
+async fn gardener_provider_conforms() {
+    crate::harness::embedded_only!("agent::provider covers external mode");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let garden = crate::agent::fixture::Garden::create(&env).await;
+    garden.add_provider().await;
+    let capabilities = Capabilities {
+        vendor_trait: "infrastructure/vendor/sandbox",
+        second: SecondCluster::Another,
+        prefixes: Prefixes::NotEnforced,
+    };
+    check_conformance(&garden.admin, &capabilities).await;
+    for prefix in ["gardener-", "shoot."] {
+        assert_eq!(records(&garden.admin, prefix).await, [""; 0], "records were not deleted");
+    }
+}
+
 /// The installed fake `kind`. Dropping it deletes its clusters.
 struct FakeKind<'a>(&'a TestEnv);
 

@@ -5,6 +5,7 @@
 
 mod access;
 mod admission;
+mod agent;
 mod catalog;
 mod catalog_admission;
 mod catalog_apply;

@@ -2,6 +2,7 @@
 //! preconditions, UIDs, finalizers and owner references.
 
 mod access;
+mod agent;
 mod catalog;
 mod clusters;
 mod enqueue;

@@ -1,0 +1,109 @@
+//! The test node as the Seed of a platform that runs outside it.
+
+use std::process::{Child, Command, Stdio};
+
+use k8s_openapi::ByteString;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::control_planes::import_images;
+use crate::harness::{Kubectl, report_skip};
+
+const STATE: &str = "get shoot pods -o jsonpath={.status.seedName}:{.status.lastOperation.state}";
+const ADMIN_KUBECONFIG: &str = "/apis/core.gardener.cloud/v1beta1/namespaces/default/shoots/pods/adminkubeconfig";
+const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
+
+/// A running `allot up`. Its processes end with the test node at the latest.
+struct Platform {
+    process: Child,
+    dir: TempDir,
+}
+
+impl Platform {
+    fn start() -> (Self, Kubectl) {
+        let dir = TempDir::new().expect("a temporary directory");
+        let mut command = Command::new(ALLOT);
+        command.args(["up", "--data-dir=data", "--kubeconfig=kubeconfig", "--listen=127.0.0.1:0", "--assets"]);
+        command.arg(std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set"));
+        let process = command.current_dir(&dir).env("HOME", dir.path()).stdout(Stdio::null()).spawn();
+        let mut platform = Platform { process: process.expect("the platform starts"), dir };
+        loop {
+            if let Ok(kubeconfig) = std::fs::read_to_string(platform.dir.path().join("kubeconfig")) {
+                let garden = Kubectl::connect(&kubeconfig);
+                garden.wait_for("get --raw /readyz", "ok");
+                return (platform, garden);
+            }
+            assert!(platform.process.try_wait().expect("a status").is_none(), "the platform has exited");
+            std::thread::sleep(std::time::Duration::from_millis(100));
+        }
+    }
+
+    fn migrate(&self, garden: &Kubectl, seed: &str) {
+        let arguments = ["shoot", "migrate", "pods", "--kubeconfig=kubeconfig", "--seed", seed];
+        assert!(Command::new(ALLOT).args(arguments).current_dir(&self.dir).status().expect("a status").success());
+        garden.wait_for(STATE, &format!("{seed}:Succeeded"));
+    }
+}
+
+impl Drop for Platform {
+    fn drop(&mut self) {
+        let _ = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn shoot_runs_in_pods_on_its_seed() {
+    let Some(node) = Kubectl::node("shoot--default--pods") else { return };
+    import_images();
+    let (platform, garden) = Platform::start();
+    create_shoot(&garden, &node);
+    connect(&garden, Some(&node)).wait_for("create configmap kept -o name", "configmap/kept");
+
+    if std::env::var_os("ALLOTMENT_SOAK").is_some() {
+        garden.run(r#"patch seed vault --type=merge -p {"spec":{"settings":{"controlPlaneRuntime":"process"}}}"#);
+        garden.wait_for("get seed vault -o jsonpath={.status.controlPlaneRuntime}", "process");
+        platform.migrate(&garden, "vault");
+        connect(&garden, None).run("annotate configmap kept via=vault");
+        platform.migrate(&garden, "node");
+        connect(&garden, Some(&node)).wait_for("get configmap kept -o jsonpath={..annotations.via}", "vault");
+    } else {
+        report_skip("its two migrations take minutes; set ALLOTMENT_SOAK");
+    }
+
+    garden.run("delete shoot pods --wait=false");
+    garden.wait_for("get shoots -o name", "");
+    assert_eq!(node.run("get ncp,statefulsets,pvc -o name"), "");
+}
+
+fn create_shoot(garden: &Kubectl, node: &Kubectl) {
+    let create = |kind: &str, name: &str, spec: Value| {
+        let object = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec});
+        garden.try_run("create -f -", &object.to_string()).expect(kind);
+    };
+    let landscape = include_str!("../../../../examples/gardener/landscape.yaml").replace("allot-clusters", "default");
+    garden.try_run("create -f -", &landscape).expect("the example is valid");
+    let kubeconfig = node.run("config view --raw --flatten");
+    garden.try_run("create secret generic node --from-file=kubeconfig=/dev/stdin", &kubeconfig).expect("a Secret");
+    let seed = json!({"secretRef": {"name": "node", "namespace": "default"},
+        "provider": {"type": "sandbox", "region": "lab"}, "settings": {"controlPlaneRuntime": "kubernetes"}});
+    create("Seed", "node", seed);
+    garden.wait_for("get seed node -o jsonpath={.status.conditions[0].status}", "True");
+    let shoot = json!({"cloudProfile": {"name": "sandbox"}, "region": "lab", "seedName": "node",
+        "kubernetes": {"version": "1.36.3"}, "provider": {"type": "sandbox"}});
+    create("Shoot", "pods", shoot);
+    garden.wait_for(STATE, "node:Succeeded");
+}
+
+/// Connects with an admin kubeconfig. On the node it uses the Service's IP, because only Pods resolve its name.
+fn connect(garden: &Kubectl, node: Option<&Kubectl>) -> Kubectl {
+    let response = garden.try_run(&format!("create -f - --raw {ADMIN_KUBECONFIG}"), "{}").expect("a kubeconfig");
+    let response: Value = serde_json::from_str(&response).expect("JSON");
+    let bytes: ByteString = serde_json::from_value(response["status"]["kubeconfig"].clone()).expect("base64");
+    let shoot = Kubectl::connect(&String::from_utf8(bytes.0).expect("text"));
+    if let Some(node) = node {
+        let ip = node.run("get services -l controlplane.allotment.dev/component=apiserver -o jsonpath={..clusterIP}");
+        shoot.run(&format!("config set-cluster default--pods --server=https://{ip}:6443"));
+    }
+    shoot
+}

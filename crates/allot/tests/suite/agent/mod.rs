@@ -1,0 +1,6 @@
+//! The seed agent and the provider `gardener`, on logical Seeds.
+
+pub(crate) mod fixture;
+mod migration;
+mod provider;
+mod seeds;

@@ -1,0 +1,152 @@
+//! Decisions of the seed agent and of the provider `gardener`.
+
+use allotment_api::catalog::Shoot;
+use allotment_api::controlplanes::{RuntimeKind, names};
+use allotment_api::placement::Seed;
+use allotment_core::agent::{
+    MigrationBlocker, MovePhase, Observed, Outcome, Plan, PlaneState, Record, Site, check_migration, decide,
+    shoot_status, technical_id,
+};
+use allotment_core::providers::gardener::{
+    Placeholders, offered_versions, render_shoot, shoot_health, shoot_name, without_workers,
+};
+use allotment_core::write::ObjectKey;
+use k8s_openapi::jiff::Timestamp;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
+
+fn decode<T: DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).expect("a valid object")
+}
+
+fn site(seed: &str) -> Site {
+    Site { seed: seed.into(), cluster: seed.into(), runtime: RuntimeKind::Logical }
+}
+
+fn record() -> Record {
+    decode(json!({"shootUid": "u", "namespace": "n", "name": "c", "site": site("a"), "initialized": true}))
+}
+
+fn shoot(seed: &str, version: &str) -> Shoot {
+    let spec = json!({"seedName": seed, "kubernetes": {"version": version}});
+    decode(json!({"metadata": {}, "spec": spec, "status": {"seedName": "a"}}))
+}
+
+fn running() -> PlaneState {
+    let annotations = json!({names::INITIALIZED: "true", names::REQUESTED_VERSION: "1.35.4"});
+    let status = json!({"ready": true, "version": "1.35.4"});
+    PlaneState::Found(decode(json!({"metadata": {"annotations": annotations}, "spec": {}, "status": status})))
+}
+
+#[test]
+fn follows_versions_but_never_replaces_lost_data() {
+    for (version, plane, expected) in [
+        ("1.36.3", running(), "SetVersion"),
+        ("1.35.3", running(), "would be a downgrade"),
+        ("1.37.0", running(), "set it to a 1.36 release first"),
+        ("1.35.4", PlaneState::Missing, "restore it"),
+        ("1.36.3", PlaneState::Unreachable("down".into()), "down"),
+    ] {
+        let plan = decide(&Observed { shoot: &shoot("a", version), record: &record(), plane: &plane, target: None });
+        assert!(format!("{plan:?}").contains(expected), "{version}: {plan:?}");
+    }
+}
+
+#[test]
+fn migration_can_be_cancelled_only_before_the_commit() {
+    let (shoot, moving) = (shoot("a", "1.35.4"), |phase| record().moving(phase, &site("b")));
+    let plan = |phase| decide(&Observed { shoot: &shoot, record: &moving(phase), plane: &running(), target: None });
+    assert_eq!(plan(MovePhase::Copying), Plan::Save(moving(MovePhase::Cancelling)));
+    assert!(matches!(plan(MovePhase::Committing), Plan::Migrate(_)));
+}
+
+#[test]
+fn seeds_of_one_cluster_exchange_a_shoot_without_removing_anything() {
+    let (shoot, alias) = (shoot("b", "1.35.4"), Site { seed: "b".into(), ..site("a") });
+    let plan =
+        decide(&Observed { shoot: &shoot, record: &record(), plane: &running(), target: Some(&Ok(alias.clone())) });
+    assert_eq!(plan, Plan::Save(Record { site: alias, ..record() }));
+}
+
+#[test]
+fn rejects_migrations_whose_data_cannot_move() {
+    use MigrationBlocker::{ExternallyManaged, InProgress, NotReady, OutOfReach, StorageFormat};
+    use RuntimeKind::{Kubernetes, Logical, Process};
+    let seed = |name: &str, runtime: RuntimeKind, own: bool| -> Seed {
+        decode(json!({"metadata": {"name": name},
+            "spec": {"secretRef": {"name": "s"}, "provider": {"type": "t", "region": "r"}},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}], "clusterIdentity": name,
+                "controlPlaneRuntime": runtime, "runsControllers": own}}))
+    };
+    let (logical, external) = (|name| seed(name, Logical, false), |name| Seed::new(name, Default::default()));
+    for (from, to, expected) in [
+        (logical("a"), logical("b"), None),
+        (seed("a", Process, false), seed("b", Kubernetes, true), None),
+        (external("a"), external("b"), None),
+        (logical("a"), external("b"), Some(ExternallyManaged("b".into()))),
+        (logical("a"), seed("b", Process, false), Some(StorageFormat(Logical, Process))),
+        (logical("a"), seed("b", Logical, true), Some(OutOfReach("b".into()))),
+        (Seed { status: None, ..logical("a") }, logical("b"), Some(NotReady("a".into()))),
+        (logical("b"), logical("c"), Some(InProgress("a".into()))),
+        (Seed { status: None, ..logical("b") }, logical("a"), None),
+    ] {
+        assert_eq!(check_migration(&shoot("a", "1.35.4"), &from, &to).err(), expected);
+    }
+}
+
+#[test]
+fn status_settles() {
+    let mut shoot = shoot("a", "1.35.4");
+    for outcome in [Outcome::Done, Outcome::Blocked("no".into())] {
+        shoot.status = Some(shoot_status(&shoot, Some(&record()), &running(), &outcome, NOW));
+        assert_eq!(Some(shoot_status(&shoot, Some(&record()), &running(), &outcome, Timestamp::MAX)), shoot.status);
+    }
+}
+
+#[test]
+fn names_fit_their_limits() {
+    assert_eq!(technical_id("p", &"s".repeat(53), "h").len(), 63);
+    assert_eq!(technical_id("p", &"s".repeat(54), "h"), "shoot--h");
+    assert_eq!(shoot_name("0123456789abcdef"), "s0123456789");
+}
+
+#[test]
+fn renders_a_workerless_shoot_whose_identity_no_config_can_change() {
+    let template = decode(json!({"metadata": {"namespace": "garden-p"}, "spec": {
+        "secretBindingName": "b", "networking": {"type": "calico", "services": "10.0.0.0/16"},
+        "provider": {"type": "aws", "workers": [{}], "infrastructureConfig": {}}}}));
+    let config = decode(json!({"shootTemplate": {"kind": "Seed", "metadata": {"namespace": "other", "labels": 1},
+        "spec": {"kubernetes": {"version": "9.9.9"}, "dns": {"domain": "${CLUSTER_NAME}.example.com"}}}}));
+    let values = Placeholders { cluster: &ObjectKey::new("n", "c"), cluster_uid: "u", shoot: "s", version: "1.36.3" };
+    let expected = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Shoot",
+        "metadata": {"namespace": "garden-p", "name": "s", "annotations": {},
+            "labels": {"cluster.openmcp.cloud/cluster-uid": "u"}},
+        "spec": {"provider": {"type": "aws"}, "networking": {"services": "10.0.0.0/16"},
+            "kubernetes": {"version": "1.36.3"}, "dns": {"domain": "c.example.com"}}});
+    assert_eq!(render_shoot(&without_workers(&template), Some(&config), &values), expected);
+}
+
+#[test]
+fn offers_unexpired_versions_and_previews_only_on_request() {
+    let spec = json!({"kubernetes": {"versions": [{"version": "1.10.0", "classification": "preview"},
+        {"version": "1.9.0"}, {"version": "1.8.0", "expirationDate": "2020-01-01T00:00:00Z"}]}});
+    let offered: Vec<_> = offered_versions(&spec, NOW).into_iter().map(|it| (it.version, it.deprecated)).collect();
+    assert_eq!(offered, [("1.9.0".to_owned(), false), ("1.10.0".to_owned(), true)]);
+}
+
+#[test]
+fn a_routine_reconcile_in_gardener_leaves_the_cluster_healthy() {
+    for (state, available, provisioned, expected) in [
+        ("Processing", "True", false, "Progressing"),
+        ("Failed", "False", false, "Unhealthy"),
+        ("Succeeded", "True", false, "Healthy"),
+        ("Processing", "Progressing", true, "Healthy"),
+        ("Succeeded", "Unknown", true, "Unhealthy"),
+    ] {
+        let conditions = json!([{"type": "APIServerAvailable", "status": available}]);
+        let shoot = json!({"status": {"lastOperation": {"state": state}, "conditions": conditions}});
+        assert!(format!("{:?}", shoot_health(&shoot, provisioned)).starts_with(expected), "{shoot}");
+    }
+}
