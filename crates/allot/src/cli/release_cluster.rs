@@ -27,6 +27,9 @@ pub(crate) struct ReleaseApply {
     /// Start even if CRDs or Namespaces are missing, for a release whose operators create them
     #[arg(long)]
     pub(crate) allow_missing: bool,
+    /// Apply although a fleet or spec.desiredUpdate sets the release, or although --prune looks like a mistake
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Maximum time for applying and waiting
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

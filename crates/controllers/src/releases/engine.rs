@@ -38,6 +38,10 @@ pub struct ApplyOptions {
     pub prune: bool,
     /// Start even if CRDs or Namespaces are missing, because the release's operators create them.
     pub allow_missing: bool,
+    /// Skip the checks against accidental takeovers and pruning.
+    pub force: bool,
+    /// Record that a fleet manages the release, so that other callers need `force`.
+    pub is_fleet: bool,
     /// The time that the tasks have.
     pub timeout: Option<Duration>,
 }
@@ -93,7 +97,16 @@ pub(super) struct Engine<'a> {
 
 impl Engine<'_> {
     pub(super) fn accept(&self, record: &ClusterRecord, payload: &Payload) -> Result<Accepted, ApplyError> {
-        record.accept(payload, &self.options.selector, self.options.origin.unwrap_or(ProfileOrigin::Flag), self.rule)
+        let ApplyOptions { selector, origin, prune, force, is_fleet, .. } = self.options;
+        let mut accepted = record.accept(payload, selector, origin.unwrap_or(ProfileOrigin::Flag), self.rule)?;
+        accepted.record.is_fleet = *is_fleet;
+        if !force && !is_fleet {
+            record.check_takeover(&accepted.record, *prune)?;
+            if !self.is_continuous {
+                record.check_one_shot(&accepted.record, *prune)?;
+            }
+        }
+        Ok(accepted)
     }
 
     /// Runs one pass. `rejection` is the reason why the cluster does not get another, requested release.

@@ -10,11 +10,17 @@ use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use serde_json::json;
 
+/// The fingerprint of a Job that has completed. It does not run again after it is cleaned up.
+pub(super) const COMPLETED: &str = "completed";
+
 /// Returns the digest of a task's manifest.
 pub(super) fn of_manifest(task: &Task, release_hash: &str) -> String {
+    if task.manifest.is_delete() {
+        // An edit of the manifest must not repeat the deletion.
+        return "delete".to_owned();
+    }
     // The digest of a single Secret would let readers of the inventory test guesses of its value.
-    let is_secret = task.id.is("", "Secret") && !task.manifest.is_delete();
-    digest(if is_secret { release_hash.as_bytes() } else { task.manifest.json() })
+    digest(if task.id.is("", "Secret") { release_hash.as_bytes() } else { task.manifest.json() })
 }
 
 /// Returns the fingerprint of an applied object. It is empty if the server does not track field managers.

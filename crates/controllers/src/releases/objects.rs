@@ -78,6 +78,9 @@ impl<'a> Object<'a> {
     pub(super) fn error(&self, verb: &str, error: &kube::Error) -> ApplyError {
         let cause = match self.id.is("", "Secret") {
             true => redacted_error(error) + "; see the details with `kubectl apply --server-side --dry-run=server`",
+            false if self.id.is("batch", "Job") && has_code(error, 422) => {
+                error_chain(error) + "; to change the template of an existing Job, rename or delete the Job"
+            }
             false => error_chain(error),
         };
         ApplyError::failed(format!("cannot {verb} {}: {cause}", self.id))

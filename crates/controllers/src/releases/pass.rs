@@ -9,6 +9,7 @@ use allotment_core::releases::graph::Mode;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use kube::Client;
+use kube::api::ObjectMeta;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -82,13 +83,15 @@ impl<'a> Pass<'a> {
         self.state().progress.clone()
     }
 
-    /// Runs all stages. The error lists every task that failed in the last stage that ran.
+    /// Runs all stages. A failure ends its chain and prevents later stages, except while reconciling.
     pub(super) async fn run(&self) -> Result<(), ApplyError> {
         for stage in &self.plan.graph.stages {
             let workers = if self.is_reconciling() { RECONCILE_WORKERS } else { stage.len() };
             let chains: Vec<_> = stage.iter().map(|chain| self.run_chain(chain)).collect();
             stream::iter(chains).buffer_unordered(workers).collect::<()>().await;
-            self.check_errors()?;
+            if !self.is_reconciling() {
+                self.check_errors()?;
+            }
         }
         let deferred = std::mem::take(&mut self.state().deferred);
         let wait = |(index, check): (usize, ReadinessCheck)| async move {
@@ -103,13 +106,19 @@ impl<'a> Pass<'a> {
     async fn run_chain(&self, chain: &[usize]) {
         for &index in chain {
             if let Err(stop) = self.run_task(index).await {
-                return self.record_stop(index, stop);
+                self.record_stop(index, stop);
+                if !self.is_reconciling() {
+                    return;
+                }
             }
         }
     }
 
     async fn run_task(&self, index: usize) -> Result<(), Stop> {
         let task = &self.plan.tasks[index];
+        if self.fingerprint(task) == fingerprint::COMPLETED {
+            return self.finish(index, None).await;
+        }
         for &prerequisite in &task.prerequisites {
             self.unless_failed(self.finished[prerequisite].cancelled()).await?;
         }
@@ -133,31 +142,38 @@ impl<'a> Pass<'a> {
             return self.delete(&task.id).await.map(|()| false);
         }
         let object = self.object(task)?;
-        let applied = match task.manifest.is_create_only() {
-            true => create(task, &object).await,
-            false => self.apply(task, &object).await,
+        let failed = |error: kube::Error| object.error("apply", &error);
+        let (live, was_applied) = match self.observe_current(task, &object).await.map_err(failed)? {
+            Some(live) => (live, false),
+            None => (send(task, &object).await.map_err(failed)?, true),
         };
-        let applied = applied.map_err(|error| object.error("apply", &error))?;
-        self.state().written += usize::from(applied);
-        Ok(applied)
+        if was_applied {
+            self.state().written += 1;
+            self.set_fingerprint(task, fingerprint::of_applied(&live));
+        }
+        if live.deletion_timestamp.is_some() {
+            return Err(ApplyError::failed(format!("{} is terminating; apply again after it is deleted", task.id)));
+        }
+        Ok(was_applied)
     }
 
-    async fn apply(&self, task: &Task, object: &Object<'_>) -> Result<bool, kube::Error> {
-        let recorded = self.state().inventory.objects.get(&task.id).map(|entry| entry.fingerprint.clone());
-        if let Some(recorded) = recorded.filter(|recorded| !recorded.is_empty())
-            && object.metadata().await?.is_some_and(|live| fingerprint::of_applied(&live) == recorded)
-        {
-            return Ok(false);
+    /// Returns the object's metadata if it needs no write.
+    async fn observe_current(&self, task: &Task, object: &Object<'_>) -> Result<Option<ObjectMeta>, kube::Error> {
+        match self.fingerprint(task) {
+            _ if task.manifest.is_create_only() => object.metadata().await,
+            recorded if recorded.is_empty() => Ok(None),
+            recorded => Ok(object.metadata().await?.filter(|live| fingerprint::of_applied(live) == recorded)),
         }
-        let body = render_body(task).map_err(kube::Error::SerdeError)?;
-        let live = match task.id == version_crd::id() {
-            true => version_crd::apply(object, body).await?,
-            false => object.write(Operation::Apply(&body.to_string())).await?,
-        };
+    }
+
+    fn fingerprint(&self, task: &Task) -> String {
+        self.state().inventory.objects.get(&task.id).map(|entry| entry.fingerprint.clone()).unwrap_or_default()
+    }
+
+    fn set_fingerprint(&self, task: &Task, fingerprint: String) {
         if let Some(entry) = self.state().inventory.objects.get_mut(&task.id) {
-            entry.fingerprint = fingerprint::of_applied(&live);
+            entry.fingerprint = fingerprint;
         }
-        Ok(true)
     }
 
     /// Waits until the object passes `check`, and marks the task as finished.
@@ -166,6 +182,9 @@ impl<'a> Pass<'a> {
             let waited = self.wait(index, &check).await;
             self.state().progress.waiting.remove(&index);
             waited?;
+            if check == ReadinessCheck::Job {
+                self.set_fingerprint(&self.plan.tasks[index], fingerprint::COMPLETED.to_owned());
+            }
         }
         self.state().progress.done += 1;
         self.finished[index].cancel();
@@ -229,14 +248,16 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Creates the object unless it exists. Returns whether it was created.
-async fn create(task: &Task, object: &Object<'_>) -> Result<bool, kube::Error> {
-    if object.metadata().await?.is_some() {
-        return Ok(false);
-    }
-    let body = render_body(task).map_err(kube::Error::SerdeError)?.to_string();
-    match object.write(Operation::Create(&body)).await {
-        Err(error) if is_conflict(&error) => Ok(false),
-        created => created.map(|_| true),
+async fn send(task: &Task, object: &Object<'_>) -> Result<ObjectMeta, kube::Error> {
+    let body = render_body(task).map_err(kube::Error::SerdeError)?;
+    if task.manifest.is_create_only() {
+        match object.write(Operation::Create(&body.to_string())).await {
+            Err(error) if is_conflict(&error) => object.metadata().await?.ok_or(error),
+            created => created,
+        }
+    } else if task.id == version_crd::id() {
+        version_crd::apply(object, body).await
+    } else {
+        object.write(Operation::Apply(&body.to_string())).await
     }
 }

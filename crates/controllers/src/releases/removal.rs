@@ -30,7 +30,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Handles the objects that the release does not mention: resumes their deletions, forgets the orphans that no
+    /// Handles the objects that the release does not mention: tracks their deletions, forgets the orphans that no
     /// longer exist and, with `prune`, deletes the others.
     pub(super) async fn sweep(&self, prune: bool, unmanaged: &[ObjectId]) -> Result<(), ApplyError> {
         let protected = self.plan.protected(unmanaged);
@@ -38,7 +38,7 @@ impl Pass<'_> {
         let deleting = self.state().inventory.in_state(ObjectState::Deleting);
         for id in deleting {
             if !mentioned.contains(&id) {
-                self.resume_deletion(&id, protected.contains(&id)).await?;
+                self.track_deletion(&id).await?;
             }
         }
         let mut orphans = self.state().inventory.in_state(ObjectState::Orphaned);
@@ -53,12 +53,10 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn resume_deletion(&self, id: &ObjectId, is_protected: bool) -> Result<(), ApplyError> {
-        if !is_protected {
-            self.delete(id).await?;
-        }
+    async fn track_deletion(&self, id: &ObjectId) -> Result<(), ApplyError> {
+        self.delete(id).await?;
         let objects = &mut self.state().inventory.objects;
-        if is_protected || objects.get(id).is_some_and(|entry| entry.state == ObjectState::Deleted) {
+        if objects.get(id).is_some_and(|entry| entry.state == ObjectState::Deleted) {
             objects.remove(id);
         }
         Ok(())

@@ -81,7 +81,11 @@ impl Updater<'_> {
         match &self.payload {
             Some(payload) => match self.engine(&self.client).accept(&record, payload) {
                 // A cluster that has a release still needs it reconciled. The conditions report the rejection.
-                Err(error) if record.profile().is_none() || error.reason == UpdaterReason::UpdaterNotInPayload => {
+                Err(error)
+                    if record.profile().is_none()
+                        || !error.is_rejection()
+                        || error.reason == UpdaterReason::UpdaterNotInPayload =>
+                {
                     Err(error)
                 }
                 _ => Ok(()),

@@ -104,6 +104,14 @@ fn payload_cannot_delete_the_record() {
 }
 
 #[test]
+fn release_of_a_fleet_is_not_taken_over() {
+    let mut inventory = Inventory::default();
+    inventory.release.is_fleet = true;
+    let record = ClusterRecord { cluster_version: None, inventory: Some(inventory) };
+    assert!(record.check_takeover(&Default::default(), false).is_err_and(|error| error.message.contains("fleet")));
+}
+
+#[test]
 fn history_is_limited_and_keeps_the_installation() {
     let (payload, selector) = (namespace_payload("other"), Selector::default());
     let accepted = ClusterRecord::default().accept(&payload, &selector, ProfileOrigin::Default, UpdaterRule::External);

@@ -27,6 +27,8 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
         no_wait: arguments.pass.no_wait,
         prune: arguments.pass.prune,
         allow_missing: arguments.allow_missing,
+        force: arguments.force,
+        is_fleet: false,
         timeout: Some(arguments.timeout),
     };
     let payload = load(arguments.payload.reference()).await?;
@@ -110,8 +112,8 @@ fn describe(report: &Report) -> String {
     let recorded = if report.profile.origin == ProfileOrigin::Record { "recorded " } else { "" };
     let mut lines =
         vec![format!("Applied {name} with the {recorded}profile {profile}: {total}, {} written.", report.written)];
-    for (state, objects) in [("Pruned", &report.pruned), ("Deleting", &report.deleting), ("Orphaned", &report.orphaned)]
-    {
+    let deleting: Vec<_> = report.deleting.iter().filter(|id| !report.pruned.contains(id)).cloned().collect();
+    for (state, objects) in [("Pruned", &report.pruned), ("Deleting", &deleting), ("Orphaned", &report.orphaned)] {
         lines.extend(objects.iter().map(|id| format!("{state}: {id}")));
     }
     output::lines(&lines)

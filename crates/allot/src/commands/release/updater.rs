@@ -72,5 +72,6 @@ fn options(arguments: &ReleaseRun) -> Result<ApplyOptions, Failure> {
         prune: arguments.pass.prune,
         allow_missing: true,
         timeout: Some(arguments.timeout),
+        ..ApplyOptions::default()
     })
 }

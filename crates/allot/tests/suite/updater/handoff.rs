@@ -38,6 +38,7 @@ async fn hands_over_through_both_rollout_phases() {
     let mut incoming = roll_out(cluster, outgoing, "2.0.0").await;
     assert_eq!(column(&cluster.run(&["status"])["history"], "state"), ["Completed", "Completed"]);
 
+    cluster.fails(&["apply", &first], "would return to 2.0.0");
     incoming.kill().await.expect("the updater is running");
     restarts_with_another_profile(cluster, &first).await;
 }

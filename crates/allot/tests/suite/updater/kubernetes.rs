@@ -109,11 +109,11 @@ async fn resumes_an_update_after_every_write(cluster: &Cluster<'_>, audit: &Audi
         let objects = TASKS.map(|name| if name == DELETED { marked("delete", object(name)) } else { object(name) });
         payload(cluster.env, version, &prefixes.iter().map(String::as_str).zip(objects).collect::<Vec<_>>())
     };
-    cluster.run(&["apply", &release("1.0.0")]);
+    let previous = payload(cluster.env, "1.0.0", &[("20_b", config_map(DELETED, json!({})))]);
     for limit in 0..100 {
         let version = format!("2.{limit}.0");
         let release = release(&version);
-        cluster.send("POST", "/api/v1/namespaces/default/configmaps", config_map(DELETED, json!({}))).await;
+        cluster.run(&["apply", &previous]);
         audit.take_writes();
         let is_complete = apply_until(&cluster.client, &release, limit).await;
         let latest = cluster.get(VERSION).await["status"]["history"][0].take();

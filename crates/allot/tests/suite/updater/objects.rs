@@ -27,6 +27,8 @@ pub(super) async fn manage_objects(cluster: &Cluster<'_>) {
     prunes_only_what_is_safe(cluster, &second).await;
     waits_for_an_operator(cluster).await;
     stops_at_a_failure(cluster).await;
+    deletes_nothing_by_accident(cluster).await;
+    runs_a_job_once_and_repairs_past_a_failure(cluster).await;
 }
 
 /// Returns a release whose Namespace and CRD come after the objects that need them.
@@ -146,4 +148,42 @@ async fn stops_at_a_failure(cluster: &Cluster<'_>) {
     assert!(!format!("{error}{}", cluster.get(VERSION).await).contains("hunter2"), "{error}");
     assert_eq!(cluster.get(&config_map_path("shop/never")).await, Value::Null);
     assert!(cluster.get(&config_map_path("shop/late")).await.is_object(), "a failed pass prunes nothing");
+}
+
+async fn deletes_nothing_by_accident(cluster: &Cluster<'_>) {
+    let kept = ("10_a", config_map("shop/late", json!({})));
+    let delete = ("20_a", marked("delete", manifest("v1", "Namespace", "shop", json!({}))));
+    cluster.fails(&["apply", &payload(cluster.env, "5.0.0", &[kept.clone(), delete.clone()])], "would also delete");
+    let invalid = ("10_a", config_map("invalid", json!({"not a key": ""})));
+    cluster.fails(&["apply", &payload(cluster.env, "5.0.0", &[invalid, delete])], "cannot apply");
+    let rollback = payload(cluster.env, "4.1.0", &[("10_a", config_map("other", json!({})))]);
+    cluster.run(&["apply", &rollback]);
+
+    let plain = tempfile::tempdir().expect("a directory");
+    std::fs::write(plain.path().join("a.json"), kept.1.to_string()).expect("a manifest");
+    cluster.fails(&["apply", plain.path().to_str().expect("UTF-8"), "--prune"], "plain directory");
+    assert_eq!(cluster.get("/api/v1/namespaces/shop").await["status"]["phase"], "Active");
+}
+
+async fn runs_a_job_once_and_repairs_past_a_failure(cluster: &Cluster<'_>) {
+    const JOB: &str = "/apis/batch/v1/namespaces/shop/jobs/migrate";
+    let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "migrate"}]});
+    let manifests = [
+        ("10_a", manifest("v1", "ConfigMap", "shop/held", json!({"metadata": {"finalizers": ["shop.example/hold"]}}))),
+        ("20_a", manifest("batch/v1", "Job", "shop/migrate", json!({"spec": {"template": {"spec": pod}}}))),
+        ("30_a", config_map("shop/late", json!({}))),
+    ];
+    let release = payload(cluster.env, "6.0.0", &manifests);
+    cluster.run(&["apply", &release, "--no-wait"]);
+    let conditions = ["SuccessCriteriaMet", "Complete"].map(|kind| json!({"type": kind, "status": "True"}));
+    let time = "2020-01-01T00:00:00Z";
+    let status = json!({"conditions": conditions, "succeeded": 1, "startTime": time, "completionTime": time});
+    cluster.send("PATCH", &format!("{JOB}/status"), json!({"status": status})).await;
+    cluster.run(&["apply", &release]);
+    for path in [JOB, &config_map_path("shop/held"), &config_map_path("shop/late")] {
+        cluster.send("DELETE", &format!("{path}?propagationPolicy=Background"), Value::Null).await;
+    }
+    cluster.fails(&["apply", &release], "shop/held is terminating");
+    assert_eq!(cluster.get(JOB).await, Value::Null);
+    assert!(cluster.get(&config_map_path("shop/late")).await.is_object());
 }

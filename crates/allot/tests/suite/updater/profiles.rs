@@ -124,13 +124,14 @@ async fn applies_what_render_and_explain_select(cluster: &Cluster<'_>) {
     for bits in 0..1 << flags.len() {
         let inputs: Vec<&str> = subset(&flags, bits).chain(["--profile=edge", &release]).collect();
         let run = |command: &[&str]| cluster.run(&[command, &inputs].concat());
-        run(&["apply", "--prune"]);
+        run(&["apply", "--prune", "--force"]);
         let applied = names(cluster.get("/api/v1/configmaps?labelSelector=variant").await);
         assert_eq!(applied, names(run(&["render"])), "{inputs:?}");
         let explained = run(&["explain"]);
         let included = explained["items"].as_array().expect("a list").iter().filter(|it| it["included"] == true);
         assert_eq!(applied, included.map(|it| it["name"].to_string()).collect(), "{inputs:?}");
     }
+    cluster.fails(&["apply", &release, "--prune"], "--feature-gates=Gate");
     cluster.send("PATCH", VERSION, json!({"spec": {"capabilities": {"baselineCapabilitySet": "v4.14"}}})).await;
     cluster.run(&["apply", &release, "--capabilities=None"]);
     assert!(cluster.get(&config_map_path("variant-16")).await.is_object(), "the spec overrides the flag");

@@ -1,6 +1,6 @@
 //! Decides which profile is in force on a cluster, which release it should have, and whether it accepts a payload.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::{
@@ -12,8 +12,8 @@ use super::{AcceptedRelease, ApplyError, Inventory};
 use crate::releases::graph::Mode;
 use crate::releases::inclusion::CAPABILITY;
 use crate::releases::{
-    ClusterProfile, ObjectId, Override, Payload, ProfileChoice, ProfileOrigin, Release, ReleaseInfo, Selector,
-    enabled_capabilities,
+    ClusterProfile, FeatureSet, ObjectId, Override, Payload, ProfileChoice, ProfileOrigin, Release, ReleaseInfo,
+    Selector, enabled_capabilities,
 };
 
 /// The objects in which a cluster records its release.
@@ -138,7 +138,7 @@ impl ClusterRecord {
         });
         let selector = self.selector(Selector { profile: profile.value.clone(), ..requested.clone() })?;
         let release = payload.select(&selector).map_err(ApplyError::invalid)?;
-        let record = self.record(&release);
+        let record = self.record(&release, &selector);
         let name = release_name(&record.version);
         if let Some(mismatch) = &mismatch
             && profile.origin == ProfileOrigin::Record
@@ -195,7 +195,7 @@ impl ClusterRecord {
         Ok(selector)
     }
 
-    fn record(&self, release: &Release) -> AcceptedRelease {
+    fn record(&self, release: &Release, selector: &Selector) -> AcceptedRelease {
         let old = self.inventory.as_ref().map(|inventory| &inventory.release);
         let (version, hash) = (release.info.version.clone(), release.hash());
         let has_completed = self.history().iter().any(|entry| entry.state == UpdateState::Completed);
@@ -203,6 +203,8 @@ impl ClusterRecord {
             profile: release.profile.to_string(),
             image: release.info.image.clone(),
             has_updater: release.has_updater() || release.unmanaged.contains(&ObjectId::updater()),
+            is_fleet: false,
+            feature_flags: feature_flags(selector),
             installed: has_completed || old.is_some_and(|old| old.installed),
             complete: old.is_some_and(|old| old.complete && old.version == version && old.hash == hash),
             superseded: old.map(|old| old.superseded_by(&version)).unwrap_or_default(),
@@ -227,6 +229,17 @@ impl ClusterRecord {
             UpdaterRule::RequiredIfRecorded | UpdaterRule::External => None,
         }
     }
+}
+
+fn feature_flags(selector: &Selector) -> BTreeMap<String, String> {
+    let mut flags = BTreeMap::new();
+    if selector.feature_set != FeatureSet::Default {
+        flags.insert("--feature-set".to_owned(), selector.feature_set.to_string());
+    }
+    if !selector.feature_gates.is_empty() {
+        flags.insert("--feature-gates".to_owned(), Vec::from_iter(selector.feature_gates.clone()).join(","));
+    }
+    flags
 }
 
 /// Lists only the capabilities that the payload names, because its ClusterVersion CRD can reject any other.

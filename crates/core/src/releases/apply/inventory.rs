@@ -44,6 +44,10 @@ pub struct AcceptedRelease {
     pub hash: String,
     /// Whether the release contains the updater's Deployment.
     pub has_updater: bool,
+    /// Whether a fleet applied the release.
+    pub is_fleet: bool,
+    /// The flags that enabled additional manifests, with their values.
+    pub feature_flags: BTreeMap<String, String>,
     /// Whether this or an earlier release was completed.
     pub installed: bool,
     /// Whether this release was completed.
@@ -161,7 +165,9 @@ impl Inventory {
             }
         }
         for (id, entry) in old.into_iter().filter(|(id, entry)| entry.state != Deleted && !is_record(id)) {
-            objects.insert(id, if entry.state == Deleting { entry } else { new_entry(Orphaned, String::new()) });
+            // A rollback cancels the deletions that a failed update never reached.
+            let is_terminating = entry.state == Deleting && !entry.fingerprint.is_empty();
+            objects.insert(id, if is_terminating { entry } else { new_entry(Orphaned, String::new()) });
         }
         let row = |id: &ObjectId| id.group.len() + id.kind.len() + id.namespace.len() + id.name.len() + ROW_BYTES;
         if objects.keys().map(row).sum::<usize>() > MAX_BYTES {

@@ -7,6 +7,7 @@ mod kinds;
 mod plan;
 mod progress;
 mod readiness;
+mod safeguards;
 mod status;
 
 pub use acceptance::{Accepted, ClusterRecord, UpdaterRule};

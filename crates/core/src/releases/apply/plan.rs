@@ -55,7 +55,7 @@ impl Plan {
     /// Plans a pass. `namespaces` lists the cluster's Namespaces; without it, all are assumed to exist.
     ///
     /// # Errors
-    /// Fails if two manifests name the same object, or if one would destroy the cluster's record.
+    /// Fails if two manifests name the same object, or if one would destroy the cluster's record or a kept object.
     pub fn new(
         release: &Release,
         mode: Mode,
@@ -87,6 +87,7 @@ impl Plan {
         }
         let graph = task_graph(tasks.iter().map(|task| (task.manifest.file_name(), task.is_job())), mode);
         let mut plan = Plan { tasks, graph, mode, kinds };
+        plan.check_deletions(release)?;
         plan.order_prerequisites();
         Ok(plan)
     }
@@ -104,7 +105,8 @@ impl Plan {
             return Ok(());
         }
         let lines: Vec<String> = missing.iter().map(|(what, file)| format!("  {what}, for {file}")).collect();
-        let summary = "neither the cluster nor the release has these objects; create them or add them to the payload:";
+        let summary =
+            "neither the cluster nor the release has these prerequisites; supply them or exclude the manifests:";
         Err(ApplyError::new(UpdaterReason::PrerequisiteMissing, format!("{summary}\n{}", lines.join("\n"))))
     }
 
@@ -114,6 +116,14 @@ impl Plan {
         let included = self.tasks.iter().filter(|task| !task.manifest.is_delete()).map(|task| &task.id);
         let kept = included.chain(unmanaged).map(|id| self.kinds.normalize(id));
         kept.flat_map(|id| [self.kinds.crd_of(&id), Some(namespace_of(&id)), Some(id)]).flatten().collect()
+    }
+
+    fn check_deletions(&self, release: &Release) -> Result<(), ApplyError> {
+        let protected = self.protected(&Vec::from_iter(release.unmanaged.clone()));
+        let harmful = self.tasks.iter().find(|task| task.manifest.is_delete() && protected.contains(&task.id));
+        let Some(Task { id, manifest, .. }) = harmful else { return Ok(()) };
+        let cause = "would also delete objects that the release keeps; remove this manifest or theirs";
+        Err(ApplyError::invalid(format!("{}: deleting {id} {cause}", manifest.location)))
     }
 
     /// Moves a prerequisite into a new first stage if its dependent could otherwise wait for it forever.
@@ -175,7 +185,9 @@ fn absent_prerequisites(
     let kind = kinds.get(id);
     if !kind.is_some_and(|kind| has_version(&kind.served)) {
         let crd = kinds.crd_of(id).filter(|_| kind.is_some_and(|kind| has_version(&kind.defined)));
-        absent.push((crd, format!("CRD of {} ({})", id.kind, manifest.api_version)));
+        let is_kubernetes = !id.group.contains('.') || id.group.ends_with(".k8s.io");
+        let source = if is_kubernetes { "API" } else { "CRD" };
+        absent.push((crd, format!("{source} of {} ({})", id.kind, manifest.api_version)));
     }
     if !["", NAMESPACE].contains(&id.namespace.as_str()) && namespaces.is_some_and(|all| !all.contains(&id.namespace)) {
         absent.push((Some(namespace_of(id)), format!("Namespace {}", id.namespace)));

@@ -1,0 +1,150 @@
+//! The background job that applies a release to one cluster until it succeeds.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use allotment_api::requests::Cluster;
+use allotment_core::fleet::{Attempt, Revision, check_prefixes};
+use allotment_core::releases::ProfileOrigin;
+use allotment_machinery::backoff::exponential;
+use kube::Client;
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::payloads::LoadedRelease;
+use crate::cache::RequestsCache;
+use crate::framework::{Env, ObjectKey, Tasks, error_chain};
+use crate::providers::ProviderRegistry;
+use crate::releases::{ApplyOptions, Progress, apply};
+
+/// Minimum interval between progress reports, each of which causes status writes.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// The dependencies of all jobs.
+pub(super) struct JobContext {
+    pub(super) tasks: Tasks,
+    pub(super) cache: Arc<RequestsCache>,
+    pub(super) providers: Arc<ProviderRegistry>,
+    pub(super) env: Env,
+}
+
+/// A handle to a job. Dropping it cancels the job.
+pub(super) struct Job {
+    worker: Arc<Worker>,
+    _cancel: DropGuard,
+}
+
+struct Worker {
+    context: Arc<JobContext>,
+    fleet: ObjectKey,
+    cluster: Arc<Cluster>,
+    release: Arc<LoadedRelease>,
+    state: Mutex<Attempt>,
+}
+
+impl Job {
+    /// Starts a job. Each attempt holds one of the `permits`.
+    pub(super) fn start(
+        context: &Arc<JobContext>,
+        fleet: ObjectKey,
+        cluster: Arc<Cluster>,
+        release: Arc<LoadedRelease>,
+        permits: Arc<Semaphore>,
+    ) -> Self {
+        let state = Mutex::new(Attempt::Running(String::new()));
+        let (worker, cancel) =
+            (Arc::new(Worker { context: context.clone(), fleet, cluster, release, state }), CancellationToken::new());
+        let job = Job { worker: worker.clone(), _cancel: cancel.clone().drop_guard() };
+        context.tasks.spawn(async move {
+            tokio::select! {
+                biased;
+                () = cancel.cancelled() => {}
+                () = Box::pin(worker.run(&permits)) => {}
+            }
+        });
+        job
+    }
+
+    pub(super) fn applies(&self, release: &LoadedRelease) -> bool {
+        self.worker.release.desired == release.desired && self.worker.release.settings == release.settings
+    }
+
+    pub(super) fn attempt(&self) -> (Revision, Attempt) {
+        let state = self.worker.state.lock().unwrap_or_else(PoisonError::into_inner);
+        (self.worker.release.desired.revision.clone(), state.clone())
+    }
+}
+
+impl Worker {
+    async fn run(&self, permits: &Semaphore) {
+        for retries in 0.. {
+            let permit = permits.acquire().await;
+            let outcome = self.attempt().await;
+            drop(permit);
+            let succeeded = matches!(outcome, Attempt::Succeeded { .. });
+            self.report(outcome);
+            if succeeded {
+                return;
+            }
+            sleep(exponential(MIN_RETRY_DELAY, MAX_RETRY_DELAY, retries)).await;
+        }
+    }
+
+    async fn attempt(&self) -> Attempt {
+        let admin = match self.context.providers.admin_access(&self.context.cache, &self.cluster).await {
+            Ok(admin) => admin,
+            // This says nothing about the release. After a restart, the provider may not have reached the cluster yet.
+            Err(error) => {
+                tracing::debug!(error = %error_chain(&error), "no admin access for applying a release, retrying");
+                return Attempt::Running("waiting for the provider to supply admin access".to_owned());
+            }
+        };
+        // Tenants come and go while a job retries.
+        let latest = self.context.cache.read().clusters.get(&ObjectKey::of(&self.cluster.metadata)).cloned();
+        if let Err(message) = check_prefixes(latest.as_ref().unwrap_or(&self.cluster), &self.release.objects) {
+            return Attempt::Failed(message);
+        }
+        let progress = Mutex::new(String::new());
+        let mut applying = std::pin::pin!(self.apply(&admin.client, &progress));
+        loop {
+            match tokio::time::timeout(PROGRESS_INTERVAL, &mut applying).await {
+                Ok(Ok(profile)) => return Attempt::Succeeded { profile },
+                Ok(Err(message)) => return Attempt::Failed(message),
+                Err(_) => {
+                    self.report(Attempt::Running(progress.lock().unwrap_or_else(PoisonError::into_inner).clone()))
+                }
+            }
+        }
+    }
+
+    /// Makes one pass under the cluster's recorded profile, or else the configured one. Returns that profile.
+    async fn apply(&self, client: &Client, progress: &Mutex<String>) -> Result<String, String> {
+        let settings = &self.release.settings;
+        let options = ApplyOptions {
+            selector: settings.selector.clone(),
+            // A recorded profile overrides a default without an error. The fleet's plan handles mismatches.
+            origin: Some(ProfileOrigin::Default),
+            prune: settings.prune,
+            // The release's operators may create CRDs that its other manifests need. A retry then succeeds.
+            allow_missing: true,
+            is_fleet: true,
+            timeout: Some(settings.timeout),
+            ..ApplyOptions::default()
+        };
+        let on_progress = |now: &Progress| *progress.lock().unwrap_or_else(PoisonError::into_inner) = now.detailed();
+        let report = apply(client, &self.context.env, &self.release.payload, &options, &on_progress).await;
+        report.map(|report| report.profile.value.to_string()).map_err(|error| error.to_string())
+    }
+
+    /// Publishes a new state. A failure stands until an attempt succeeds.
+    fn report(&self, new: Attempt) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if *state != new && !matches!((&*state, &new), (Attempt::Failed(_), Attempt::Running(_))) {
+            *state = new;
+            self.context.cache.queues.fleets.add(self.fleet.clone());
+        }
+    }
+}

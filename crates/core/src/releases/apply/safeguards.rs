@@ -1,0 +1,49 @@
+//! Stops commands that are valid but would probably destroy something by accident. `--force` skips these checks.
+
+use allotment_api::reasons::UpdaterReason;
+
+use super::{AcceptedRelease, ApplyError, ClusterRecord};
+
+impl ClusterRecord {
+    /// Checks that `new` can take the place of the recorded release.
+    ///
+    /// # Errors
+    /// Fails if a fleet manages the cluster, or if pruning would follow from a forgotten flag.
+    pub fn check_takeover(&self, new: &AcceptedRelease, prune: bool) -> Result<(), ApplyError> {
+        let Some(old) = self.inventory.as_ref().map(|inventory| &inventory.release) else { return Ok(()) };
+        if old.is_fleet {
+            return stop("a fleet manages this cluster's release; change the ProviderConfig's spec.release");
+        }
+        match old.feature_flags.iter().find(|(flag, _)| prune && !new.feature_flags.contains_key(*flag)) {
+            Some((flag, value)) => {
+                stop(&format!("--prune would delete the objects that {flag}={value} added; repeat that flag"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks a release that is applied once, rather than by the updater.
+    ///
+    /// # Errors
+    /// Fails if the updater would revert it, or if a plain directory would prune a versioned release.
+    pub fn check_one_shot(&self, new: &AcceptedRelease, prune: bool) -> Result<(), ApplyError> {
+        let desired = self.cluster_version.as_ref().and_then(|it| it.spec.desired_update.clone()).unwrap_or_default();
+        let (wanted, given) =
+            if desired.version.is_empty() { (&desired.image, &new.image) } else { (&desired.version, &new.version) };
+        if !wanted.is_empty() && wanted != given {
+            return stop(&format!(
+                "the updater would return to {wanted}; change the ClusterVersion's spec.desiredUpdate"
+            ));
+        }
+        match self.current().filter(|old| prune && new.version.is_empty() && !old.version.is_empty()) {
+            Some(old) => {
+                stop(&format!("--prune would replace release {} with a plain directory; check the path", old.version))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+fn stop(message: &str) -> Result<(), ApplyError> {
+    Err(ApplyError::new(UpdaterReason::InventoryConflict, format!("{message}, or run `allot release apply --force`")))
+}
