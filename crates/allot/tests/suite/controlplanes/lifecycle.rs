@@ -11,14 +11,19 @@ use serde_json::{Value, json};
 
 use crate::access::setup_access;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, create_namespace, external_only, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, external_only, wait_for,
+    wait_for_deletion,
 };
 
 const EXAMPLE: &str = include_str!("../../../../../examples/control-planes/demo.yaml");
 
 /// Creates the objects of the example control plane `demo`, after passing each to `edit`.
 pub(super) async fn create_example(client: &Client, namespace: &str, edit: impl Fn(&mut Value)) {
-    for document in yaml::parse_stream(EXAMPLE).expect("YAML") {
+    create_all(client, namespace, EXAMPLE, edit).await;
+}
+
+async fn create_all(client: &Client, namespace: &str, manifest: &str, edit: impl Fn(&mut Value)) {
+    for document in yaml::parse_stream(manifest).expect("YAML") {
         let mut object: Value = serde_json::from_slice(&document.value.to_vec()).expect("an object");
         edit(&mut object);
         let gvk = GroupVersionKind::gvk(names::GROUP, "v1alpha4", object["kind"].as_str().expect("a kind"));
@@ -56,6 +61,20 @@ async fn example_becomes_ready_and_is_deleted_with_its_namespace() {
     let namespaces = Api::<Namespace>::all(admin);
     namespaces.delete("team", &DeleteParams::default()).await.expect("the write succeeds");
     wait_for_deletion(&namespaces, "team").await;
+}
+
+#[tokio::test]
+async fn upstream_samples_become_ready_unchanged() {
+    embedded_only!("the example covers both modes");
+    let Some(dir) = allotment_testkit::shared_data::find("capn") else { return };
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    for kind in ["apiserver", "controllermanager", "controlplane", "etcd"] {
+        let sample = std::fs::read_to_string(dir.join(format!("controlplane_v1alpha4_nested{kind}.yaml"))).unwrap();
+        create_all(&admin, "default", &sample, |_| {}).await;
+    }
+    wait_for(&Api::default_namespaced(admin), "nestedcontrolplane-sample", NestedControlPlane::is_ready).await;
 }
 
 #[tokio::test]

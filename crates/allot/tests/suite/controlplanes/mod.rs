@@ -1,5 +1,6 @@
 //! Nested control planes.
 
+mod cluster_api;
 mod commands;
 mod external;
 mod kubernetes;
