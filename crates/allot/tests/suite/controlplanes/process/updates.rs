@@ -1,6 +1,7 @@
 //! Scaling etcd and upgrading Kubernetes while a client writes.
 
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::Command;
 
 use allotment_api::controlplanes::CommonStatus;
@@ -10,8 +11,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
-use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, start};
-use crate::harness::{TestEnv, control_plane_pids, create, embedded_only, signal};
+use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, shell, start};
+use crate::harness::{Server, TestEnv, control_plane_pids, create, embedded_only, report_skip, run, signal};
 
 /// Waits for `size` ready members, and checks with etcdctl that they form one cluster. Returns its member list.
 async fn one_cluster(plane: &Plane, size: usize) -> String {
@@ -84,23 +85,52 @@ async fn etcd_scales_and_replaces_members_without_losing_writes() {
 #[ignore = "needs etcd, and Kubernetes 1.35 and 1.36"]
 async fn upgrade_to_the_next_minor_version_loses_no_write() {
     embedded_only!("upgrades do not depend on the platform's API server");
+    if !Path::new(&assets()).join("1.35.4").exists() {
+        return report_skip("soak", "`cargo xtask verify --soak` builds Kubernetes 1.35");
+    }
     let env = TestEnv::new();
     let _server = start(&env, &assets()).await;
-    let plane =
-        Plane::create(&env, "a", |kind| if kind == Etcd { json!({}) } else { json!({"version": "1.35.4"}) }).await;
+    upgrade(&env, "1.35.4", "1.36.3").await;
+}
+
+/// Uses older releases, which are available as packages, with templates that an operator would add for them.
+#[tokio::test]
+#[ignore = "needs etcd and two releases of Kubernetes"]
+async fn upgrade_between_packaged_releases_loses_no_write() {
+    embedded_only!("upgrades do not depend on the platform's API server");
+    if std::env::var_os("ALLOTMENT_PACKAGED_KUBERNETES").is_none() {
+        return report_skip("`cargo xtask verify`", "it installs the packages if it finds micromamba");
+    }
+    let env = TestEnv::new();
+    let [channels, programs] = ["channels", "programs"].map(|name| env.path().join(name).display().to_string());
+    assert!(run(&env, &["channels", "export", &channels]).status.success());
+    let script = r#"
+        mkdir programs && ln -s "$ALLOTMENT_KUBERNETES/etcd" programs
+        for version in $(ls "$ALLOTMENT_PACKAGED_KUBERNETES"); do
+            mkdir "programs/$version" && ln -s "$ALLOTMENT_PACKAGED_KUBERNETES/$version"/bin/kube-* "programs/$version"
+            for package in channels/packages/kube-*; do cp -r "$package/1.35.4" "$package/$version"; done
+        done"#;
+    shell(&env, script);
+    let flags = ["--controlplane-runtime=process", "--assets", &programs, "--channels", &channels];
+    let _server = Server::start_with(&env, &flags).await;
+    upgrade(&env, "1.33.4", "1.34.3").await;
+}
+
+async fn upgrade(env: &TestEnv, old: &str, new: &str) {
+    let plane = Plane::create(env, "a", |kind| if kind == Etcd { json!({}) } else { json!({"version": old}) }).await;
     let client = plane.ready().await;
-    assert_eq!(client.apiserver_version().await.unwrap().git_version, "v1.35.4");
+    assert_eq!(client.apiserver_version().await.expect("a version").git_version, format!("v{old}"));
     let writer = Writer::start(client.clone()).await;
 
-    plane.update(ControllerManager, json!({"version": "1.36.3"})).await;
+    plane.update(ControllerManager, json!({"version": new})).await;
     let waiting = plane.component(ControllerManager, |status| has_reason(status, "WaitingForAPIServer")).await;
-    assert_eq!(waiting.common.version.as_deref(), Some("1.35.4"));
-    plane.update(ApiServer, json!({"version": "1.36.3"})).await;
+    assert_eq!(waiting.common.version.as_deref(), Some(old));
+    plane.update(ApiServer, json!({"version": new})).await;
     for kind in [ApiServer, ControllerManager] {
-        plane.component(kind, |status| status.is_ready() && status.version.as_deref() == Some("1.36.3")).await;
+        plane.component(kind, |status| status.is_ready() && status.version.as_deref() == Some(new)).await;
     }
     writer.assert_nothing_lost().await;
-    assert_eq!(client.apiserver_version().await.unwrap().git_version, "v1.36.3");
+    assert_eq!(client.apiserver_version().await.expect("a version").git_version, format!("v{new}"));
 
     let labels = json!({"app": "web"});
     let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "web", "image": "web"}]}});
@@ -108,5 +138,5 @@ async fn upgrade_to_the_next_minor_version_loses_no_write() {
         json!({"metadata": {"name": "web"}, "spec": {"selector": {"matchLabels": labels}, "template": template}});
     create(&Api::<Deployment>::namespaced(client.clone(), "default"), deployment).await;
     let pods = Api::<Pod>::namespaced(client, "default");
-    eventually(async || pods.list(&ListParams::default()).await.unwrap().items.pop().ok_or("no Pod")).await;
+    eventually(async || pods.list(&ListParams::default()).await.expect("a list").items.pop().ok_or("no Pod")).await;
 }
