@@ -5,5 +5,6 @@
 mod control_planes;
 mod deployment;
 mod harness;
+mod releases;
 mod transfer;
 mod seeds;
