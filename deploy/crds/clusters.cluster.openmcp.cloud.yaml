@@ -234,7 +234,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: 'Conditions: `ClusterHealthy` (set by the provider), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`.'
+                description: 'Conditions: `ClusterHealthy` (set by the provider), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`, `ReleaseApplied`, `ProfileMismatch`.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -326,6 +326,28 @@ spec:
                 description: Provider-specific state. The provider must be able to rebuild it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              release:
+                description: The release, if the Cluster's ProviderConfig has one.
+                nullable: true
+                properties:
+                  clusterProfile:
+                    description: The release profile that is recorded in the cluster.
+                    nullable: true
+                    type: string
+                  desiredVersion:
+                    description: The version of the ProviderConfig's payload.
+                    nullable: true
+                    type: string
+                  providerConfig:
+                    description: Name of the ProviderConfig that the release comes from.
+                    type: string
+                  version:
+                    description: The version that was last applied completely.
+                    nullable: true
+                    type: string
+                required:
+                - providerConfig
+                type: object
             type: object
         required:
         - spec

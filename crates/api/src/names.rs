@@ -67,6 +67,14 @@ pub const SPARE: &str = "cluster.openmcp.cloud/spare";
 /// Purpose annotation: `namespace/name` of the next spare Cluster. It is set before the Cluster is created, so a lost
 /// response or a second process cannot cause a duplicate.
 pub const SPARE_NAME: &str = "cluster.openmcp.cloud/spare-name";
+/// Annotation on a Cluster: the JSON record of the release that it has or is getting.
+pub const RELEASE: &str = "cluster.openmcp.cloud/release";
+/// Annotation on a Cluster that is not ready until its release is applied.
+pub const AWAITS_RELEASE: &str = "cluster.openmcp.cloud/awaits-release";
+/// Annotation that an operator sets to `true` to exclude a Cluster from rollouts.
+pub const SKIP_ROLLOUT: &str = "release.allotment.dev/skip";
+/// Label on an object in a logical cluster whose status is simulated.
+pub const SIMULATED: &str = "allotment.dev/simulated";
 
 /// Label on objects in a target cluster: UID of the AccessRequest that owns them.
 pub const ACCESS_REQUEST: &str = "cluster.openmcp.cloud/access-request";

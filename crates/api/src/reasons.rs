@@ -342,6 +342,8 @@ string_enums! {
         ClusterDeleting,
         /// The Cluster no longer exists. Recreate the request to get another one.
         ClusterLost,
+        /// The Cluster is getting its release. The message says what it waits for.
+        WaitingForRelease,
     }
 
     /// Reasons for the `PrefixHonored` condition of a ClusterRequest.
@@ -398,6 +400,32 @@ string_enums! {
         AnotherCluster,
         /// Provisioning failed.
         Failed,
+        /// The Cluster is healthy but lacks its release. See the `ReleaseApplied` condition.
+        WaitingForRelease,
+    }
+
+    /// Reasons for the `ReleaseApplied` condition of a Cluster, and for its Events.
+    FleetReason {
+        /// The Cluster runs the release.
+        UpToDate,
+        /// The Cluster is getting its first release.
+        Installing,
+        /// The Cluster is being updated.
+        Updating,
+        /// The Cluster is updated in a later wave.
+        WaitingForWave,
+        /// The Cluster is not healthy, so the release cannot be applied yet.
+        WaitingForCluster,
+        /// The release could not be applied. The platform retries, and starts no further wave.
+        ReleaseFailed,
+        /// The release failed on another Cluster. Repair or skip that Cluster, or change the payload.
+        RolloutStopped,
+        /// The payload cannot be loaded, or does not have the release profile. Correct `spec.release`.
+        PayloadNotUsable,
+        /// The Cluster has another release profile and gets no updates. Restore the profile or replace the Cluster.
+        ProfileMismatch,
+        /// The annotation `release.allotment.dev/skip` excludes the Cluster from rollouts.
+        Skipped,
     }
 
     /// Reasons for the `SparesReady` condition of a Purpose.

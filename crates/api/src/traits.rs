@@ -128,12 +128,16 @@ pub struct KnownTrait {
     pub meaning: &'static str,
 }
 
+/// The trait of logical clusters whose workloads report ready.
+pub const SIMULATED_ROLLOUTS: &str = "cluster.openmcp.cloud/simulated-rollouts";
+
 /// The well-known traits. `docs/reference/traits.md` is generated from this list.
 pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait {
         name: "cluster.openmcp.cloud/workerless",
         meaning: "The cluster has no nodes: it serves the API and runs no Pods.",
     },
+    KnownTrait { name: SIMULATED_ROLLOUTS, meaning: "Workloads report ready, although the cluster runs no Pods." },
     KnownTrait { name: "kubernetes.io/apis/compute", meaning: "The cluster runs Pods." },
     KnownTrait {
         name: "infrastructure/vendor/<x>",

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::component_spec::patches_schema;
 use super::{ComponentKind, Resources, RuntimeKind};
+use crate::requests::FleetRelease;
 
-/// Settings for new control planes. Changes do not affect existing ones.
+/// Settings for new control planes. Only changes to `release` affect existing ones.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "nested.cluster.openmcp.cloud",
@@ -53,6 +54,9 @@ pub struct NestedConfigSpec {
     /// Settings for the NestedControllerManager.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller_manager: Option<ComponentSettings>,
+    /// The release that every Cluster gets before it becomes ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<FleetRelease>,
 }
 
 /// The fields that the provider copies to a new component's spec.

@@ -5,7 +5,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{CeilingRule, DeletionPolicy, KubernetesVersion};
+use super::{CeilingRule, ClusterReleaseStatus, DeletionPolicy, KubernetesVersion};
 
 /// Desired state of the Cluster, including its tenants.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -142,13 +142,17 @@ pub struct ClusterStatus {
     /// Informational summary of the Cluster's state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ClusterPhase>,
-    /// Conditions: `ClusterHealthy` (set by the provider), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`.
+    /// Conditions: `ClusterHealthy` (set by the provider), `Provisioned`, `Withdrawn`, `DeletionBlocked`, `Ready`,
+    /// `ReleaseApplied`, `ProfileMismatch`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
     /// The Kubernetes version that the Cluster currently runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<KubernetesVersion>,
+    /// The release, if the Cluster's ProviderConfig has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<ClusterReleaseStatus>,
     /// Revoked identities that could not be deleted because the cluster was unreachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]

@@ -4,7 +4,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::OidcIssuer;
+use super::{FleetRelease, OidcIssuer};
 
 /// Credentials and properties of an existing cluster.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -38,6 +38,9 @@ pub struct ExistingConfigSpec {
     /// The issuer that the cluster's API server trusts. Enables AccessRequests of type `OIDC`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcIssuer>,
+    /// The release that every Cluster gets before it becomes ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<FleetRelease>,
 }
 
 /// A reference to a Secret that contains a kubeconfig.

@@ -4,6 +4,8 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::FleetRelease;
+
 /// Settings for the clusters that kind creates.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[kube(
@@ -42,6 +44,9 @@ pub struct KindConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub traits: Vec<String>,
+    /// The release that every Cluster gets before it becomes ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<FleetRelease>,
 }
 
 /// A Kubernetes version and the node image that runs it.

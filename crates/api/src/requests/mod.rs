@@ -9,6 +9,7 @@ mod cluster_provider;
 mod cluster_request;
 mod equivalence;
 mod existing_config;
+mod fleet;
 mod grant;
 mod kind_config;
 mod local_config;
@@ -36,6 +37,7 @@ pub use cluster_provider::{
 pub use cluster_request::{ClusterRequest, ClusterRequestSpec, ClusterRequestStatus, Finding};
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};
 pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, KubeconfigRefType};
+pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{
     BoundClusterRef, ClusterRequestGrant, ClusterRequestGrantSpec, ClusterRequestGrantStatus, GrantPhase,
     MirroredMetadata, MirroredRequest, ResolvedRequest, ResolvedTrait,
