@@ -95,7 +95,8 @@ start_containerd() {
 start_node() {
     wait_until kubectl get --raw /readyz
     daemon kubelet --kubeconfig=$CONFIG/kubelet.conf --config=$CONFIG/kubelet.yaml --node-ip=$ADDRESS
-    daemon kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0
+    # The scheduler can miss that a claim was bound. By default, it would retry the Pod only after five minutes.
+    daemon kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 --pod-max-in-unschedulable-pods-duration=1s
     daemon kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 \
         --root-ca-file=$PKI/ca.crt --flex-volume-plugin-dir=/var/lib/flex --kube-api-qps=200 --kube-api-burst=200
     daemon coredns -conf $CONFIG/Corefile

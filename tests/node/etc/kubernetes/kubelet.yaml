@@ -13,3 +13,6 @@ volumePluginDir: /var/lib/flex
 # A nearly full disk must not evict Pods or remove images, which cannot be pulled again.
 evictionHard: {memory.available: 50Mi}
 imageGCHighThresholdPercent: 100
+# A new etcd member exits until its DNS name exists. The default backoff would wait 10 s or more each time.
+featureGates: {KubeletCrashLoopBackOffMax: true}
+crashLoopBackOff: {maxContainerRestartPeriod: 2s}
