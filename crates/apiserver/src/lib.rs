@@ -29,4 +29,5 @@ pub mod status;
 pub mod tls;
 
 pub use body::ResponseBody;
+pub use controllers::is_simulated_resource;
 pub use health::ReadinessCheck;

@@ -11,6 +11,7 @@ use super::defaults::{DEFAULT_ACCOUNT, ROOT_CA_CONFIG_MAP};
 use super::graph::{self, Graph, ObjectKey};
 use super::kubernetes_service;
 use super::queue::Work;
+use super::rollouts;
 use super::token_secrets::{self, annotation_of};
 
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
@@ -102,6 +103,9 @@ impl TenantIndex {
         let owned = contains(head(entry, &body), b"\"ownerReferences\"");
         let metadata = if deleting || owned { metadata(&body) } else { None };
         let mut work = self.resource_work(entry, Some(deleting), new);
+        if rollouts::is_labeled(entry, head(entry, &body)) {
+            work.push(Work::Rollout(key.clone()));
+        }
         if owned || self.graph.has_owners(&key) {
             let owners = metadata.as_ref().map(graph::owners).unwrap_or_default();
             let owned_now = !owners.is_empty();

@@ -1,5 +1,5 @@
 //! The kube-controller-manager controllers that a cluster without nodes needs: namespace deletion, garbage collection,
-//! default objects, token Secrets and CRD cleanup. ClusterRole aggregation is in [`crate::auth`].
+//! default objects, token Secrets, CRD cleanup and simulated rollouts. ClusterRole aggregation is in [`crate::auth`].
 //!
 //! All tenants share one set of controllers. A single watch on the store feeds an index and a work queue, which a
 //! bounded number of workers drains. Adding a tenant starts no task.
@@ -22,6 +22,7 @@ mod index;
 mod kubernetes_service;
 mod namespaces;
 mod queue;
+mod rollouts;
 #[cfg(test)]
 mod tests;
 mod token_secrets;
@@ -39,6 +40,7 @@ use client::{Client, ReconcileError};
 pub(crate) use event_expiry::expire_events;
 use index::Index;
 use queue::{Item, Queue, Work};
+pub use rollouts::is_simulated_resource;
 
 use crate::server::ApiServer;
 
@@ -225,6 +227,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::Crd(name) => crds::finalize(&client, name).await,
             Work::CrdNames(group) => crds::accept_names(&client, group).await,
             Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
+            Work::Rollout(key) => rollouts::simulate(&client, key).await,
             Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key).await,
             Work::Owner(key) => garbage_collector::reconcile_owner(&client, index, key).await,
         }

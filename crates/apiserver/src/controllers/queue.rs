@@ -35,6 +35,8 @@ pub(super) enum Work {
     CrdNames(Arc<str>),
     /// A service account token Secret.
     TokenSecret(ObjectKey),
+    /// A workload whose status is simulated.
+    Rollout(ObjectKey),
     /// An object whose owners may have been deleted.
     Dependent(ObjectKey),
     /// An object whose deletion waits for the garbage collector.

@@ -1,0 +1,84 @@
+//! Simulated rollouts. The controller gives workloads with the label [`LABEL`] a ready status, although nothing runs.
+//!
+//! Objects without the label are neither parsed nor enqueued. No Pods are created.
+
+mod status;
+
+use allotment_machinery::json;
+use allotment_machinery::json::{Map, Value};
+use allotment_store::{Entry, Resource};
+
+use super::client::{Client, Object, ReconcileError};
+use super::graph::{self, ObjectKey};
+
+/// The label that marks a simulated object, with the value `true`.
+const LABEL: &str = "allotment.dev/simulated";
+/// The label as it appears in a stored object.
+const STORED_LABEL: &[u8] = br#""allotment.dev/simulated":"true""#;
+/// Maximum length of a Deployment's name within the name of its ReplicaSet.
+const MAX_NAME_PREFIX: usize = 240;
+
+/// Returns whether the server simulates the status of this resource's labeled objects.
+pub fn is_simulated_resource(group: &str, resource: &str) -> bool {
+    status::renderer(group, resource).is_some()
+}
+
+/// Checks for the label without parsing the object. `head` is the start of its metadata.
+pub(super) fn is_labeled(entry: &Entry, head: &[u8]) -> bool {
+    renderer(&entry.resource).is_some() && memchr::memmem::find(head, STORED_LABEL).is_some()
+}
+
+fn renderer(resource: &Resource) -> Option<status::Renderer> {
+    let (plural, group) = resource.as_str().split_once('.').unwrap_or((resource.as_str(), ""));
+    status::renderer(group, plural)
+}
+
+/// Writes the ready status of a labeled object.
+pub(super) async fn simulate(client: &Client, key: &ObjectKey) -> Result<(), ReconcileError> {
+    let Some(render) = renderer(&key.resource) else { return Ok(()) };
+    let Some(object) = client.get(key).await? else { return Ok(()) };
+    let label = object.metadata().and_then(|metadata| metadata.get("labels")?.get(LABEL)?.as_str());
+    if label != Some("true") || object.is_deleting() || client.tenant().tenant.is_platform() {
+        return Ok(());
+    }
+    let Some(status) = render(&status::Workload(&object.content)) else { return Ok(()) };
+    if key.resource.as_str() == "deployments.apps" {
+        ensure_replica_set(client, key, &object).await?;
+    }
+    set_field(client, &object, "status", status).await
+}
+
+/// Keeps one ReplicaSet with the Deployment's current template. Helm 3 reads the ready replicas from it.
+async fn ensure_replica_set(client: &Client, key: &ObjectKey, deployment: &Object) -> Result<(), ReconcileError> {
+    let Some(mut spec) = deployment.content.get("spec").and_then(Value::as_object).cloned() else { return Ok(()) };
+    spec.retain(|field, _| matches!(field, "replicas" | "selector" | "template"));
+    let spec = Value::Object(spec);
+    let (name, uid) = (&*key.name, deployment.uid());
+    let replica_set = ObjectKey {
+        resource: Resource::new("replicasets", "apps"),
+        namespace: key.namespace.clone(),
+        name: format!("{name:.MAX_NAME_PREFIX$}-{uid:.8}").into(),
+    };
+    if let Some(existing) = client.get(&replica_set).await? {
+        let is_owned = existing.metadata().into_iter().flat_map(graph::owners).any(|owner| *owner.uid == *uid);
+        return if is_owned { set_field(client, &existing, "spec", spec).await } else { Ok(()) };
+    }
+    let mut labels =
+        spec.at(&["template", "metadata", "labels"]).and_then(Value::as_object).cloned().unwrap_or_default();
+    labels.insert(LABEL, "true");
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": name, "uid": uid, "controller": true});
+    let mut content = Map::new();
+    content.insert("metadata", json!({"generation": 1_i64, "labels": labels, "ownerReferences": [owner]}));
+    content.insert("spec", spec);
+    content.insert("status", json!({"replicas": 0_i64}));
+    client.create(&replica_set, content).await
+}
+
+async fn set_field(client: &Client, object: &Object, field: &str, value: Value) -> Result<(), ReconcileError> {
+    if object.content.get(field) == Some(&value) {
+        return Ok(());
+    }
+    let mut content = object.content.clone();
+    content.insert(field, value);
+    client.update(object, content).await
+}
