@@ -11,6 +11,7 @@ pub mod catalog;
 pub mod conditions;
 pub mod controlplanes;
 pub mod decisions;
+pub mod fleet;
 pub mod metadata;
 pub mod placement;
 pub mod providers;

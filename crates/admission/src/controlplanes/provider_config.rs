@@ -2,6 +2,7 @@
 
 use allotment_api::controlplanes::{ComponentKind, NestedConfigSpec, NestedControlPlane, RuntimeKind};
 use allotment_core::controlplanes::{Channels, ControlPlane};
+use allotment_core::fleet::validate_release;
 use allotment_core::providers::nested;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::dns1123_subdomain;
@@ -13,6 +14,7 @@ pub(super) fn validate(config: &NestedConfigSpec, channels: &Channels) -> Vec<Fi
     let (spec, provider) = (Path::new("spec"), config.provider_ref.as_str());
     let invalid_name = |detail| FieldError::invalid(&spec.child("providerRef"), provider, detail);
     let mut errors: Vec<_> = dns1123_subdomain(provider).into_iter().map(invalid_name).collect();
+    errors.extend(validate_release(config.release.as_ref()));
 
     let mut example = NestedControlPlane::new("example", Default::default());
     example.metadata.namespace = Some(allotment_api::names::PLANES_NAMESPACE.to_owned());

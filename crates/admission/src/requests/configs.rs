@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::names;
 use allotment_api::requests::{ExistingConfigSpec, KindConfigSpec, KubeconfigRef, OidcIssuer, ProviderConfigSpec};
+use allotment_core::fleet::validate_release;
 use allotment_core::requests::Version;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::config_map_key;
@@ -24,7 +25,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, report: &mut Report) 
     match request.group {
         names::EXISTING_GROUP => with_spec(object, report, existing),
         names::KIND_GROUP => with_spec(object, report, kind),
-        _ => with_spec(object, report, |config: &ProviderConfigSpec, report| provider(&config.provider_ref, report)),
+        _ => with_spec(object, report, local),
     }
 }
 
@@ -32,8 +33,14 @@ fn provider(reference: &str, report: &mut Report) {
     name(reference, &spec().child("providerRef"), report);
 }
 
+fn local(config: &ProviderConfigSpec, report: &mut Report) {
+    provider(&config.provider_ref, report);
+    report.errors.extend(validate_release(config.release.as_ref()));
+}
+
 fn existing(config: &ExistingConfigSpec, report: &mut Report) {
     provider(&config.provider_ref, report);
+    report.errors.extend(validate_release(config.release.as_ref()));
     kubeconfig(&config.kubeconfig_ref, &spec().child("kubeconfigRef"), report);
     trait_names(&config.traits, report);
     if let Some(issuer) = &config.oidc {
@@ -87,6 +94,7 @@ fn oidc(issuer: &OidcIssuer, at: &Path, report: &mut Report) {
 
 fn kind(config: &KindConfigSpec, report: &mut Report) {
     provider(&config.provider_ref, report);
+    report.errors.extend(validate_release(config.release.as_ref()));
     trait_names(&config.traits, report);
     let mut seen = BTreeSet::new();
     for (index, entry) in config.versions.iter().enumerate() {

@@ -13,6 +13,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
+use crate::fleet;
 use crate::requests::{Snapshot, mark_prefix_verified, owns, selects, tenant_of};
 use crate::write::{ObjectKey, Write};
 
@@ -290,6 +291,10 @@ fn check_usable(key: &ObjectKey, cluster: &Cluster) -> Result<(), Refused> {
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let healthy = crate::conditions::find(conditions, ConditionType::ClusterHealthy);
     match healthy.is_some_and(|condition| condition.status == "True") {
+        // An operator skips a Cluster to inspect a release that does not finish.
+        true if fleet::awaits_release(cluster) && !fleet::is_skipped(cluster) => {
+            refused(format!("Cluster {key} is waiting for its release"))
+        }
         true => Ok(()),
         false => refused(format!("Cluster {key} is not ready yet")),
     }

@@ -18,6 +18,7 @@ use super::snapshot::{Snapshot, is_provisioned, tenant_key};
 use super::spares;
 use crate::access::{provider_leftovers, prune_leftovers};
 use crate::conditions::{DesiredCondition, find, is_true, set};
+use crate::fleet;
 use crate::metadata::{
     add_finalizer, annotate, annotation, has_finalizer, is_forced, remove_finalizer, remove_finalizers, whole_seconds,
 };
@@ -422,6 +423,11 @@ fn ready(cluster: &Cluster, old: &ClusterStatus) -> DesiredCondition {
         _ if cluster.metadata.deletion_timestamp.is_some() => {
             (Some(false), ClusterConditionReason::Deleting, "the Cluster is being deleted".to_owned())
         }
+        Some(_) if fleet::waiting_message(cluster).is_some() => (
+            Some(false),
+            ClusterConditionReason::WaitingForRelease,
+            "the Cluster is waiting for its release".to_owned(),
+        ),
         Some(_) if is_true(cluster, ConditionType::ClusterHealthy) => {
             (Some(true), ClusterConditionReason::AllGood, "the Cluster is ready".to_owned())
         }

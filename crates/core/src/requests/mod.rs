@@ -51,6 +51,7 @@ pub use snapshot::{
     live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
+pub(crate) use spares::is_spare;
 pub use versions::{ChosenVersion, SupportedVersions, Version};
 pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};
 

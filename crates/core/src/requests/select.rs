@@ -16,6 +16,7 @@ use super::namespaces::{format_selector, selects};
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{ChosenVersion, Version};
 use crate::conditions::is_true;
+use crate::fleet;
 use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
@@ -178,6 +179,7 @@ impl Snapshot {
             None => Some(FindingReason::Withdrawn),
             Some(profile) if !profile.ready => Some(FindingReason::NoReadyProvider),
             Some(_) if is_provisioned(cluster) && !healthy => Some(FindingReason::Unhealthy),
+            Some(_) if fleet::failed_before_use(cluster) => Some(FindingReason::Unhealthy),
             Some(_) if is_manual && cluster.spec.dedicated.is_none() => Some(FindingReason::NotOpened),
             Some(_) => None,
         }
@@ -262,7 +264,7 @@ impl Snapshot {
                 manual_namespace: manual_namespace(cluster),
             };
             let rank = self.rank_shape(&shape, search)?;
-            Some((!is_true(cluster, ConditionType::ClusterHealthy), rank, key))
+            Some((!fleet::is_usable(cluster), rank, key))
         });
         eligible.min().map(|(_, _, key)| key.clone())
     }

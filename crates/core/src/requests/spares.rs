@@ -23,7 +23,8 @@ use super::plan::PurposePlan;
 use super::request::{create, to_value};
 use super::select::unmet_traits;
 use super::snapshot::Snapshot;
-use crate::conditions::{DesiredCondition, is_true};
+use crate::conditions::DesiredCondition;
+use crate::fleet;
 use crate::metadata::{annotate, annotation, whole_seconds};
 use crate::write::{Kind, ObjectKey, write_status};
 
@@ -236,7 +237,7 @@ fn rank<'a>(snapshot: &'a Snapshot, name: &str, requirements: Option<&Aggregated
             let cluster = snapshot.clusters.get(key)?;
             let usefulness = requirements
                 .map_or(Usefulness::Useless, |requirements| usefulness(snapshot, cluster, requirements, now));
-            Some((usefulness, !is_true(cluster, ConditionType::ClusterHealthy), key))
+            Some((usefulness, !fleet::is_usable(cluster), key))
         })
         .collect();
     spares.sort_unstable();
@@ -270,6 +271,7 @@ pub(crate) fn is_kept(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) ->
     let key = ObjectKey::of(&cluster.metadata);
     counted_for(cluster).is_some_and(|purpose| {
         let requirements = spare_requirements(snapshot, purpose);
-        rank(snapshot, purpose, requirements.as_ref(), now).keeps(&key)
+        // Deleting a spare whose update failed would let the rollout continue on Clusters with tenants.
+        rank(snapshot, purpose, requirements.as_ref(), now).keeps(&key) || fleet::has_failed_update(cluster)
     })
 }

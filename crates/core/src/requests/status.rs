@@ -13,6 +13,7 @@ use super::request::to_value;
 use super::select::Refusal;
 use super::snapshot::{Snapshot, is_provisioned};
 use crate::conditions::{DesiredCondition, find, is_true};
+use crate::fleet;
 use crate::metadata::whole_seconds;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
 
@@ -186,6 +187,8 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
              and re-create the request to get a new Cluster"
         );
         (false, RequestReadyReason::ClusterDeleting, message)
+    } else if let Some(message) = fleet::waiting_message(cluster) {
+        (false, RequestReadyReason::WaitingForRelease, format!("bound to {bound}, waiting for its release: {message}"))
     } else if is_true(cluster, ConditionType::ClusterHealthy) {
         (true, RequestReadyReason::ClusterReady, "Cluster is ready".to_owned())
     } else if is_provisioned(cluster) {

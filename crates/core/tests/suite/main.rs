@@ -6,6 +6,7 @@ mod agent;
 mod catalog;
 mod clusters;
 mod enqueue;
+mod fleet;
 mod opt_in;
 mod payloads;
 mod placement;

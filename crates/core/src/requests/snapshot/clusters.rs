@@ -9,7 +9,8 @@ use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
-use crate::conditions::{find, is_true};
+use crate::conditions::find;
+use crate::fleet;
 use crate::requests::request::tenant_of;
 use crate::requests::spares::counted_for;
 use crate::write::ObjectKey;
@@ -171,7 +172,7 @@ impl Snapshot {
     /// Returns the Purposes whose spares must be ranked again. Whether a spare is kept depends on all the others.
     fn purposes_with_changed_spares(&self, change: &Change<'_>) -> Vec<String> {
         let spare_state = |cluster: &Cluster| {
-            let healthy = is_true(cluster, ConditionType::ClusterHealthy);
+            let healthy = fleet::is_usable(cluster);
             counted_for(cluster).map(|purpose| (purpose.clone(), healthy, self.unschedulable_reason(cluster)))
         };
         let (before, after) = (change.old.and_then(spare_state), change.new.and_then(spare_state));
@@ -268,6 +269,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && (dedicated, deletion_policy, idle_grace, ceilings)
             == (&spec.dedicated, &spec.deletion_policy, &spec.idle_grace, &spec.ceilings)
         && same_status(old.status.as_ref(), new.status.as_ref())
+        && fleet::waiting_message(old) == fleet::waiting_message(new)
 }
 
 /// Compares the status fields that other decisions depend on. Ignores reasons and messages.
