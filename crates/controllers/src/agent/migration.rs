@@ -1,5 +1,6 @@
 //! Carries out the phases of a migration. Each can be repeated, and the record says which one is current.
 
+use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::reasons::ConditionType;
 use allotment_core::agent::{Hosting, Move, MovePhase, Outcome, PlaneState, Record, Site, check_transfer};
@@ -32,13 +33,20 @@ impl ShootController {
     pub(super) async fn migrate(
         &self,
         key: &ObjectKey,
+        shoot: &Shoot,
         stored: &StoredRecord,
         Move { phase, other }: &Move,
     ) -> Applied {
         let record = &stored.record;
+        if *phase == MovePhase::Committing
+            && let Some(next) = self.phase_after_loss(shoot, record, other).await
+        {
+            self.save(key, Some(stored), &record.moving(next, other)).await?;
+            return Ok(None);
+        }
         match phase {
             MovePhase::Copying | MovePhase::Committing => return self.transfer(key, stored, other).await,
-            // The target has never started, so the source need not wait for its removal.
+            // The target has never started or was given up, so the source need not wait for its removal.
             MovePhase::Cancelling => self.location(record, &record.site)?.wake().await?,
             MovePhase::Cleaning => {}
         }
@@ -47,6 +55,17 @@ impl ShootController {
         }
         self.save(key, Some(stored), &Record { migration: None, ..record.clone() }).await?;
         Ok(None)
+    }
+
+    /// Returns the way out of a commit that has lost one of its Seeds.
+    async fn phase_after_loss(&self, shoot: &Shoot, record: &Record, target: &Site) -> Option<MovePhase> {
+        // By migrating back and deleting the target's Seed, an operator gives up whatever the target has accepted.
+        if shoot.spec.seed_name.as_ref() == Some(&record.site.seed) && !self.cache.read().is_managed(&target.seed) {
+            return Some(MovePhase::Cancelling);
+        }
+        self.host(&record.site).err()?;
+        let is_ready = matches!(self.observe(record, target).await, PlaneState::Found(plane) if plane.is_ready());
+        is_ready.then_some(MovePhase::Cleaning)
     }
 
     async fn transfer(&self, key: &ObjectKey, stored: &StoredRecord, site: &Site) -> Applied {

@@ -15,13 +15,12 @@ mod seeds;
 mod setup;
 mod shoots;
 
+use allotment_core::agent::FINALIZER;
 pub(crate) use cache::AgentCache;
 pub use credentials::{AdminKubeconfig, AdminKubeconfigError};
 pub(crate) use setup::{register, shared_cache};
 
 const FIELD_MANAGER: &str = "allot-seed-agent";
-/// Finalizer that holds a Shoot until its control plane is gone.
-const FINALIZER: &str = "allotment.dev/control-plane";
 /// Label with the Shoot's UID, on its record and its objects on the Seed.
 const SHOOT_UID_LABEL: &str = "agent.allotment.dev/shoot-uid";
 /// Annotation with the Shoot's `namespace/name`, on the same objects.

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
-use allotment_api::names::CLUSTERS_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::ObjectRef;
-use allotment_core::agent::{Hosting, Record, SeedFault, Site, seed_status};
+use allotment_core::agent::{Hosting, Record, SeedFault, Site, hosting_cluster, seed_status};
 use allotment_core::providers::ProbeResult;
 use allotment_machinery::backoff::exponential;
 use async_trait::async_trait;
@@ -73,7 +72,7 @@ impl Reconcile for SeedController {
 impl SeedController {
     async fn connect_to_cluster(&self, reference: &ObjectRef) -> Result<AdminAccess, SeedFault> {
         self.requests.barrier.wait().await;
-        let key = ObjectKey::new(reference.namespace.as_deref().unwrap_or(CLUSTERS_NAMESPACE), &reference.name);
+        let key = hosting_cluster(reference);
         let fault = |reason, cause| SeedFault { reason, message: format!("spec.clusterRef: Cluster {key} {cause}") };
         let cluster = self.requests.read().clusters.get(&key).cloned();
         let cluster = cluster.ok_or_else(|| fault(Reason::ConfigNotUsable, "does not exist; create it"))?;

@@ -113,7 +113,10 @@ impl ShootController {
         let project = state.projects.iter().find(|(_, project)| project.namespace_name() == key.namespace);
         let hash = uid_hash(&shoot_uid);
         let namespace = technical_id(project.map_or(&key.namespace, |(project, _)| &project.name), &key.name, &hash);
-        Record { shoot_uid, namespace, name: format!("c-{hash}"), site, initialized: false, migration: None }
+        // A Shoot that has run before must not get an empty control plane just because its record was deleted.
+        let status = shoot.status.clone().unwrap_or_default();
+        let (namespace, initialized) = (status.technical_id.unwrap_or(namespace), status.kubernetes.is_some());
+        Record { shoot_uid, namespace, name: format!("c-{hash}"), site, initialized, migration: None }
     }
 
     async fn converge(&self, key: &ObjectKey, shoot: &Shoot, stored: &StoredRecord, plane: &PlaneState) -> Applied {
@@ -130,7 +133,7 @@ impl ShootController {
             Plan::SetVersion(version) => {
                 self.host(&record.site)?.objects(record).set_version(&version, &version).await?;
             }
-            Plan::Migrate(migration) => return self.migrate(key, stored, &migration).await,
+            Plan::Migrate(migration) => return self.migrate(key, shoot, stored, &migration).await,
             Plan::Report(outcome) => return Ok(Some(outcome)),
         }
         Ok(None)

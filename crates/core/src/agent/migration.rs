@@ -26,7 +26,7 @@ pub enum MigrationBlocker {
     #[error("Seed {0} is not ready, so the data cannot be moved; see its Ready condition")]
     NotReady(String),
     /// An earlier migration has not finished.
-    #[error("the data is still being moved from Seed {0}; wait for that, or migrate to {0} to cancel it")]
+    #[error("the data is still being moved from Seed {0}; wait for that, or migrate back to {0}")]
     InProgress(String),
     /// The runtimes store data differently.
     #[error("the {0} and {1} runtimes have different storage formats; choose a Seed with the {0} runtime")]

@@ -1,14 +1,16 @@
-//! The admission plugin of the provider `gardener`, and the subresource `shoots/adminkubeconfig` that it uses.
+//! Admission for the provider `gardener` and the control planes of Shoots, and the subresource `shoots/adminkubeconfig`.
 
 use std::sync::Arc;
 
 use allotment_api::catalog::{self, Shoot};
 use allotment_api::gardener::{self, GardenerConfig};
+use allotment_api::names;
 use allotment_apiserver::registry::{Connect, Subresource};
-use allotment_apiserver::server::{self, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{self, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::{AdminKubeconfig, AdminKubeconfigError};
+use allotment_core::agent::{bypassed_cleanup, hosting_cluster};
 use allotment_core::fleet::validate_release;
 use allotment_core::providers::gardener::CloudProfileSource;
 use allotment_machinery::field::{FieldError, Path};
@@ -20,6 +22,7 @@ use base64::engine::general_purpose::STANDARD;
 use kube::{Api, ResourceExt};
 
 use super::context::Context;
+use super::lookup::{LookupError, Permission, is_allowed};
 
 const REQUEST_GROUP: &str = "authentication.gardener.cloud";
 const REQUEST_VERSION: &str = "v1alpha1";
@@ -41,12 +44,36 @@ impl GardenerAdmission {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         GardenerAdmission { context }
     }
+
+    /// Denies project members a write that would leave a control plane running outside the Seed's capacity.
+    async fn protect_cleanup(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
+        let Some(action) = bypassed_cleanup(request.old, request.object) else { return Ok(None) };
+        let AdmissionRequest { user, namespace, name, .. } = *request;
+        let permission =
+            Permission { verb: "update", group: catalog::GROUP, resource: "shoots/binding", namespace, name };
+        let is_operator = is_allowed(self.context.client().ok_or(LookupError::NoClient)?, user, permission).await?;
+        Ok((!is_operator).then(|| format!("only operators, who can update shoots/binding, may {action}")))
+    }
+
+    /// Denies the deletion of a Cluster that a Seed refers to.
+    fn protect_host(&self, request: &AdmissionRequest<'_>) -> Option<String> {
+        // The deletion of a collection has no name in the request.
+        let cluster = Some(ObjectKey::new(request.namespace, request.old.at(&["metadata", "name"])?.as_str()?));
+        self.context.controllers.get()?.with_placement(|snapshot| {
+            let mut seeds = snapshot.policy.seeds();
+            let (name, _) = seeds.find(|(_, seed)| seed.spec.cluster_ref.as_ref().map(hosting_cluster) == cluster)?;
+            Some(format!("it holds the control planes and CAs of Seed {name}; delete the Seed first"))
+        })?
+    }
 }
 
 #[async_trait]
 impl InProcessAdmission for GardenerAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == gardener::GROUP && resource == "providerconfigs"
+        matches!(
+            (group, resource),
+            (gardener::GROUP, "providerconfigs") | (catalog::GROUP, "shoots") | (names::GROUP, "clusters")
+        )
     }
 
     fn subresources(&self, group: &str, resource: &str) -> Vec<Subresource> {
@@ -59,17 +86,28 @@ impl InProcessAdmission for GardenerAdmission {
         }))
     }
 
-    /// Only warns about the template, because an external provider may read it differently.
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let Ok(config) = serde_json::from_slice::<GardenerConfig>(&request.object.to_vec()) else {
-            return Ok(Vec::new());
+        let denial = match (request.resource, request.operation == AdmissionOperation::Delete) {
+            ("providerconfigs", false) => return validate_config(request),
+            ("shoots", false) => self.protect_cleanup(request).await?,
+            ("clusters", true) => self.protect_host(request),
+            _ => None,
         };
-        let errors = validate_release(config.spec.release.as_ref());
-        if !errors.is_empty() {
-            return Err(ApiError::invalid(request.group, request.kind, request.name, &errors));
-        }
-        Ok(Vec::from_iter(CloudProfileSource::of(&config.spec.shoot_template).err()))
+        let subject = ErrorSubject { group: request.group, resource: request.resource, name: request.name };
+        denial.map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(subject, &message)))
     }
+}
+
+/// Only warns about the template, because an external provider may read it differently.
+fn validate_config(request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+    let Ok(config) = serde_json::from_slice::<GardenerConfig>(&request.object.to_vec()) else {
+        return Ok(Vec::new());
+    };
+    let errors = validate_release(config.spec.release.as_ref());
+    if !errors.is_empty() {
+        return Err(ApiError::invalid(request.group, request.kind, request.name, &errors));
+    }
+    Ok(Vec::from_iter(CloudProfileSource::of(&config.spec.shoot_template).err()))
 }
 
 #[async_trait]

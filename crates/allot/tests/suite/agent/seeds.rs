@@ -3,8 +3,10 @@
 use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::placement::Seed;
+use allotment_api::requests::Cluster;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::Api;
+use kube::api::Patch;
 use serde_json::json;
 
 use super::fixture::{
@@ -28,8 +30,11 @@ async fn shoot_outlasts_an_outage_of_its_seed() {
     apply(&garden.admin, shoot).await;
     let status = json!(wait_until_on(&shoots, "web", "remote").await.status);
     assert_eq!(status["technicalID"], "shoot--blog--web");
-    check_admin_kubeconfigs(&env, &garden).await;
+    check_member_permissions(&env, &garden).await;
     assert!(migrate(&env, "blog", "web", "vault").expect_err("the data is out of reach").contains("DataNotMovable"));
+
+    let clusters = Api::<Cluster>::namespaced(garden.admin.clone(), "allot-clusters");
+    assert_eq!(code(clusters.delete("vault", &Default::default()).await), 403, "a Seed refers to the Cluster");
 
     let maps = Api::<ConfigMap>::default_namespaced(client_from(&admin_kubeconfig(&shoots).await).await);
     create(&maps, json!({"metadata": {"name": "kept"}})).await;
@@ -60,7 +65,7 @@ async fn add_remote_seed(garden: &Garden, kubeconfig: &str) {
     assert_eq!(json!(seed.status)["runsControllers"], true);
 }
 
-async fn check_admin_kubeconfigs(env: &TestEnv, garden: &Garden) {
+async fn check_member_permissions(env: &TestEnv, garden: &Garden) {
     let member = |role| json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": role, "role": role});
     let project = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Project", "metadata": {"name": "blog"},
         "spec": {"members": [member("admin"), member("viewer")]}});
@@ -73,6 +78,13 @@ async fn check_admin_kubeconfigs(env: &TestEnv, garden: &Garden) {
     assert_eq!(response["spec"]["expirationSeconds"], 24 * 3600);
     assert_eq!(code(request_kubeconfig(&admin, "web", 599).await), 422);
     assert_eq!(code(request_kubeconfig(&admin, "absent", 600).await), 404);
+    let forced = json!({"annotations": {"cluster.openmcp.cloud/force-delete": "true"}});
+    for metadata in [json!({"finalizers": null}), forced] {
+        assert_eq!(
+            code(admin.patch("web", &Default::default(), &Patch::Merge(json!({"metadata": metadata}))).await),
+            403
+        );
+    }
     retry_forbidden(|| viewer.get("web")).await;
     assert_eq!(code(request_kubeconfig(&viewer, "web", 600).await), 403);
 }
