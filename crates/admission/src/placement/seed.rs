@@ -3,7 +3,7 @@
 use allotment_api::placement::{SEED_FINALIZER, Seed, SeedSpec};
 use allotment_api::tenancy::names::TAINT_SEEDS;
 use allotment_core::metadata::has_finalizer;
-use allotment_core::placement::{Strategy, Usage, seed_labels, seed_metadata};
+use allotment_core::placement::{Policy, Strategy, Usage, seed_labels, seed_metadata};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -55,9 +55,21 @@ pub fn validate(config: &Config, write: &Write<'_>, results: &LookupResults) -> 
     } else if is_released && !is_admin && is_used()? {
         format!("metadata.finalizers: the platform removes {SEED_FINALIZER} when the Seed's Shoots have left")
     } else {
-        return Ok(Vec::new());
+        let is_repointed = new.spec.cluster_ref != old.spec.cluster_ref || new.spec.secret_ref != old.spec.secret_ref;
+        let warning =
+            format!("Seed {name} hosts Shoots, which do not move: the new reference must be the same cluster");
+        return Ok((is_repointed && is_used()?).then_some(warning).into_iter().collect());
     };
     Err(Denial::Forbidden(message).into())
+}
+
+/// Returns a warning if an update passes a reserved Seed to another binding.
+pub fn takeover_warning(policy: &Policy, write: &Write<'_>) -> Option<String> {
+    let labels = [write.object, write.old].map(|seed| seed.at(&["metadata", "labels"]));
+    let from = &policy.holder(write.name).filter(|_| labels[0] != labels[1])?.key;
+    let to = &policy.prospective_holder(&decode(write.object).ok()?)?.key;
+    (from != to)
+        .then(|| format!("these labels pass the Seed from SeedBinding {from} to {to}, the oldest that selects it"))
 }
 
 fn check_spec(spec: &SeedSpec) -> Vec<FieldError> {

@@ -160,7 +160,9 @@ fn check_seed_name(write: &Write<'_>, route: MigrationRoute, results: &LookupRes
         let error = FieldError::invalid(&Path::new("spec").child("seedName"), to.unwrap_or_default(), detail);
         Err(Denial::Invalid(vec![error]).into())
     };
-    let Some(to) = to else { return reject("field is immutable: a bound Shoot must keep its seedName") };
+    let Some(to) = to else {
+        return reject(&format!("field is immutable: keep {:?}, or use `kubectl apply`", from.unwrap_or_default()));
+    };
     let is_permitted = from.is_none()
         || write.subresource == BINDING_SUBRESOURCE
         || (route == MigrationRoute::MainResource && results.answer(Lookup::MayMigrate)?);

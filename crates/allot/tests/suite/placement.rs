@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::commands::check;
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge, MergeStatus};
 use crate::garden::{Garden, User, binding, builtin, items, manifest, shoot};
-use crate::harness::{Server, TestEnv, allot};
+use crate::harness::{Server, TIMEOUT, TestEnv, allot, run};
 
 const PROTECTED: &str = "seed.gardener.cloud/protected";
 
@@ -143,6 +143,9 @@ impl Scenario<'_> {
         check(&simulated, 0, &["garden-blog/test", "ExclusivityViolated", "would be rejected", "taint-seeds"]);
         let impact = self.json("operator", "simulate --without-binding gardenprojectgroup-acme/acme-only");
         assert_eq!(column(&impact["resolved"], "name"), ["first"]);
+        check(&self.run("operator", "simulate --without-group acme"), 0, &["would be rejected", "acme-only"]);
+        let new_group = self.file(&manifest("ProjectGroup", "new", json!({})));
+        assert_eq!(self.json("bob", &format!("simulate -f {new_group}"))["rejections"], json!([]));
     }
 
     async fn only_operators_migrate_and_only_within_the_rule(&self) {
@@ -165,6 +168,8 @@ impl Scenario<'_> {
         self.ada.can(Create, &waiting).await;
         self.ada.wait_for_reason(&waiting, "Scheduled", "TaintNotTolerated").await;
         self.ada.cannot(Merge(tolerate.clone()), &waiting, &[PROTECTED, "whitelist"]).await;
+        let file = self.env.path().join(self.file(&shoot_with("garden-shop/new", tolerate["spec"].clone())));
+        check(&run(self.env, &["explain", "shoot", "-f", &file.to_string_lossy()]), 0, &["no whitelist allows"]);
         self.configure(json!({"tolerations": format!("- key: {PROTECTED}")})).await;
         self.ada.can(Merge(tolerate), &waiting).await;
         wait_for_seed(&self.ada, &waiting, "private").await;
@@ -231,7 +236,7 @@ impl Scenario<'_> {
                 }
             }
         };
-        let shoots = tokio::time::timeout(crate::harness::TIMEOUT, full).await.expect("the Seed fills up");
+        let shoots = tokio::time::timeout(TIMEOUT, full).await.expect("the Seed fills up");
         assert_eq!(shoots.len(), 3);
         shoots
     }

@@ -27,6 +27,10 @@ pub(super) struct State {
     pub(super) snapshot: Snapshot,
     /// Whether the scheduler is working on a batch.
     pub(super) is_scheduling: bool,
+    /// The number of policy refreshes that callers have asked for.
+    pub(super) refreshes_requested: u64,
+    /// The number of those requests that are served. It is locked during a refresh.
+    pub(super) refreshes_served: Arc<tokio::sync::Mutex<u64>>,
     default_strategy: Strategy,
     /// The Shoots that have no Seed.
     pending: ByAge,

@@ -67,9 +67,7 @@ async fn list_shoots(client: &Client, part: &str, seed: &str) -> Result<Vec<Shoo
 impl Binder<'_> {
     /// Updates the cache with every completed write to the policy of these Shoots.
     pub async fn refresh_policy(&self, shoots: &[Arc<ShootEntry>]) -> Result<(), kube::Error> {
-        self.refresh_kind(Some(originals()), identity::<SeedBinding>).await?;
-        self.refresh_kind(None, identity::<ProjectGroup>).await?;
-        self.refresh_kind(None, ReducedProfile::new).await?;
+        self.refresh_shared_policy().await?;
         // A project's namespace and a profile's parent are immutable, so only missing objects need a read.
         let lacks_project = |namespace: &str| {
             namespace.starts_with(PROJECT_NAMESPACE_PREFIX)
@@ -91,6 +89,24 @@ impl Binder<'_> {
     /// Updates the cache with the current state of a Seed.
     pub(super) async fn refresh_seed(&self, name: &str) -> Result<(), kube::Error> {
         self.refresh_object(&ObjectKey::cluster_wide(name), identity::<Seed>).await
+    }
+
+    /// Refreshes the bindings, groups and CloudProfiles. One refresh serves all callers that asked before it began.
+    async fn refresh_shared_policy(&self) -> Result<(), kube::Error> {
+        let (ticket, served) = {
+            let mut state = self.cache.write();
+            state.refreshes_requested += 1;
+            (state.refreshes_requested, state.refreshes_served.clone())
+        };
+        let mut served = served.lock().await;
+        if *served < ticket {
+            let requested = self.cache.read().refreshes_requested;
+            self.refresh_kind(Some(originals()), identity::<SeedBinding>).await?;
+            self.refresh_kind(None, identity::<ProjectGroup>).await?;
+            self.refresh_kind(None, ReducedProfile::new).await?;
+            *served = requested;
+        }
+        Ok(())
     }
 
     /// Compares the cache with a metadata list, and reads the objects that differ.

@@ -224,6 +224,12 @@ impl Policy {
         self.inferred_holders.get(seed).or_else(|| self.bindings.get(claims.find(|key| self.owns_name(key))?))
     }
 
+    /// Returns the binding that would hold a Seed if it were stored like this.
+    pub fn prospective_holder(&self, seed: &Seed) -> Option<&Binding> {
+        let claims = self.bindings.values().filter(|binding| binding.reserves(seed) && self.owns_name(&binding.key));
+        claims.min_by_key(|binding| (binding.created, binding.rank()))
+    }
+
     /// Returns the bindings that apply to the Shoots of a namespace. There are none outside a project.
     pub fn sources(&self, namespace: &str) -> Sources<'_> {
         let project = self.project_of(namespace);

@@ -102,7 +102,7 @@ impl Rejection<'_> {
         match self {
             Self::Terminating => "choose another Seed".to_owned(),
             Self::NotVisible => "ask an operator to set its spec.settings.scheduling.visible".to_owned(),
-            Self::NotReady => "wait for its Ready condition".to_owned(),
+            Self::NotReady => "see its Ready condition, which an externally managed Seed's operator writes".to_owned(),
             Self::Excluded(source) => format!("select it with a SeedBinding in namespace {}", source.namespace),
             Self::Reserved(_) => "use a project to which that binding applies".to_owned(),
             Self::ProfileSelector(..) => "ask an operator to label the Seed, or use another profile".to_owned(),

@@ -65,7 +65,12 @@ impl InProcessAdmission for PlacementAdmission {
         let caller = caller(request.user);
         let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
         if request.resource == "seeds" {
-            return self.run(request, |results| seed::validate(&self.context.config, &write, results)).await;
+            let mut warnings =
+                self.run(request, |results| seed::validate(&self.context.config, &write, results)).await?;
+            let takeover = |snapshot: &Snapshot| seed::takeover_warning(&snapshot.policy, &write);
+            warnings
+                .extend(self.context.controllers.get().and_then(|controllers| controllers.with_placement(takeover)?));
+            return Ok(warnings);
         }
         if !matches!(request.subresource, "" | BINDING_SUBRESOURCE)
             || self.read_scheduled(request, |_, _, _| ()).is_some()

@@ -1,10 +1,12 @@
 //! The placement section of `allot explain shoot`.
 
 use allotment_api::catalog::Shoot;
+use allotment_api::placement::Toleration;
+use allotment_api::reasons::PlacementReason;
 use allotment_api::tenancy::{Project, ProjectSpec};
 use allotment_core::catalog::{IndexedCloudProfile, ProfileKey};
 use allotment_core::placement::views::{Explanation, Outcome, SeedVerdict};
-use allotment_core::placement::{ShootEntry, is_whitelisted};
+use allotment_core::placement::{Refusal, ShootEntry, is_whitelisted};
 
 use super::bindings;
 use super::state::{Report, Scope, VisibleState};
@@ -33,18 +35,29 @@ impl PlacementReport {
             Err(ListError::Failed(error)) if error.is::<NotServed>() => return Ok(None),
             Err(ListError::Failed(error)) => return Err(error),
         };
-        state.read_config().await?;
+        let whitelist = state.read_config().await?;
         shoot.metadata.namespace = Some(namespace.to_owned());
-        if !is_stored {
-            add_default_tolerations(&mut state, namespace, &mut shoot).await?;
-        }
+        let unlisted =
+            if is_stored { Vec::new() } else { add_default_tolerations(&mut state, namespace, &mut shoot).await? };
         let mut shoot = ShootEntry::from(shoot);
         if let Some(IndexedCloudProfile { parent, .. }) = root {
             let selector = parent.spec().seed_selector.as_deref().cloned().unwrap_or_default();
             state.snapshot.set_profile(parent.name(), Some(selector));
             shoot.profile = Some(ProfileKey::Cloud(parent.name().to_owned()));
         }
-        let explanation = Explanation::new(&state.snapshot, shoot, is_stored, system_env().now());
+        let mut explanation = Explanation::new(&state.snapshot, shoot, is_stored, system_env().now());
+        let mut unlisted = unlisted.iter();
+        if let Some(Toleration { key, .. }) =
+            unlisted.find(|entry| !is_whitelisted(whitelist.as_deref().unwrap_or_default(), entry))
+        {
+            if whitelist.is_some() {
+                let message = format!("no whitelist allows the toleration {key}; remove it, or ask an operator");
+                explanation.outcome =
+                    Outcome::Rejected(Refusal { reason: PlacementReason::TaintNotTolerated, message });
+            } else {
+                state.unseen.push(format!("the global whitelist, which would have to allow the toleration {key}"));
+            }
+        }
         Ok(Some(state.report(explanation)))
     }
 
@@ -84,29 +97,24 @@ impl PlacementReport {
     }
 }
 
-/// Adds the tolerations that admission would add, and notes those that the project's whitelist lacks.
+/// Adds the tolerations that admission would add, and returns those that the project's whitelist lacks.
 async fn add_default_tolerations(
     state: &mut VisibleState<'_>,
     namespace: &str,
     shoot: &mut Shoot,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Toleration>> {
     let project = match state.snapshot.policy.project_of(namespace) {
         Some(name) => state.get_or(Project::new(name, ProjectSpec::default())).await?,
         None => None,
     };
     if project.as_ref().is_some_and(|project| project.metadata.uid.is_none()) {
         state.unseen.push("the Project's default tolerations".to_owned());
-        return Ok(());
+        return Ok(Vec::new());
     }
     let (mut project, own) =
         (project.and_then(|project| project.spec.tolerations).unwrap_or_default(), &mut shoot.spec.tolerations);
-    for toleration in own.iter().filter(|toleration| !is_whitelisted(&project.whitelist, toleration)) {
-        output::note(&format!(
-            "note: the toleration {} is accepted only if the global whitelist has it",
-            toleration.key
-        ));
-    }
+    let unlisted = own.iter().filter(|toleration| !is_whitelisted(&project.whitelist, toleration)).cloned().collect();
     project.defaults.retain(|default| own.iter().all(|toleration| toleration.key != default.key));
     own.append(&mut project.defaults);
-    Ok(())
+    Ok(unlisted)
 }

@@ -42,7 +42,7 @@ fn project_row(reach: &Reach) -> Vec<String> {
         names(&exclusions.flat_map(|exclusion| exclusion.seeds.clone()).collect::<Vec<_>>())
     };
     vec![
-        names(&reach.projects),
+        if reach.projects.is_empty() { "<outside any project>".to_owned() } else { names(&reach.projects) },
         bindings(&reach.sources),
         names(&reach.seeds),
         excluded(PlacementReason::BindingSelectsNoSeed),

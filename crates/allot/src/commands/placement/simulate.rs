@@ -10,7 +10,7 @@ use allotment_core::placement::views::{Impact, ShootImpact};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_label;
 use anyhow::{Context as _, Result, bail, ensure};
-use kube::api::{Patch, PatchParams};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,7 +35,7 @@ pub(crate) struct Changes {
 struct Simulation {
     #[serde(flatten)]
     impact: Impact,
-    /// The API server's objections to the manifests.
+    /// The API server's objections to the changes.
     rejections: Vec<String>,
 }
 
@@ -112,6 +112,15 @@ pub(crate) async fn run(target: &Target, arguments: &Simulate, mut changes: Chan
         let api = Api::namespaced(platform.client.clone(), &binding.namespace().unwrap_or_default());
         rejections.extend(dry_run(&api, binding).await?);
     }
+    let delete = DeleteParams::default().dry_run();
+    for ObjectKey { namespace, name } in &changes.deleted_bindings {
+        let api = Api::<SeedBinding>::namespaced(platform.client.clone(), namespace);
+        rejections.extend(objection(name, api.delete(name, &delete).await)?);
+    }
+    for name in &changes.deleted_groups {
+        rejections
+            .extend(objection(name, Api::<ProjectGroup>::all(platform.client.clone()).delete(name, &delete).await)?);
+    }
     let report = state.report(Simulation { impact, rejections });
     output::data(&match arguments.output {
         ExplainFormat::Json => output::json(&report)?,
@@ -139,18 +148,28 @@ async fn dry_run<K>(api: &Api<K>, object: &K) -> Result<Option<String>>
 where
     K: Resource + Clone + Debug + DeserializeOwned + Serialize,
 {
-    match api.patch(&object.name_any(), &PatchParams::apply("allot").force().dry_run(), &Patch::Apply(object)).await {
+    let (name, create) = (object.name_any(), PostParams { dry_run: true, field_manager: None });
+    let applied = api.patch(&name, &PatchParams::apply("allot").force().dry_run(), &Patch::Apply(object)).await;
+    // A user may be allowed to create an object but not to patch it.
+    if applied.is_err() && api.create(&create, object).await.is_ok() {
+        return Ok(None);
+    }
+    objection(&name, applied)
+}
+
+fn objection<T>(name: &str, response: kube::Result<T>) -> Result<Option<String>> {
+    match response {
         Ok(_) => Ok(None),
         // The namespace belongs to a group that the same change creates.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         Err(kube::Error::Api(status)) if status.code < 500 => Ok(Some(status.message)),
-        Err(error) => bail!("cannot check {}: {}", object.name_any(), client::explain(&error)),
+        Err(error) => bail!("cannot check {name}: {}", client::explain(&error)),
     }
 }
 
 fn text(Simulation { impact, rejections }: &Simulation) -> String {
     let mut head = vec![format!(
-        "Nothing was applied. The change affects {}, causes {} and ends {}.",
+        "Nothing was applied. The change affects {}, causes {} and resolves {}.",
         output::counted(impact.projects.len(), "project"),
         output::counted(impact.out_of_policy.len(), "policy violation"),
         impact.resolved.len()

@@ -8,10 +8,10 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
-use allotment_api::placement::{GARDEN_NAMESPACE, Seed};
+use allotment_api::placement::{GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed, Toleration};
 use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, PROJECT_NAMESPACE_PREFIX};
 use allotment_api::tenancy::{Project, ProjectGroup, ProjectGroupSpec, ProjectSpec, SeedBinding};
-use allotment_core::placement::{SchedulerConfig, ShootEntry, Snapshot, Strategy};
+use allotment_core::placement::{SchedulerConfig, ShootEntry, Snapshot, Strategy, global_whitelist};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_label;
 use anyhow::{Result, bail};
@@ -82,16 +82,18 @@ impl<'a> VisibleState<'a> {
         Ok(state)
     }
 
-    /// Reads the strategy and the distances between regions.
-    pub(super) async fn read_config(&mut self) -> Result<()> {
-        let Some((_, seed)) = self.snapshot.policy.seeds().next() else { return Ok(()) };
+    /// Reads the strategy and the distances between regions. Returns the global whitelist if it is readable.
+    pub(super) async fn read_config(&mut self) -> Result<Option<Vec<Toleration>>> {
+        let Some((_, seed)) = self.snapshot.policy.seeds().next() else { return Ok(None) };
         let (published, maps) = (Strategy::published_on(seed), self.list::<ConfigMap>(Some(GARDEN_NAMESPACE)).await?);
         if maps.is_none() && published == Strategy::MinimalDistance {
             self.unseen.push("the region distances; the scheduler may prefer another feasible Seed".to_owned());
         }
         self.snapshot.config = SchedulerConfig::read(published, maps.iter().flatten());
         self.snapshot.config.errors.iter().for_each(|error| output::note(&format!("warning: {error}")));
-        Ok(())
+        let config =
+            maps.map(|maps| maps.into_iter().find(|map| map.name_any() == SCHEDULER_CONFIG).unwrap_or_default());
+        Ok(config.map(|config| global_whitelist(&config).unwrap_or_default()))
     }
 
     /// Reads all Shoots, or else those of the known projects.

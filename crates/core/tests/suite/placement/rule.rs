@@ -97,6 +97,7 @@ fn oldest_binding_holds_a_seed_and_a_name() {
     add_binding(&mut snapshot, GROUP, "older", 1, true, &["x"]);
     add_binding(&mut snapshot, "garden-c", "older", 3, true, &["y"]);
     assert_eq!(["garden-a", "garden-c", "team"].map(|namespace| reach(&snapshot, namespace)), ["x", "", "y"]);
+    assert_eq!(snapshot.policy.prospective_holder(snapshot.policy.seed("x").unwrap()), snapshot.policy.holder("x"));
     snapshot.policy.set_binding(&ObjectKey::new(GROUP, "older"), None);
     assert_eq!(["garden-a", "garden-c"].map(|namespace| reach(&snapshot, namespace)), ["", "xy"]);
 }
