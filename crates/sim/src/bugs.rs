@@ -27,7 +27,7 @@ const BINDINGS: [&str; 2] = ["rolebindings.rbac.authorization.k8s.io", "clusterr
 /// A bug that the simulation can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Controllers update Clusters without a resourceVersion precondition.
+    /// Controllers update Clusters and Seeds without a resourceVersion precondition.
     LostUpdate,
     /// Creating a Grant overwrites an existing one with the same name.
     DoubleGrant,
@@ -187,8 +187,8 @@ impl InjectedBug {
 
     /// Alters the body of a controller's request.
     pub(crate) fn alter_request(&self, path: &str, body: Bytes) -> Bytes {
-        let is_cluster = path.contains("/clusters/") && !path.ends_with("/status");
-        if self.bug != Bug::LostUpdate || !is_cluster {
+        let holds_capacity = (path.contains("/clusters/") || path.contains("/seeds/")) && !path.ends_with("/status");
+        if self.bug != Bug::LostUpdate || !holds_capacity {
             return body;
         }
         let Ok(mut object) = serde_json::from_slice::<serde_json::Value>(&body) else { return body };

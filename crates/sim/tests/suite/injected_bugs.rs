@@ -1,6 +1,6 @@
 //! Checks that the simulation finds every [`allotment_sim::Bug`].
 
-use allotment_sim::{Bug, simulate, simulate_catalog};
+use allotment_sim::{Bug, simulate, simulate_catalog, simulate_placement};
 
 /// Seeds within which every bug has to be found.
 const MAX_SEED: u64 = 1_000;
@@ -67,4 +67,10 @@ fn looks_for_every_bug_within_a_thousand_seeds() {
         }
     }
     assert!(missed.is_empty(), "not found: {missed:?}");
+}
+
+#[test]
+fn lost_update_of_a_seed_exceeds_its_capacity() {
+    let mut violations = (1..=SEED_WINDOW).flat_map(|seed| simulate_placement(seed, Some(Bug::LostUpdate)).violations);
+    assert!(violations.any(|violation| violation.ends_with("which is full")));
 }
