@@ -50,11 +50,14 @@ fn create(host: &Kubectl, etcd_replicas: u32, port: u16) -> Kubectl {
     let object = |kind: &str, spec: Value| json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": "c"}, "spec": spec});
     let expose = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "c-apiserver"},
         "spec": {"type": "NodePort", "ports": [{"port": 6443, "nodePort": port}]}});
+    // An API server that has lost its etcd uses the whole grace period.
+    let stop_soon = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "c-apiserver"},
+        "spec": {"template": {"spec": {"terminationGracePeriodSeconds": 3}}}});
     let objects = json!({"apiVersion": "v1", "kind": "List", "items": [
         {"apiVersion": "v1", "kind": "Namespace",
             "metadata": {"name": host.namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},
         object("NestedEtcd", json!({"replicas": etcd_replicas})),
-        object("NestedAPIServer", json!({"patches": [expose]})),
+        object("NestedAPIServer", json!({"patches": [expose, stop_soon]})),
         object("NestedControllerManager", json!({})),
         object("NestedControlPlane", json!({"etcd": {"name": "c"}, "apiserver": {"name": "c"},
             "controllerManager": {"name": "c"}, "controlPlaneEndpoint": {"host": "10.244.0.1", "port": port}})),
