@@ -351,7 +351,7 @@ spec:
                     nullable: true
                     type: object
                   providerTypes:
-                    description: Allowed provider types of a Seed. Defaults to the type of this profile.
+                    description: Allowed provider types of a Seed, or `*` for all. In a profile, defaults to the type of the profile.
                     items:
                       maxLength: 253
                       type: string

@@ -17,6 +17,12 @@ spec:
     - jsonPath: .spec.region
       name: Region
       type: string
+    - jsonPath: .spec.seedName
+      name: Seed
+      type: string
+    - jsonPath: .status.lastOperation.state
+      name: State
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -28,6 +34,19 @@ spec:
           spec:
             description: Desired state of the Shoot.
             properties:
+              accessRestrictions:
+                description: The access restrictions that the Seed must support.
+                items:
+                  description: An access restriction of a region.
+                  properties:
+                    name:
+                      description: Name of the restriction.
+                      maxLength: 253
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 100
+                type: array
               cloudProfile:
                 description: Reference to the profile that the Shoot uses.
                 nullable: true
@@ -47,6 +66,28 @@ spec:
                 maxLength: 253
                 nullable: true
                 type: string
+              controlPlane:
+                description: Settings of the control plane.
+                nullable: true
+                properties:
+                  highAvailability:
+                    description: High availability settings.
+                    nullable: true
+                    properties:
+                      failureTolerance:
+                        description: The failure that the control plane should survive.
+                        nullable: true
+                        properties:
+                          type:
+                            description: '`node` or `zone`. With `zone`, the Seed must have at least three zones.'
+                            maxLength: 253
+                            type: string
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               kubernetes:
                 description: Kubernetes settings of the control plane.
                 nullable: true
@@ -163,15 +204,208 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              purpose:
+                description: The use of the cluster. With `testing`, the control plane may run in any region.
+                maxLength: 253
+                nullable: true
+                type: string
               region:
                 description: Name of a region in the profile.
                 maxLength: 253
                 nullable: true
                 type: string
+              schedulerName:
+                description: The scheduler that places the Shoot. Defaults to `default-scheduler`, the built-in one.
+                maxLength: 253
+                nullable: true
+                type: string
+              seedName:
+                description: The Seed that hosts the control plane. The scheduler sets it if it is empty. Only a migration changes it.
+                maxLength: 253
+                nullable: true
+                type: string
+              seedSelector:
+                description: Limits the Seeds that can host the control plane.
+                nullable: true
+                properties:
+                  matchExpressions:
+                    description: Label selector requirements that a Seed must meet.
+                    items:
+                      description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                      properties:
+                        key:
+                          description: key is the label key that the selector applies to.
+                          maxLength: 506
+                          type: string
+                        operator:
+                          description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                          maxLength: 253
+                          type: string
+                        values:
+                          description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                          items:
+                            maxLength: 253
+                            type: string
+                          maxItems: 100
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                    maxItems: 100
+                    nullable: true
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      maxLength: 253
+                      type: string
+                    description: Labels that a Seed must have.
+                    maxProperties: 100
+                    nullable: true
+                    type: object
+                  providerTypes:
+                    description: Allowed provider types of a Seed, or `*` for all. In a profile, defaults to the type of the profile.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 100
+                    nullable: true
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              tolerations:
+                description: The Seed taints that the Shoot tolerates. The project's whitelist or the global one must allow them.
+                items:
+                  description: A toleration of a Seed's taint.
+                  properties:
+                    key:
+                      description: Key of the taint.
+                      type: string
+                    value:
+                      description: Value of the taint.
+                      nullable: true
+                      type: string
+                  required:
+                  - key
+                  type: object
+                maxItems: 100
+                type: array
             type: object
             x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: Observed state of the Shoot.
+            nullable: true
+            properties:
+              advertisedAddresses:
+                description: The addresses of the API server.
+                items:
+                  description: An address of a Shoot's API server.
+                  properties:
+                    name:
+                      description: Name of the address, such as `external`.
+                      type: string
+                    url:
+                      description: The URL.
+                      type: string
+                  required:
+                  - name
+                  - url
+                  type: object
+                type: array
+              conditions:
+                description: The state of the placement and of the control plane.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              kubernetes:
+                description: The version that the control plane runs.
+                nullable: true
+                properties:
+                  version:
+                    description: Partial (`1.30`) or full (`1.30.2`) version. Components are compared numerically.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                type: object
+              lastOperation:
+                description: The current or most recent operation.
+                nullable: true
+                properties:
+                  description:
+                    description: A description of the state.
+                    type: string
+                  lastUpdateTime:
+                    description: The time of the last change.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  progress:
+                    description: Progress in percent.
+                    format: int32
+                    type: integer
+                  state:
+                    description: The state of the operation, such as `Pending`, `Processing`, `Succeeded` or `Error`.
+                    type: string
+                  type:
+                    description: The kind of operation, such as `Create`, `Reconcile`, `Migrate` or `Delete`.
+                    type: string
+                type: object
+              observedGeneration:
+                description: The generation that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
+              seedName:
+                description: The Seed that has the control plane's data. It differs from `spec.seedName` during a migration.
+                nullable: true
+                type: string
+              technicalID:
+                description: The namespace of the control plane in the Seed's cluster.
+                nullable: true
+                type: string
+              workers:
+                description: '`NotManaged` if the worker pools are recorded but not run.'
+                nullable: true
+                type: string
+            type: object
         required:
         - spec
         type: object
+    selectableFields:
+    - jsonPath: .spec.seedName
+    - jsonPath: .status.seedName
     served: true
     storage: true
+    subresources:
+      status: {}

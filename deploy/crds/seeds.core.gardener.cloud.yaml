@@ -1,0 +1,229 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: seeds.core.gardener.cloud
+spec:
+  group: core.gardener.cloud
+  names:
+    kind: Seed
+    plural: seeds
+    singular: seed
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .spec.provider.type
+      name: Provider
+      type: string
+    - jsonPath: .spec.provider.region
+      name: Region
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: 'A Seed is a cluster that hosts the control planes of Shoots. Without clusterRef and secretRef, it is externally managed: another party runs the control planes and writes the status.'
+        properties:
+          spec:
+            description: Desired state of the Seed.
+            properties:
+              accessRestrictions:
+                description: The access restrictions that the Seed supports.
+                items:
+                  description: An access restriction of a region.
+                  properties:
+                    name:
+                      description: Name of the restriction.
+                      maxLength: 253
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 100
+                type: array
+              clusterRef:
+                description: The Cluster that hosts the control planes.
+                nullable: true
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
+                    maxLength: 63
+                    nullable: true
+                    type: string
+                required:
+                - name
+                type: object
+              provider:
+                description: The infrastructure that the Seed runs on.
+                properties:
+                  region:
+                    description: Name of the region.
+                    maxLength: 253
+                    type: string
+                  type:
+                    description: Type of the cloud provider.
+                    maxLength: 253
+                    type: string
+                  zones:
+                    description: Availability zones. A control plane that tolerates the failure of a zone needs three.
+                    items:
+                      type: string
+                    maxItems: 100
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              secretRef:
+                description: A Secret whose key `kubeconfig` gives admin access to the hosting cluster. Alternative to `clusterRef`.
+                nullable: true
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
+                    maxLength: 63
+                    nullable: true
+                    type: string
+                required:
+                - name
+                type: object
+              settings:
+                description: Settings for scheduling and control planes.
+                nullable: true
+                properties:
+                  controlPlaneRuntime:
+                    description: The runtime that runs a control plane.
+                    enum:
+                    - logical
+                    - process
+                    - kubernetes
+                    nullable: true
+                    type: string
+                  scheduling:
+                    description: Scheduling settings.
+                    nullable: true
+                    properties:
+                      visible:
+                        description: Whether the Seed accepts more Shoots. Defaults to true.
+                        nullable: true
+                        type: boolean
+                    type: object
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              taints:
+                description: Taints that a Shoot must tolerate to be placed here.
+                items:
+                  description: A mark that keeps Shoots off a Seed unless they tolerate it.
+                  properties:
+                    key:
+                      description: Key of the taint.
+                      maxLength: 506
+                      type: string
+                    value:
+                      description: The value that a toleration must have. If unset, any toleration of the key is enough.
+                      maxLength: 253
+                      nullable: true
+                      type: string
+                  required:
+                  - key
+                  type: object
+                maxItems: 100
+                type: array
+                x-kubernetes-list-map-keys:
+                - key
+                x-kubernetes-list-type: map
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: Observed state of the Seed.
+            nullable: true
+            properties:
+              allocatable:
+                description: The capacity that the scheduler may use.
+                nullable: true
+                properties:
+                  shoots:
+                    description: Maximum number of Shoots. Unlimited if unset.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              clusterIdentity:
+                description: The identity of the hosting cluster.
+                nullable: true
+                type: string
+              conditions:
+                description: The `Ready` condition reports the health of the hosting cluster.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - status
+                  - type
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              controlPlaneRuntime:
+                description: The runtime that runs a control plane.
+                enum:
+                - logical
+                - process
+                - kubernetes
+                nullable: true
+                type: string
+              kubernetesVersion:
+                description: The Kubernetes version of the hosting cluster.
+                nullable: true
+                type: string
+              observedGeneration:
+                description: The generation that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
+              runsControllers:
+                description: Whether the hosting cluster runs its own control plane controllers.
+                nullable: true
+                type: boolean
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
