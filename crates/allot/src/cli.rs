@@ -196,6 +196,9 @@ pub(crate) struct Up {
     pub(crate) lifetimes: Lifetimes,
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
+    /// Make workloads in all logical clusters report ready, although nothing runs
+    #[arg(long)]
+    pub(crate) simulate_rollouts: bool,
 }
 
 /// Lifetimes and deadlines shared by `allot up` and `allot controllers`.
@@ -259,6 +262,9 @@ pub(crate) struct Controllers {
     pub(crate) lifetimes: Lifetimes,
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
+    /// Make workloads in all logical clusters report ready, although nothing runs
+    #[arg(long)]
+    pub(crate) simulate_rollouts: bool,
 }
 
 /// A reference to a port of a Kubernetes Service.

@@ -12,6 +12,7 @@ mod contract;
 pub mod controlplanes;
 mod deprecated;
 mod error;
+mod fleet;
 pub mod framework;
 pub mod placement;
 pub mod providers;
@@ -27,6 +28,7 @@ pub use agent::{AdminKubeconfig, AdminKubeconfigError};
 pub use cache::kubeconfig_fault;
 #[expect(deprecated, reason = "keeps the former name available")]
 pub use deprecated::take_prefixes_out;
+pub use fleet::FleetOptions;
 #[doc(hidden)]
 pub use framework as frame;
 pub use framework::Controllers;

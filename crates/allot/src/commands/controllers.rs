@@ -100,6 +100,7 @@ fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
         tenant_limits: arguments.limits.into(),
+        simulate_rollouts: arguments.simulate_rollouts,
         leaf_lifetime: arguments.lifetimes.leaf_lifetime,
         settings: Settings {
             access_token_lifetime: arguments.lifetimes.access_token_lifetime,

@@ -48,6 +48,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         access_token_lifetime: arguments.lifetimes.access_token_lifetime,
         provisioning_deadline: arguments.lifetimes.provisioning_deadline,
         tenant_limits: arguments.limits.into(),
+        simulate_rollouts: arguments.simulate_rollouts,
         leaf_lifetime: arguments.lifetimes.leaf_lifetime,
         kubeconfig: target.kubeconfig.clone(),
         provider_dir: arguments.provider_dir,

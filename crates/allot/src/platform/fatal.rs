@@ -99,6 +99,7 @@ mod tests {
             access_token_lifetime: Duration::from_secs(3600),
             provisioning_deadline: Duration::from_secs(60),
             tenant_limits: Default::default(),
+            simulate_rollouts: false,
             leaf_lifetime: Duration::from_secs(3600),
             kubeconfig: None,
             provider_dir: None,

@@ -9,6 +9,7 @@ mod daemon;
 mod env;
 mod fatal;
 mod files;
+mod fleets;
 mod listen;
 pub(crate) mod lock_holder;
 mod metrics;
@@ -67,6 +68,7 @@ pub(crate) struct Options {
     pub(crate) leaf_lifetime: Duration,
     /// The default storage quota of logical clusters.
     pub(crate) tenant_limits: TenantLimits,
+    pub(crate) simulate_rollouts: bool,
     /// An additional path to write the admin kubeconfig to.
     pub(crate) kubeconfig: Option<PathBuf>,
     /// The directory of allowed provider executables. If unset, none may run.
@@ -146,6 +148,8 @@ impl Platform {
             .with_tenancy();
         let certificates = Arc::new(ServingCertificates::new(&serving)?);
         landscape.clusters().set_tenant_limits(options.tenant_limits);
+        landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);
+        landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
         landscape.ensure().await.map_err(anyhow::Error::from)?;

@@ -76,6 +76,7 @@ pub(crate) struct ReplicaOptions {
     pub(crate) leaf_lifetime: Duration,
     /// The default storage quota of logical clusters.
     pub(crate) tenant_limits: TenantLimits,
+    pub(crate) simulate_rollouts: bool,
     pub(crate) settings: Settings,
 }
 
@@ -100,6 +101,7 @@ pub(crate) struct Replica {
     lease_duration: Duration,
     leaf_lifetime: Duration,
     tenant_limits: TenantLimits,
+    simulate_rollouts: bool,
     webhooks: Webhooks,
     metrics: Metrics,
     tasks: Tasks,
@@ -186,6 +188,7 @@ impl Replica {
             lease_duration: options.lease_duration,
             leaf_lifetime: options.leaf_lifetime,
             tenant_limits: options.tenant_limits,
+            simulate_rollouts: options.simulate_rollouts,
             webhooks,
             metrics,
             tasks,
@@ -459,6 +462,8 @@ impl Replica {
         };
         let clusters = LogicalClusters::serve(config, None, Vec::new());
         clusters.set_tenant_limits(self.tenant_limits);
+        clusters.set_simulate_rollouts(self.simulate_rollouts);
+        clusters.set_fleet_options(super::fleets::options());
         clusters.set_serving_certificates(certificates.clone());
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
         fatal::monitor(&tasks, clusters.server(), &store);

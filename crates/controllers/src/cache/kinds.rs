@@ -15,6 +15,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
+use super::fleets::{self, FleetConfig};
 use super::{AccessSecret, AsConfig, Config, ConfigSettings, EXISTING, KIND, Queues, State};
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 
@@ -71,7 +72,8 @@ impl Cached<State> for Cluster {
         }
     }
 
-    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        fleets::enqueue_cluster(state, queues, change);
         let states = change.before.as_ref().zip(change.after.as_ref());
         if !states.is_some_and(|(before, after)| same_for_provider(before, after)) {
             queues.provisioning.add(change.key.clone());
@@ -130,6 +132,12 @@ impl Cached<State> for ProviderConfig {
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
+        // The published profile also depends on `spec.simulateRollouts`.
+        if let Some((before, after)) = change.before.as_ref().zip(change.after.as_ref())
+            && before.spec.simulate_rollouts != after.spec.simulate_rollouts
+        {
+            queues.providers.add(ObjectKey::cluster_wide(after.spec.provider_ref.clone()));
+        }
     }
 }
 
@@ -156,7 +164,8 @@ impl Cached<State> for KindConfig {
 }
 
 /// Enqueues the ClusterProvider and the Clusters that depend on a changed ProviderConfig.
-fn enqueue_for_config<K: AsConfig>(state: &State, queues: &Queues, change: &Change<K>) {
+fn enqueue_for_config<K: AsConfig + FleetConfig>(state: &State, queues: &Queues, change: &Change<K>) {
+    fleets::enqueue_config(queues, change);
     let settings = |side: &Option<Arc<K>>| side.as_ref().and_then(|config| config.as_config());
     let (before, after) = (settings(&change.before), settings(&change.after));
     if before == after {

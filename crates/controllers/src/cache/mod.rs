@@ -1,6 +1,7 @@
 //! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues.
 
 mod access_secret;
+mod fleets;
 mod gardener;
 mod kinds;
 mod kubeconfig;
@@ -28,6 +29,7 @@ use kube::ResourceExt;
 use crate::framework::{Cache, CacheState, DecisionLog, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub use kubeconfig::kubeconfig_fault;
+pub(crate) use provider_config::NESTED;
 pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 
 /// Maximum number of queued new requests added to a scheduling batch. This is several per Cluster for a hundred

@@ -15,6 +15,7 @@ impl Cached<State> for NestedConfig {
     }
 
     fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
+        super::fleets::enqueue_config(queues, change);
         for config in [&change.before, &change.after].into_iter().flatten() {
             queues.providers.add(ObjectKey::cluster_wide(config.spec.provider_ref.clone()));
         }

@@ -9,6 +9,8 @@ pub const LOCAL: &str = "builtin:local";
 pub const EXISTING: &str = "builtin:existing";
 /// The package of the `kind` provider.
 pub const KIND: &str = "builtin:kind";
+/// The package of the `nested` provider.
+pub(crate) const NESTED: &str = "builtin:nested";
 
 /// A ProviderConfig.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use allotment_core::fleet::mark_new_cluster;
 use allotment_core::providers::{ProviderResponse, ProvisioningObserved, ProvisioningPlan, decide_provisioning};
 use async_trait::async_trait;
 use kube::Client;
@@ -53,7 +54,13 @@ impl ProvisioningController {
             ProvisioningPlan::Done { again } => Step::Done(again.map_or(Next::Change, Next::After)),
             ProvisioningPlan::Serve => Step::Continue(ProviderResponse::Served(provider.ensure(&context()).await?)),
             ProvisioningPlan::Remove => Step::Continue(ProviderResponse::Removed(provider.remove(&context()).await?)),
-            ProvisioningPlan::AddFinalizer(write) | ProvisioningPlan::WriteStatus(write) => {
+            ProvisioningPlan::AddFinalizer(write) => {
+                // The mark comes first, so that the Cluster is never healthy without it.
+                let mark = self.cache.read().needs_release(&cluster).then(|| mark_new_cluster(&cluster)).flatten();
+                self.executor.apply(&mark.unwrap_or(write)).await?;
+                Step::Continue(response)
+            }
+            ProvisioningPlan::WriteStatus(write) => {
                 self.executor.apply(&write).await?;
                 Step::Continue(response)
             }

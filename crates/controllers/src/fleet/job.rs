@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use allotment_api::releases::names::{INVENTORY, NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_core::fleet::{Attempt, Revision, check_prefixes};
 use allotment_core::releases::ProfileOrigin;
@@ -16,7 +17,7 @@ use super::payloads::LoadedRelease;
 use crate::cache::RequestsCache;
 use crate::framework::{Env, ObjectKey, Tasks, error_chain};
 use crate::providers::ProviderRegistry;
-use crate::releases::{ApplyOptions, Progress, apply};
+use crate::releases::{ApplyOptions, Progress, apply, observe_record};
 
 /// Minimum interval between progress reports, each of which causes status writes.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -122,6 +123,14 @@ impl Worker {
 
     /// Makes one pass under the cluster's recorded profile, or else the configured one. Returns that profile.
     async fn apply(&self, client: &Client, progress: &Mutex<String>) -> Result<String, String> {
+        // Adopting another inventory would make its objects orphans of the fleet's release, which pruning deletes.
+        let record = observe_record(client).await.map_err(|error| error.to_string())?;
+        if record.inventory.is_some_and(|inventory| !inventory.release.is_fleet) {
+            return Err(format!(
+                "the cluster has a release that no fleet applied; to keep its objects and continue, delete the \
+                 ConfigMap {NAMESPACE}/{INVENTORY} there"
+            ));
+        }
         let settings = &self.release.settings;
         let options = ApplyOptions {
             selector: settings.selector.clone(),

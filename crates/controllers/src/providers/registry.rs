@@ -11,6 +11,7 @@ use super::nested::Nested;
 use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
 use crate::cache::RequestsCache;
 use crate::controlplanes::ControlPlaneOptions;
+use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 
 /// The built-in providers, and the runner for external ones.
@@ -18,6 +19,7 @@ use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 pub struct ProviderRegistry {
     providers: Vec<Arc<dyn Provider>>,
     runner: Arc<dyn Runner>,
+    fleets: FleetOptions,
     /// The settings of the provider `nested`, until the controllers start it.
     nested: Option<ControlPlaneOptions>,
     has_gardener: bool,
@@ -46,6 +48,15 @@ impl ProviderRegistry {
     /// Sets the runner for external providers.
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         ProviderRegistry { runner, ..self }
+    }
+
+    /// Sets the options for the releases of the built-in providers' Clusters.
+    pub fn with_fleets(self, fleets: FleetOptions) -> Self {
+        ProviderRegistry { fleets, ..self }
+    }
+
+    pub(crate) fn fleet_options(&self) -> &FleetOptions {
+        &self.fleets
     }
 
     /// Enables the provider `nested`. The control plane area must run with the same options.

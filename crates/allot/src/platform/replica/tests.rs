@@ -59,6 +59,7 @@ impl TestReplica {
             lease_duration: Duration::from_secs(3),
             environment: "test".to_owned(),
             tenant_limits: Default::default(),
+            simulate_rollouts: false,
             leaf_lifetime: Duration::from_secs(3600),
             settings: Settings {
                 access_token_lifetime: Duration::from_secs(3600),
