@@ -10,6 +10,7 @@
 mod apply;
 mod catalog;
 mod create;
+mod fleet;
 mod groups;
 mod logical;
 mod payload;
@@ -66,6 +67,7 @@ async fn main() -> Result<()> {
         "ready" => ready(binary).await,
         "apply" => apply::run(binary).await,
         "create" => create::create(binary).await,
+        "fleet" => fleet::run(binary).await,
         "many" => many(binary).await,
         "request" => request(binary).await,
         "spare" => spare::run(binary).await,

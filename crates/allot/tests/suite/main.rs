@@ -22,6 +22,7 @@ mod existing;
 mod explain;
 mod external_providers;
 mod faults;
+mod fleets;
 mod garden;
 mod harness;
 mod kind;
