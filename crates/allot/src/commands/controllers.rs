@@ -79,7 +79,7 @@ pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
     if duration.subsec_nanos() > 0 {
         return Err(Failure::new(Code::Usage, "--lease-duration must be a whole number of seconds"));
     }
-    arguments.pid_file.as_ref().map_or(Ok(()), |path| check_output_path("--pid-file", path))
+    Ok(())
 }
 
 fn options(client: Client, arguments: Controllers) -> ReplicaOptions {

@@ -173,7 +173,12 @@ async fn webhook_rules_cover_only_allotment_groups() {
             if groups == allotment_groups {
                 continue;
             }
-            let by_resource = ["core.gardener.cloud", "controlplane.cluster.x-k8s.io", "nested.cluster.openmcp.cloud"];
+            let by_resource = [
+                "core.gardener.cloud",
+                "controlplane.cluster.x-k8s.io",
+                "nested.cluster.openmcp.cloud",
+                "gardener.cluster.openmcp.cloud",
+            ];
             if by_resource.iter().any(|group| groups == [*group]) {
                 // Other systems may serve other resources in these groups.
                 let resources = rule.resources.expect("resources");
@@ -193,7 +198,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
             );
         }
     }
-    assert_eq!((resource_rules, provider_rules), (6, 2));
+    assert_eq!((resource_rules, provider_rules), (10, 2));
 }
 
 #[tokio::test]
