@@ -9,7 +9,15 @@ use serde::Serialize;
 
 /// Returns the CRDs of all areas, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    [crate::requests::crds(), crate::catalog::crds(), crate::tenancy::crds(), crate::controlplanes::crds(), crate::placement::crds(), crate::gardener::crds()].concat()
+    [
+        crate::requests::crds(),
+        crate::catalog::crds(),
+        crate::tenancy::crds(),
+        crate::controlplanes::crds(),
+        crate::placement::crds(),
+        crate::gardener::crds(),
+    ]
+    .concat()
 }
 
 /// Returns the file name and YAML manifest of each CRD.

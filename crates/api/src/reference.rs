@@ -31,7 +31,7 @@ pub(crate) fn header(title: &str) -> String {
 fn reasons_page() -> String {
     let mut out = header("Conditions and reasons");
     out += "Use these values in automation. Messages are meant for people and can change between releases.\n";
-    for docs in ENUM_DOCS {
+    for docs in ENUM_DOCS.iter().copied().flatten() {
         out += &format!("\n## {}\n\n{}\n\n| Value | Meaning |\n|---|---|\n", docs.name, docs.doc.trim());
         for (name, meaning) in docs.variants {
             out += &row(&[&format!("`{name}`"), meaning]);

@@ -1,0 +1,126 @@
+//! Condition types and Event reasons that several areas use.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+string_enums! {
+    /// Values of `status.conditions[].type`, each with the kinds that report it and its meaning when true.
+    ConditionType {
+        /// ClusterRequest, AccessRequest, Cluster, control plane kinds: the object is usable now.
+        Ready,
+        /// ClusterRequest: the requested prefix was assigned.
+        PrefixHonored,
+        /// ClusterRequest: the requested version is deprecated. Present only when true.
+        VersionDeprecated,
+        /// ClusterRequest: the request overrides a trait requirement of a Purpose. Present only when true.
+        TraitsOverridden,
+        /// ClusterProvider: the provider is initialized and its heartbeat is current.
+        ProviderReady,
+        /// ClusterProvider: all of its ProviderConfigs are usable. Present only after one has been unusable.
+        ConfigsUsable,
+        /// Cluster: the provider reports the Cluster as healthy.
+        ClusterHealthy,
+        /// Cluster: the Cluster has been healthy at least once. Never reverts to false.
+        Provisioned,
+        /// Cluster: the provider does not publish the Cluster's profile.
+        Withdrawn,
+        /// Cluster: the Cluster is being deleted but is still in use.
+        DeletionBlocked,
+        /// AccessRequest: the platform has approved a request that the provider fulfills.
+        Approved,
+        /// AccessRequest: the provider has created the approved access.
+        Provided,
+        /// Purpose: the number of spare Clusters has reached `spec.warm`.
+        SparesReady,
+        /// PrivateCloudProfile: the profile was rendered without omitting any entry.
+        Rendered,
+        /// PrivateCloudProfile: the parent CloudProfile exists.
+        ParentFound,
+        /// CloudProfile, PrivateCloudProfile: a Shoot or a private profile depends on the profile.
+        InUse,
+        /// CloudProfile: all of its private profiles can be rendered completely.
+        ChildrenValid,
+        /// Shoot: the Shoot is bound to a Seed.
+        Scheduled,
+        /// Shoot: the placement rule no longer allows the Shoot's Seed. Present only when true.
+        OutOfPolicy,
+        /// Shoot: the API server responds. It is `Unknown` while the Seed is unreachable.
+        APIServerAvailable,
+        /// Shoot: all components of the control plane are ready.
+        ControlPlaneHealthy,
+        /// Shoot: the Shoot's Seed is reserved for other projects. Present only when true.
+        ExclusivityViolated,
+        /// NestedControlPlane: the API server responds, regardless of other problems.
+        Available,
+        /// NestedControlPlane: a CA Secret was deleted. Restore it. Present only when true.
+        CAMissing,
+        /// NestedControlPlane, NestedEtcd: the data is gone. Restore a backup. Present only when true.
+        DataLoss,
+        /// NestedControlPlane, NestedEtcd: the storage is at least 95% full. Present only when true.
+        QuotaExceeded,
+        /// Control plane kinds: a change is held back, and the workload runs as before. Present only when true.
+        UpdateBlocked,
+        /// Control plane kinds: the channel has a newer version. Present only when true.
+        UpdateAvailable,
+        /// Control plane kinds: the runtime does not apply a setting. Present only when true.
+        NotApplied,
+        /// Control plane kinds: reconciliation is paused. Present only when true.
+        Paused,
+        /// ClusterVersion: a release is being installed or updated. The message reports the progress.
+        Progressing,
+        /// ClusterVersion: the last pass over the release failed.
+        Failing,
+        /// ClusterVersion: the requested payload was loaded and may be applied.
+        ReleaseAccepted,
+        /// ClusterVersion: nothing stands in the way of a complete update.
+        Upgradeable,
+        /// The requested cluster profile differs from the recorded one, which stays in force.
+        ProfileMismatch,
+        /// Cluster: the Cluster runs the release of its ProviderConfig. Present only if there is one.
+        ReleaseApplied,
+        /// SeedBinding: the selector matches at least one Seed.
+        SeedsSelected,
+        /// SeedBinding: an older binding reserves a Seed that this one would reserve. Present only when true.
+        Conflict,
+        /// SeedBinding: an older binding has the same name. Present only when true.
+        NameTaken,
+        /// ProjectGroup: a project has its own object with the name of a shared one. Present only when true.
+        NameConflict,
+        /// ProjectGroup: another group lists one of its projects too. Present only when true.
+        MembershipConflict,
+    }
+
+    /// Reasons for the Events that the platform emits.
+    EventReason {
+        /// Objects created in a target cluster could not be deleted.
+        LeftBehind,
+        /// An object was force-deleted while it was in use.
+        DeletedByForce,
+        /// An object that the platform depends on had drifted and was restored.
+        Repaired,
+        /// An object in a shared Cluster has a tenant's prefix but does not belong to the tenant.
+        PrefixTaken,
+        /// A ProviderConfig references a Secret that is not labeled as readable by the provider.
+        SecretNotShared,
+        /// Expired versions were removed from a profile.
+        VersionsRemoved,
+        /// A profile is being deleted but still has dependents.
+        DeletionBlocked,
+        /// The spec of a profile or Shoot cannot be decoded. The object is skipped until it is fixed.
+        Unreadable,
+        /// A change to a CloudProfile invalidated entries of a private profile. The rendered profile omits them.
+        Invalid,
+        /// A ClusterRequest or AccessRequest was granted.
+        Granted,
+        /// A ClusterRequest or AccessRequest was denied.
+        Denied,
+        /// A granted ClusterRequest or AccessRequest was deleted, expired or is no longer allowed.
+        Revoked,
+    }
+}
+
+impl ConditionType {
+    /// Returns whether `conditions` contains this type with status `True`.
+    pub fn is_true(self, conditions: &[Condition]) -> bool {
+        conditions.iter().any(|condition| condition.type_ == self.as_str() && condition.status == "True")
+    }
+}
