@@ -31,6 +31,12 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay before retrying a tenant whose reconcile panicked or whose rules did not fit. Other tenants are not delayed.
 const DEFERRED_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A reconcile that takes longer than this indicates many roles, and is followed by [`BATCH_INTERVAL`].
+const SLOW_RECONCILE: Duration = Duration::from_millis(5);
+
+/// Delay that batches the changes of a tenant with many roles, because each reconcile reads all of them.
+const BATCH_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The field manager of aggregated rules, as in kube-controller-manager. Manually written rules stay until a role
 /// matches. Aggregated rules are removed with the last matching role.
 const MANAGER: &str = "clusterrole-aggregation-controller";
@@ -124,6 +130,7 @@ impl Aggregation {
 pub(crate) async fn run_aggregation(server: ApiServer) {
     let stopping = server.stopping().clone();
     let mut deferred = BTreeMap::<Tenant, Instant>::new();
+    let mut batching = BTreeMap::<Tenant, Instant>::new();
     loop {
         let retry_at = deferred.values().min().copied();
         tokio::select! {
@@ -139,9 +146,19 @@ pub(crate) async fn run_aggregation(server: ApiServer) {
         while let Some(tenant) = server.aggregation().take() {
             // An unknown tenant was removed, or will be enqueued again once it is registered.
             let Some(state) = server.known_tenant(&tenant) else { continue };
+            let started = Instant::now();
+            batching.retain(|_, until| *until > started);
+            if let Some(until) = batching.get(&tenant) {
+                deferred.insert(tenant, *until);
+                continue;
+            }
             let now = server.clock().now();
             let work = state.run_until_removed(reconcile_aggregates(&server, &state, now));
-            let error = match AssertUnwindSafe(work).catch_unwind().await {
+            let result = AssertUnwindSafe(work).catch_unwind().await;
+            if started.elapsed() > SLOW_RECONCILE {
+                batching.insert(tenant.clone(), Instant::now() + BATCH_INTERVAL);
+            }
+            let error = match result {
                 Ok(None | Some(Ok(None))) => continue,
                 Ok(Some(Ok(Some(role)))) => {
                     deferred.entry(tenant).or_insert_with_key(|tenant| {
