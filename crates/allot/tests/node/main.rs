@@ -6,5 +6,5 @@ mod control_planes;
 mod deployment;
 mod harness;
 mod releases;
-mod transfer;
 mod seeds;
+mod transfer;

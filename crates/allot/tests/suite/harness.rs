@@ -15,6 +15,7 @@ use allotment_machinery::yaml;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
 use allotment_testkit::ports;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
 use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
@@ -121,6 +122,17 @@ impl TestEnv {
         self.kubernetes.get_or_init(start).await
     }
 
+    /// Makes the Lease of a killed leader expire soon.
+    async fn shorten_lease(&self) {
+        if self.kubernetes.initialized() {
+            let admin = client_from(&std::fs::read_to_string(self.kubeconfig()).expect("the kubeconfig exists")).await;
+            let leases = Api::<Lease>::namespaced(admin, "allot-system");
+            let patch = Patch::Merge(serde_json::json!({"spec": {"leaseDurationSeconds": 1}}));
+            // There is no Lease before the first start.
+            let _ = leases.patch("allot-controllers", &PatchParams::default(), &patch).await;
+        }
+    }
+
     /// Applies the RBAC manifests and writes a kubeconfig for their ServiceAccount.
     async fn install_rbac(&self) {
         let text = std::fs::read_to_string(self.kubeconfig()).expect("the kubeconfig exists");
@@ -207,15 +219,11 @@ impl Server {
         Server::start_with(env, &[]).await
     }
 
-    /// Starts a server that stays the leader on a busy machine. In external mode, replacing a killed one is slow.
-    pub(crate) async fn start_with_long_lease(env: &TestEnv) -> Server {
-        Server::start_with(env, if is_external() { &["--lease-duration", "15s"] } else { &[] }).await
-    }
-
     pub(crate) async fn start_with(env: &TestEnv, flags: &[&str]) -> Server {
         if is_external() {
-            let server = Server::replica(env, "log", flags).await;
-            // A killed predecessor holds the Lease until it expires.
+            env.shorten_lease().await;
+            // A leader can lose a short Lease on a busy machine.
+            let server = Server::replica(env, "log", &[flags, &["--lease-duration", "15s"]].concat()).await;
             server.wait_for_log(LEADER_MESSAGE).await;
             return server;
         }

@@ -24,7 +24,7 @@ struct Scenario<'a> {
 #[tokio::test]
 async fn shoots_follow_bindings_taints_and_capacity() {
     let env = TestEnv::new();
-    let _server = Server::start_with_long_lease(&env).await;
+    let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
     let scenario = Scenario { env: &env, ada: garden.user("ada").await, bob: garden.user("bob").await, garden };
     scenario.shoots_from_before_the_first_seed_keep_working().await;

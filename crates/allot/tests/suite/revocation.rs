@@ -20,8 +20,7 @@ use crate::harness::{
 };
 
 async fn start(env: &TestEnv) -> (Server, Client) {
-    // A leader that loses a short Lease on a busy machine would drop its queued Events.
-    let server = Server::start_with_long_lease(env).await;
+    let server = Server::start(env).await;
     let admin = client(&env.kubeconfig()).await;
     create_namespace(&admin, "team").await;
     (server, admin)

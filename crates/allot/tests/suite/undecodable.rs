@@ -129,8 +129,7 @@ async fn undecodable_objects_do_not_affect_others() {
     stored.expect("admission is skipped");
     server.interrupt().await;
 
-    // A leader that loses a short Lease on a busy machine would log each object again.
-    let server = Server::start_with_long_lease(&env).await;
+    let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
     // Other profiles are still rendered and finalized, even in the same namespace.
     let private = Api::<PrivateCloudProfile>::namespaced(admin.clone(), "two");
