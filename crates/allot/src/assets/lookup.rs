@@ -15,6 +15,7 @@ use std::{env, fs};
 use allotment_api::reasons::ControlPlaneReason;
 use allotment_core::controlplanes::Problem;
 use allotment_machinery::version::Version;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::Project;
 use crate::paths;
@@ -123,9 +124,17 @@ impl Assets {
             return known.version.clone();
         }
         // A failure to start is not cached, because the file may still be open for writing.
-        let version = probe(path).ok()?;
+        let version = without_blocking_tasks(|| probe(path)).ok()?;
         probes().insert(path.to_owned(), Probe { stamp, version: version.clone() });
         version
+    }
+}
+
+/// Runs blocking work. On a Tokio worker, the worker's other tasks move to another thread first.
+fn without_blocking_tasks<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }
 

@@ -32,6 +32,7 @@ const DEFAULT_PURPOSE: &str = "mcp";
 const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "allot");
 /// The time that the scheduler has to revise a denial, as it does when a provider has only just started.
 const DENIAL_GRACE: Duration = Duration::from_secs(1);
+const DENIAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Creates the cluster, or refreshes the kubeconfig of an existing one.
 pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
@@ -159,8 +160,12 @@ async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, F
         })
     };
     let mut request = wait().await?;
-    if request_status::denial(&request).is_some() && scope.remaining() > 2 * DENIAL_GRACE {
-        tokio::time::sleep(DENIAL_GRACE).await;
+    let decided = Instant::now();
+    while request_status::denial(&request).is_some()
+        && decided.elapsed() < DENIAL_GRACE
+        && scope.remaining() > DENIAL_GRACE
+    {
+        tokio::time::sleep(DENIAL_POLL_INTERVAL).await;
         request = wait().await?;
     }
     if is_lost(&request) {
