@@ -32,6 +32,9 @@ const FORBIDDEN: &[(&str, &str)] = &[
     ("unimplemented!(", "implement it, or list it in docs/dev/open.md"),
 ];
 
+/// The only file that may name the directory of the optional test data.
+const TEST_DATA_EXCEPTION: (&str, &str) = ("crates/testkit/src/shared_data.rs", "../shared");
+
 /// Fails with one line per violation.
 pub(crate) fn check() -> Result<()> {
     let files = output(std::process::Command::new("git").current_dir(root()).args(["ls-files"]))?;
@@ -57,7 +60,9 @@ fn check_file(file: &str, violations: &mut Vec<String>) -> Result<()> {
         return Ok(());
     }
     for (number, line) in text.lines().enumerate() {
-        for (word, reason) in FORBIDDEN.iter().filter(|(word, _)| line.contains(word)) {
+        for (word, reason) in
+            FORBIDDEN.iter().filter(|(word, _)| line.contains(word) && (file, *word) != TEST_DATA_EXCEPTION)
+        {
             violations.push(format!("{file}:{}: {word}: {reason}", number + 1));
         }
     }

@@ -4,8 +4,8 @@ use allotment_api::catalog::{
     CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileSpec, PrivateCloudProfileStatus, REMOVED_VERSIONS,
     RemovedVersion, ShootSpec,
 };
-use allotment_api::placement::BINDING_SUBRESOURCE;
 use allotment_api::names::CLUSTER_UID;
+use allotment_api::placement::BINDING_SUBRESOURCE;
 use allotment_core::catalog::{reference, reference_fields, removed_versions};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::Value;
