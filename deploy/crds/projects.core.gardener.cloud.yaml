@@ -132,9 +132,11 @@ spec:
                       properties:
                         key:
                           description: Key of the taint.
+                          maxLength: 317
                           type: string
                         value:
                           description: Value of the taint.
+                          maxLength: 253
                           nullable: true
                           type: string
                       required:
@@ -149,9 +151,11 @@ spec:
                       properties:
                         key:
                           description: Key of the taint.
+                          maxLength: 317
                           type: string
                         value:
                           description: Value of the taint.
+                          maxLength: 253
                           nullable: true
                           type: string
                       required:

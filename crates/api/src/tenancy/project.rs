@@ -7,7 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::member::MAX_MEMBERS;
 use super::{Member, Subject, names};
+use crate::catalog::limits::MAX_NAME_LENGTH;
 use crate::requests::conditions_schema;
+
+/// Maximum length of a qualified name: a DNS subdomain, a slash and a label.
+const MAX_KEY_LENGTH: u32 = 253 + 1 + 63;
 
 pub(super) const MAX_TEXT_LENGTH: u32 = 4096;
 const MAX_TOLERATIONS: u32 = 1000;
@@ -72,9 +76,11 @@ pub struct ProjectTolerations {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Toleration {
     /// Key of the taint.
+    #[schemars(length(max = MAX_KEY_LENGTH))]
     pub key: String,
     /// Value of the taint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_NAME_LENGTH))]
     pub value: Option<String>,
 }
 
