@@ -218,7 +218,7 @@ impl InjectedBug {
     pub(crate) fn alter_event(&self, event: Arc<Event>) -> Option<Arc<Event>> {
         match self.bug {
             Bug::EventDropped if event.entry.resource.as_str().ends_with(".cluster.openmcp.cloud") => {
-                (!self.per_mille(30)).then_some(event)
+                (!self.per_mille(150)).then_some(event)
             }
             Bug::RoomMiscounted if event.kind != EventKind::Deleted => Some(Arc::new(Event {
                 tenant: event.tenant.clone(),
