@@ -142,16 +142,16 @@ async fn webhooks_ignore_other_gardener_kinds() {
     server.kill();
     let crds = Api::<CustomResourceDefinition>::all(admin.clone());
     let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
-    let names = json!({"plural": "seeds", "singular": "seed", "kind": "Seed", "listKind": "SeedList"});
-    let crd = json!({"metadata": {"name": "seeds.core.gardener.cloud"},
+    let names = json!({"plural": "quotas", "singular": "quota", "kind": "Quota", "listKind": "QuotaList"});
+    let crd = json!({"metadata": {"name": "quotas.core.gardener.cloud"},
         "spec": {"group": "core.gardener.cloud", "scope": "Cluster", "names": names,
             "versions": [{"name": "v1beta1", "served": true, "storage": true, "schema": schema}]}});
     create(&crds, crd).await;
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("core.gardener.cloud", "v1beta1", "Seed"));
-    let seeds = Api::<DynamicObject>::all_with(admin, &resource);
-    let seed = DynamicObject::new("one", &resource);
-    eventually(REPAIR_TIMEOUT, "a Seed is created while the webhooks are down", || async {
-        let written = seeds.create(&PostParams::default(), &seed).await;
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("core.gardener.cloud", "v1beta1", "Quota"));
+    let quotas = Api::<DynamicObject>::all_with(admin, &resource);
+    let quota = DynamicObject::new("one", &resource);
+    eventually(REPAIR_TIMEOUT, "a Quota is created while the webhooks are down", || async {
+        let written = quotas.create(&PostParams::default(), &quota).await;
         written.map_err(|error| assert!(!error.to_string().contains("webhook"), "{error}")).is_ok()
     })
     .await;
