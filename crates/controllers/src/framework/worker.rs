@@ -21,7 +21,7 @@ use crate::error::ReconcileError;
 pub enum Next {
     /// Wait for a change.
     Change,
-    /// Requeue after this delay, or earlier if something changes.
+    /// Requeue after this delay, or earlier if something changes. Consecutive zero delays back off like errors.
     After(Duration),
 }
 
@@ -161,6 +161,10 @@ async fn process_key<R>(
             let name = controller.name();
             error!(controller = name, object = %key, ?delay, "reconcile panicked, retrying");
         }
+        // A deadline that stays in the past must not cause a busy loop.
+        Ok(Ok(Next::After(Duration::ZERO))) => {
+            queue.retry(key.clone());
+        }
         Ok(Ok(next)) => {
             queue.succeeded(&key);
             if let Next::After(delay) = next {
@@ -213,6 +217,31 @@ mod tests {
             assert_ne!(key.name, "late", "injected");
             Ok(Next::Change)
         }
+    }
+
+    /// A controller that always requeues immediately, and counts its calls.
+    #[derive(Default)]
+    struct Overdue(Mutex<usize>);
+
+    #[async_trait]
+    impl Reconcile for Overdue {
+        fn name(&self) -> &'static str {
+            "overdue"
+        }
+
+        async fn reconcile(&self, _: &ObjectKey) -> Result<Next, ReconcileError> {
+            *self.0.lock().unwrap() += 1;
+            Ok(Next::After(Duration::ZERO))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backs_off_when_a_key_keeps_requeuing_immediately() {
+        let (controller, queue) = (Arc::new(Overdue::default()), Arc::new(Queue::<ObjectKey>::default()));
+        queue.add(ObjectKey::new("n", "overdue"));
+        tokio::time::timeout(Duration::from_secs(1), run_controller(controller.clone(), queue, 1)).await.unwrap_err();
+        // At 0, 1, 3, 7, ... and 511 milliseconds.
+        assert_eq!(*controller.0.lock().unwrap(), 10);
     }
 
     #[test]

@@ -256,7 +256,7 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
         return match removed.is_empty() {
             // Requeue at the provisioning deadline, when a spare that never became healthy stops counting.
             true => ClusterPlan::Done {
-                again: snapshot.provisioning_deadline(cluster).filter(|_| spares::is_spare(cluster)),
+                again: snapshot.provisioning_deadline(cluster).filter(|at| now < *at && spares::is_spare(cluster)),
             },
             false => ClusterPlan::MarkUsed(annotate(Kind::Cluster, metadata, &removed)),
         };
