@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
-use crate::run::{cargo, info, output, run};
+use crate::run::{all, cargo, info, output, run};
 
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
@@ -59,15 +59,12 @@ pub(crate) fn test(source: &str) -> Result<&'static Artifact> {
 /// Runs all of `tests`, and then fails if any of them failed.
 pub(crate) fn run_tests(tests: &[&Artifact], configure: impl Fn(&mut Command)) -> Result<()> {
     ensure!(!tests.is_empty(), "Cargo reported no test executables");
-    let mut failures = Vec::new();
-    for test in tests {
+    all(tests.iter().map(|test| {
         info(&format!("running {}", test.target.src_path.display()));
         let mut command = Command::new(&test.executable);
         configure(command.current_dir(test.package_dir()));
-        failures.extend(run(&mut command).err().map(|error| format!("{error:#}")));
-    }
-    ensure!(failures.is_empty(), "{}", failures.join("\n"));
-    Ok(())
+        run(&mut command)
+    }))
 }
 
 /// Builds every target on the first call.

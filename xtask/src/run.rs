@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 
 /// Returns the workspace root.
@@ -53,8 +53,15 @@ pub(crate) fn concurrently(
     std::thread::scope(|scope| {
         let first = scope.spawn(first);
         let second = second();
-        first.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).and(second)
+        all([first.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), second])
     })
+}
+
+/// Fails with every error in `results`, so that one failed step does not hide another.
+pub(crate) fn all(results: impl IntoIterator<Item = Result<()>>) -> Result<()> {
+    let failures: Vec<_> = results.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
 }
 
 /// Runs a command with inherited output and fails if it exits unsuccessfully.
@@ -85,9 +92,9 @@ fn command_line(command: &Command) -> String {
 pub(crate) fn step(name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
     eprintln!("==> {name}");
     let started = Instant::now();
-    work().with_context(|| format!("step \"{name}\" failed"))?;
-    eprintln!("    {name}: {:.0?}", started.elapsed());
-    Ok(())
+    let result = work();
+    eprintln!("    {name}: {} {:.0?}", if result.is_ok() { "passed in" } else { "failed after" }, started.elapsed());
+    result.with_context(|| format!("step \"{name}\" failed"))
 }
 
 /// Prints a progress message.

@@ -2,29 +2,32 @@
 
 use anyhow::Result;
 
-use crate::run::{cargo, concurrently, low_priority_cargo, run, step};
+use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
 use crate::{artifacts, assets, clients, e2e, edges, generate, golden, live, node, openapi, tidy};
 
 /// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
     check_sources()?;
     clippy()?;
-    rust_tests()?;
-    doc_tests()
+    build()?;
+    all([rust_tests(), doc_tests()])
 }
 
 /// Runs all checks, including the long-running ones if `soak` is set.
 ///
-/// Tests often wait for timers and other processes. The Go build and the lints run meanwhile, at low priority.
+/// Tests often wait for timers and other processes. The lints run meanwhile, at low priority. After the build, a
+/// failed step does not stop the others.
 pub(crate) fn full(soak: bool) -> Result<()> {
     check_sources()?;
     step("shell scripts", node::lint_scripts)?;
     step("generated files", || generate::types(true))?;
-    concurrently(|| step("Kubernetes programs", || assets::kubernetes().map(drop)), tests_without_kubernetes)?;
-    if soak {
-        step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
-    }
-    concurrently(lints, || tests_with_kubernetes(soak))?;
+    let programs = || {
+        step("Kubernetes programs", || assets::kubernetes().map(drop))?;
+        if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
+    };
+    concurrently(programs, build)?;
+    // The doc tests need Cargo's lock, which the lints hold for minutes.
+    all([doc_tests(), concurrently(lints, || all([tests_without_kubernetes(), tests_with_kubernetes(soak)]))])?;
     if soak { soak_tests() } else { Ok(()) }
 }
 
@@ -58,8 +61,11 @@ fn lints() -> Result<()> {
     })
 }
 
+fn build() -> Result<()> {
+    step("build", || artifacts::build().map(drop))
+}
+
 fn rust_tests() -> Result<()> {
-    step("build", || artifacts::build().map(drop))?;
     step("tests", || artifacts::run_tests(&artifacts::tests()?, |_| ()))
 }
 
@@ -68,18 +74,17 @@ fn doc_tests() -> Result<()> {
 }
 
 fn tests_without_kubernetes() -> Result<()> {
-    rust_tests()?;
-    doc_tests()?;
-    step("golden scenarios", || golden::check(false))?;
-    step("OpenAPI", openapi::check)
+    all([rust_tests(), step("golden scenarios", || golden::check(false)), step("OpenAPI", openapi::check)])
 }
 
 fn tests_with_kubernetes(soak: bool) -> Result<()> {
-    step("clients", || clients::check(&[]))?;
-    step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded))?;
-    step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External))?;
-    step("guides, external", live::check_guides)?;
-    step("end-to-end tests, real kubelet", || node::test(soak))
+    all([
+        step("clients", || clients::check(&[])),
+        step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded)),
+        step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External)),
+        step("guides, external", live::check_guides),
+        step("end-to-end tests, real kubelet", || node::test(soak)),
+    ])
 }
 
 fn soak_tests() -> Result<()> {
