@@ -1,6 +1,6 @@
 //! Tests for spare Clusters.
 
-use allotment_core::requests::{Placement, PurposePlan, decide_purpose};
+use allotment_core::requests::{ClusterPlan, Placement, PurposePlan, decide_cluster, decide_purpose};
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
@@ -196,6 +196,24 @@ fn replaces_spare_after_provisioning_deadline() {
     fixture.advance(60);
     let (_, remaining) = fixture.clusters();
     assert!(remaining.len() == 1 && remaining != overdue, "{remaining:?}");
+}
+
+#[test]
+fn overdue_spare_in_use_is_not_requeued() {
+    let mut store = landscape();
+    store.put(purpose("mcp", json!({"dedicated": true, "warm": 1})));
+    let mut fixture = Fixture { store, scheduler: Scheduler::default(), names: Names::default() };
+    fixture.converge();
+    let (key, spare) = fixture.store.all("Cluster").next().expect("a spare");
+    let (key, uid) = (key.clone(), spare["metadata"]["uid"].clone());
+    fixture.store.put(json!({"apiVersion": "cluster.openmcp.cloud/v1", "kind": "AccessRequest",
+        "metadata": {"name": "a", "namespace": "team", "annotations": {
+            "cluster.openmcp.cloud/live-in": uid, "cluster.openmcp.cloud/live-in-name": key.to_string()}},
+        "spec": {"clusterRef": {"name": key.name, "namespace": key.namespace}, "permissions": []}}));
+    fixture.converge();
+    fixture.advance(1802);
+    let plan = decide_cluster(&fixture.scheduler.snapshot, &key, fixture.store.time());
+    assert!(matches!(plan, ClusterPlan::Done { again: None }), "{plan:?}");
 }
 
 #[test]
