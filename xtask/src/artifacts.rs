@@ -12,6 +12,9 @@ use serde::Deserialize;
 
 use crate::run::{all, cargo, info, output, run};
 
+/// Time after which a test executable is stopped, so that a hung test fails the run. The slowest takes half as long.
+const TEST_TIMEOUT: &str = "30m";
+
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
 pub(crate) struct Artifact {
@@ -61,7 +64,8 @@ pub(crate) fn run_tests(tests: &[&Artifact], configure: impl Fn(&mut Command)) -
     ensure!(!tests.is_empty(), "Cargo reported no test executables");
     all(tests.iter().map(|test| {
         info(&format!("running {}", test.target.src_path.display()));
-        let mut command = Command::new(&test.executable);
+        let mut command = Command::new("timeout");
+        command.args(["--foreground", "--verbose", TEST_TIMEOUT]).arg(&test.executable);
         configure(command.current_dir(test.package_dir()));
         run(&mut command)
     }))
