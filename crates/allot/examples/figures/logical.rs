@@ -14,12 +14,13 @@ use serde_json::{Value, from_value, json};
 use tempfile::tempdir;
 
 use crate::{
-    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, ROUNDS, report, request_once, sample_latency, start_platform,
+    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, ROUNDS, Server, report, request_once, sample_latency, start_platform,
     watch_secrets,
 };
 
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
-const WRITES: u32 = 10_000;
+const WRITES: u32 = 30_000;
+const READS: u32 = 60_000;
 
 /// Measures the time from the first create to a ready control plane, the memory of each, and the writes while idle.
 pub(crate) async fn control_planes(binary: &Path) -> Result<()> {
@@ -70,7 +71,7 @@ async fn create(client: &Client, kind: &str, name: &str, spec: Value) -> Result<
     Ok(())
 }
 
-/// Measures create throughput in a logical cluster. If `ALLOT_BASELINE` names another binary, such as one without
+/// Measures create and GET throughput in a logical cluster. If `ALLOT_BASELINE` names another binary, such as one without
 /// quotas, the rounds alternate between the two.
 pub(crate) async fn quota(binary: &Path) -> Result<()> {
     let baseline = std::env::var_os("ALLOT_BASELINE");
@@ -81,12 +82,22 @@ pub(crate) async fn quota(binary: &Path) -> Result<()> {
         let (server, client) = start_platform(binary, dir.path()).await?;
         let (_, inside) = request_once(&client, &mut watch_secrets(&client).await?, "quota").await?;
         let maps = Api::namespaced(inside, "default");
-        let (started, cpu_before) = (Instant::now(), server.cpu_time()?);
-        let creates = futures::stream::iter(0..WRITES).map(|_| maps.create(&params, &map));
-        creates.buffer_unordered(MAX_CONCURRENCY).map_ok(drop).try_collect::<()>().await?;
-        let rate = f64::from(WRITES) / started.elapsed().as_secs_f64();
-        let cpu = (server.cpu_time()? - cpu_before) * 1e6 / f64::from(WRITES);
-        println!("{}: {rate:.0} creates/s, {cpu:.0} µs of server CPU each", binary.display());
+        let creates = throughput(&server, WRITES, || maps.create(&params, &map)).await?;
+        let gets = throughput(&server, READS, || maps.get("kube-root-ca.crt")).await?;
+        println!("{}: creates {creates}; GETs {gets}", binary.display());
     }
     Ok(())
+}
+
+/// Makes `count` concurrent calls, and describes their rate and cost.
+async fn throughput<F>(server: &Server, count: u32, call: impl Fn() -> F) -> Result<String>
+where
+    F: Future<Output = kube::Result<ConfigMap>>,
+{
+    let (started, cpu_before) = (Instant::now(), server.cpu_time()?);
+    let calls = futures::stream::iter(0..count).map(|_| call());
+    calls.buffer_unordered(MAX_CONCURRENCY).map_ok(drop).try_collect::<()>().await?;
+    let rate = f64::from(count) / started.elapsed().as_secs_f64();
+    let cpu = (server.cpu_time()? - cpu_before) * 1e6 / f64::from(count);
+    Ok(format!("{rate:.0}/s, {cpu:.1} µs of server CPU each"))
 }
