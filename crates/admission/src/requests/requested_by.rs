@@ -58,9 +58,12 @@ pub(crate) fn check_reserved_rules(
                 }),
             })
         }
-        ("ClusterRequest", Some(snapshot)) if spec["purposes"] != request.old_object["spec"]["purposes"] => {
+        ("ClusterRequest", Some(snapshot))
+            if ["purposes", "dedicated"].iter().any(|field| spec[*field] != request.old_object["spec"][*field]) =>
+        {
             let purposes: Vec<String> = serde_json::from_value(spec["purposes"].clone()).unwrap_or_default();
-            deny_purposes(snapshot, &ObjectKey::new(request.namespace, request.name), &purposes, groups)
+            let key = ObjectKey::new(request.namespace, request.name);
+            deny_purposes(snapshot, &key, &purposes, spec["dedicated"].as_bool(), groups)
         }
         _ => None,
     };

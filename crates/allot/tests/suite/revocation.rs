@@ -237,8 +237,10 @@ async fn shared_purposes_confine_everyone_but_administrators() {
     let requests = Api::<ClusterRequest>::namespaced(jane, "team");
     requests.delete("own", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for_deletion(&requests, "own").await;
-    let shared = serde_json::from_value(object("ClusterRequest", "own", &json!({"purposes": ["onboarding"]})));
-    assert_eq!(code(requests.create(&PostParams::default(), &shared.expect("a request")).await), 403);
+    for spec in [json!({"purposes": ["onboarding"]}), json!({"purposes": ["mcp"], "dedicated": false})] {
+        let shared = serde_json::from_value(object("ClusterRequest", "own", &spec)).expect("a request");
+        assert_eq!(code(requests.create(&PostParams::default(), &shared).await), 403, "{spec}");
+    }
 }
 
 #[test]

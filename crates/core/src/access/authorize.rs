@@ -275,7 +275,7 @@ fn describe_ceiling(rules: &[CeilingRule], dedicated: bool, prefix: &str) -> Str
 }
 
 pub(crate) fn ceilings_of(snapshot: &Snapshot, cluster: &Cluster) -> Vec<ClusterCeiling> {
-    crate::requests::ceilings(snapshot, &cluster.spec.purposes, &cluster.spec.ceilings)
+    crate::requests::ceilings(snapshot, &cluster.spec.purposes, cluster.spec.dedicated, &cluster.spec.ceilings)
 }
 
 /// Checks that the Cluster accepts new access. Existing access is kept while a Cluster is unhealthy.

@@ -9,6 +9,7 @@
 
 mod authorize;
 mod decide;
+mod default_ceiling;
 mod delegated;
 mod deprecated;
 mod leftovers;
@@ -25,6 +26,7 @@ pub mod reserved_rules;
 mod status;
 
 pub use decide::{decide_access, fallback_secret_name};
+pub(crate) use default_ceiling::default_ceiling;
 pub use delegated::secret_rbac;
 pub use deprecated::*;
 pub(crate) use leftovers::provider_leftovers;

@@ -23,10 +23,17 @@ pub fn deny_access_edit(
     ))
 }
 
-/// Returns the denial message if a user in `groups` must not give the ClusterRequest `key` these Purposes.
-pub fn deny_purposes(snapshot: &Snapshot, key: &ObjectKey, purposes: &[String], groups: &[String]) -> Option<String> {
+/// Returns the denial message if a user in `groups` must not give the ClusterRequest `key` these Purposes and
+/// this value of `spec.dedicated`.
+pub fn deny_purposes(
+    snapshot: &Snapshot,
+    key: &ObjectKey,
+    purposes: &[String],
+    dedicated: Option<bool>,
+    groups: &[String],
+) -> Option<String> {
     let referrers = snapshot.access_to_request.get(key)?;
-    let ceilings = ceilings(snapshot, purposes, &[]);
+    let ceilings = ceilings(snapshot, purposes, dedicated, &[]);
     referrers.iter().find_map(|access| {
         let purpose = borrowed_from(&ceilings, &snapshot.access.get(access)?.spec, groups)?;
         Some(format!(
@@ -37,8 +44,16 @@ pub fn deny_purposes(snapshot: &Snapshot, key: &ObjectKey, purposes: &[String], 
 }
 
 /// Returns whether one of these Purposes has a ceiling rule that a user in `groups` cannot use.
-pub fn has_reserved_rules(snapshot: &Snapshot, purposes: &[String], groups: &[String]) -> bool {
-    ceilings(snapshot, purposes, &[]).iter().flat_map(|ceiling| &ceiling.rules).any(|rule| !is_open_to(rule, groups))
+pub fn has_reserved_rules(
+    snapshot: &Snapshot,
+    purposes: &[String],
+    dedicated: Option<bool>,
+    groups: &[String],
+) -> bool {
+    ceilings(snapshot, purposes, dedicated, &[])
+        .iter()
+        .flat_map(|ceiling| &ceiling.rules)
+        .any(|rule| !is_open_to(rule, groups))
 }
 
 pub(super) fn creator_groups(spec: &AccessRequestSpec) -> &[String] {
@@ -64,7 +79,10 @@ fn target_ceilings(snapshot: &Snapshot, namespace: &str, spec: &AccessRequestSpe
     let cluster = spec.cluster_ref.as_ref().map(key).or_else(|| bound.cloned());
     match (cluster.and_then(|key| snapshot.cluster(&key)), request) {
         (Some(cluster), _) => ceilings_of(snapshot, cluster),
-        (None, Some(request)) => ceilings(snapshot, &request.spec.purposes, &[]),
-        (None, None) => ceilings(snapshot, &snapshot.purposes.keys().cloned().collect::<Vec<_>>(), &[]),
+        (None, Some(request)) => ceilings(snapshot, &request.spec.purposes, request.spec.dedicated, &[]),
+        (None, None) => {
+            let if_shared = |name: &String| ceilings(snapshot, std::slice::from_ref(name), Some(false), &[]);
+            snapshot.purposes.keys().flat_map(if_shared).collect()
+        }
     }
 }

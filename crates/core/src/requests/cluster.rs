@@ -227,7 +227,8 @@ fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write
         ceilings: spec.ceilings.clone(),
         ..ClusterSpec::default()
     };
-    let mut new = ClusterSpec { ceilings: ceilings(snapshot, &spec.purposes, &spec.ceilings), ..old.clone() };
+    let mut new =
+        ClusterSpec { ceilings: ceilings(snapshot, &spec.purposes, spec.dedicated, &spec.ceilings), ..old.clone() };
     if let Some(purposes) = purposes.filter(|purposes| spec.deletion_policy.is_some() && !purposes.is_empty()) {
         let (policy, grace) = retention(purposes.into_iter());
         (new.deletion_policy, new.idle_grace) = (Some(policy), Some(grace));

@@ -5,6 +5,7 @@ use allotment_api::requests::{Cluster, ClusterCeiling, ClusterProviderRef, Clust
 
 use super::aggregate::Aggregated;
 use super::snapshot::Snapshot;
+use crate::access::default_ceiling;
 use crate::write::ObjectKey;
 
 /// Maximum number of characters that a Cluster name takes from the Purpose name.
@@ -33,7 +34,7 @@ pub(crate) fn new_cluster(
             tenants,
             deletion_policy: Some(requirements.deletion_policy),
             idle_grace: Some(requirements.idle_grace.clone()),
-            ceilings: ceilings(snapshot, purposes, &[]),
+            ceilings: ceilings(snapshot, purposes, Some(requirements.dedicated), &[]),
         },
     );
     cluster.metadata.namespace = Some(key.namespace.clone());
@@ -57,7 +58,14 @@ pub(crate) fn free_name(
 }
 
 /// Returns the Purposes' permission ceilings. For a deleted Purpose, uses the copy in `stored`.
-pub(crate) fn ceilings(snapshot: &Snapshot, purposes: &[String], stored: &[ClusterCeiling]) -> Vec<ClusterCeiling> {
+///
+/// `dedicated` is the field of the Cluster or the ClusterRequest.
+pub(crate) fn ceilings(
+    snapshot: &Snapshot,
+    purposes: &[String],
+    dedicated: Option<bool>,
+    stored: &[ClusterCeiling],
+) -> Vec<ClusterCeiling> {
     let ceiling_of = |name: &String| match snapshot.purpose(name) {
         Some(purpose) => {
             let rules = purpose.permission_ceiling.clone()?;
@@ -65,5 +73,9 @@ pub(crate) fn ceilings(snapshot: &Snapshot, purposes: &[String], stored: &[Clust
         }
         None => stored.iter().find(|ceiling| ceiling.purpose == *name).cloned(),
     };
-    purposes.iter().filter_map(ceiling_of).collect()
+    let mut ceilings: Vec<ClusterCeiling> = purposes.iter().filter_map(ceiling_of).collect();
+    if ceilings.is_empty() && dedicated == Some(false) {
+        ceilings.extend(default_ceiling(snapshot, purposes));
+    }
+    ceilings
 }

@@ -1,5 +1,6 @@
 //! Tests for authorizing, granting and revoking access.
 
+mod default_ceiling;
 mod delegated;
 mod fixture;
 mod oidc;

@@ -46,14 +46,15 @@ impl RequestsAdmission {
     /// Checks a ClusterRequest's new Purposes against the stored AccessRequests, as the rules do with a snapshot.
     async fn deny_purposes_uncached(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
         let (purposes, groups) = (purposes_of(request.object), &request.user.groups);
-        if purposes.is_empty() || purposes == purposes_of(request.old) {
+        let dedicated = dedicated_of(request.object);
+        if purposes.is_empty() || (purposes == purposes_of(request.old) && dedicated == dedicated_of(request.old)) {
             return Ok(None);
         }
         let client = self.context.client().ok_or(LookupError::NoClient)?;
         let mut snapshot = Snapshot::new();
         let add_purpose = |purpose: Purpose| snapshot.apply(Object::Purpose(Arc::new(purpose)));
         for_each_object(&Api::all(client.clone()), add_purpose).await.map_err(failed("Purposes"))?;
-        if !has_reserved_rules(&snapshot, &purposes, groups) {
+        if !has_reserved_rules(&snapshot, &purposes, dedicated, groups) {
             return Ok(None);
         }
         let add_referrer = |access: AccessRequest| {
@@ -62,7 +63,7 @@ impl RequestsAdmission {
             }
         };
         for_each_object(&Api::all(client.clone()), add_referrer).await.map_err(failed("AccessRequests"))?;
-        Ok(deny_purposes(&snapshot, &ObjectKey::new(request.namespace, request.name), &purposes, groups))
+        Ok(deny_purposes(&snapshot, &ObjectKey::new(request.namespace, request.name), &purposes, dedicated, groups))
     }
 
     /// Converts the request and passes it to `rules`. Returns `None` if no rule applies to it.
@@ -136,6 +137,10 @@ impl InProcessAdmission for RequestsAdmission {
         }
         Ok(reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default())
     }
+}
+
+fn dedicated_of(object: &json::Value) -> Option<bool> {
+    object.at(&["spec", "dedicated"]).and_then(json::Value::as_bool)
 }
 
 fn purposes_of(object: &json::Value) -> Vec<String> {
