@@ -62,6 +62,8 @@ pub const EXPIRED: &str = "cluster.openmcp.cloud/expired-generation";
 pub const IDLE_SINCE: &str = "cluster.openmcp.cloud/idle-since";
 /// Cluster annotation: the time (RFC 3339) at which the Cluster stopped accepting requests ahead of its deletion.
 pub const DRAINING: &str = "cluster.openmcp.cloud/draining";
+/// Annotation on a dedicated logical Cluster: the UID of the former tenant whose ServiceAccounts have been deleted.
+pub const TENANT_REVOKED: &str = "cluster.openmcp.cloud/tenant-revoked";
 /// Cluster annotation: `"true"` for a spare Cluster, until it gets its first tenant.
 pub const SPARE: &str = "cluster.openmcp.cloud/spare";
 /// Purpose annotation: `namespace/name` of the next spare Cluster. It is set before the Cluster is created, so a lost

@@ -12,6 +12,7 @@ use crate::client::Platform;
 use crate::exit::{Code, Failure, Outcome};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
+const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
 pub(super) async fn wait(
@@ -96,6 +97,11 @@ pub(super) async fn notes(platform: &Platform, request: &ClusterRequest) -> Vec<
 pub(super) async fn cluster(platform: &Platform, request: &ClusterRequest) -> Option<Cluster> {
     let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
     Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
+}
+
+/// Returns whether the `local` provider serves the Cluster.
+pub(super) fn is_logical(cluster: &Cluster) -> bool {
+    cluster.finalizers().iter().any(|finalizer| finalizer == LOCAL_FINALIZER)
 }
 
 async fn is_workerless(platform: &Platform, request: &ClusterRequest) -> Option<bool> {

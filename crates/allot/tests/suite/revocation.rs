@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_api::names::TENANT_REVOKED;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
 use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::authentication::v1::TokenRequest;
@@ -187,12 +188,48 @@ async fn check_release_of_default_account(admin: &Client, purpose: &str) {
     eventually("the token gets 401", async || code(account.list_api_groups().await) == 401).await;
 }
 
+/// Releases a dedicated Cluster. Checks that the tenant's tokens stop working, and that `clusterRef` access stays.
+async fn check_release_of_dedicated_cluster(admin: &Client) {
+    request_cluster(admin, "own", json!({"purposes": ["mcp"]})).await;
+    let kubeconfig = grant_access(admin, "own", "own", everything(None)).await;
+    let tenant = client_from(&kubeconfig).await;
+    create(&Api::<ConfigMap>::namespaced(tenant.clone(), "default"), json!({"metadata": {"name": "data"}})).await;
+    let mut clients = Vec::new();
+    for (namespace, name) in [("default", "default"), ("kube-system", "ci"), ("allot-access", "held")] {
+        let accounts = Api::<ServiceAccount>::namespaced(tenant.clone(), namespace);
+        if name != "default" {
+            create(&accounts, json!({"metadata": {"name": name, "finalizers": ["example.com/hold"]}})).await;
+        }
+        eventually("the account exists", async || code(accounts.get(name).await) == 200).await;
+        let issued = accounts.create_token_request(name, &PostParams::default(), &TokenRequest::default()).await;
+        let token = issued.expect("a token").status.and_then(|status| status.token).expect("a token");
+        clients.push(client_with_token(&kubeconfig, &token).await);
+    }
+    let clusters = Api::<Cluster>::namespaced(admin.clone(), "team");
+    let name = clusters.list(&ListParams::default()).await.expect("list succeeds").items[0].name_any();
+    let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
+    let spec = json!({"clusterRef": {"name": name}, "permissions": everything(None)});
+    create(&access, object("AccessRequest", "direct", &spec)).await;
+    wait_for(&access, "direct", is_granted).await;
+    let secret = Api::<Secret>::namespaced(admin.clone(), "team").get("direct-kubeconfig").await.expect("a Secret");
+    let direct = client_from(&String::from_utf8_lossy(&secret.data.expect("data")["kubeconfig"].0)).await;
+
+    let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
+    requests.delete("own", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for(&clusters, &name, |cluster| cluster.annotations().contains_key(TENANT_REVOKED)).await;
+    for client in clients {
+        assert_eq!(code(client.list_api_groups().await), 401);
+    }
+    assert_eq!(code(Api::<ConfigMap>::namespaced(direct, "default").get("data").await), 200);
+}
+
 #[tokio::test]
-async fn service_accounts_of_a_released_prefix_stop_working() {
+async fn service_accounts_of_a_released_tenant_stop_working() {
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
     check_release(&admin, "workload").await;
     check_release_of_default_account(&admin, "workload").await;
+    check_release_of_dedicated_cluster(&admin).await;
 }
 
 #[tokio::test]

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
 use allotment_api::requests::{AccessRequest, Cluster};
-use allotment_core::access::released::{decide_revocation, released_prefixes};
+use allotment_core::access::released::{
+    decide_dedicated_revocation, decide_revocation, mark_tenant_revoked, released_prefixes,
+};
 use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
 use async_trait::async_trait;
@@ -194,6 +196,33 @@ impl CleanupController {
         Ok(false)
     }
 
+    /// Deletes the ServiceAccounts that the former tenant of a dedicated Cluster could have tokens for.
+    async fn revoke_dedicated(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Result<Next, ReconcileError> {
+        if mark_tenant_revoked(cluster).is_none() {
+            return Ok(Next::Change);
+        }
+        // After a restart, the cluster may not be served yet.
+        let Ok(admin) = self.providers.admin_access(&self.cache, cluster).await else {
+            return Ok(Next::After(RETRY_INTERVAL));
+        };
+        for _ in 0..MAX_REVOCATION_PASSES {
+            let accounts = released::read_accounts(&admin.client).await?;
+            let plan = decide_dedicated_revocation(&self.cache.read().snapshot, uid, &accounts);
+            released::apply(&admin.client, &plan).await?;
+            released::remove_finalizers(&admin.client, &plan).await?;
+            if plan.is_last {
+                let current = self.cache.read().clusters.get(key).cloned();
+                let current = current.filter(|current| current.uid().as_deref() == Some(uid));
+                if let Some(write) = current.and_then(|current| mark_tenant_revoked(&current)) {
+                    self.executor.apply(&write).await?;
+                }
+                info!(cluster = %key, "revoked the ServiceAccounts of the former tenant");
+                return Ok(Next::Change);
+            }
+        }
+        Ok(Next::After(RETRY_INTERVAL))
+    }
+
     /// Ends the quarantine of prefixes that no object uses any more.
     async fn scan_prefixes(
         &self,
@@ -235,12 +264,21 @@ impl Reconcile for CleanupController {
         if !is_provisioned(&cluster) || is_accessed_by_provider(&self.cache.read().snapshot, &cluster) {
             return Ok(Next::Change);
         }
-        let after_policy = match self.providers.keeps_prefixes(&self.cache, &cluster) {
-            true => Next::Change,
+        let next = match self.providers.keeps_prefixes(&self.cache, &cluster) {
+            // Only logical clusters enforce prefixes themselves. On others, Pods depend on the ServiceAccounts.
+            true => match tokio::time::timeout(CLUSTER_TIMEOUT, self.revoke_dedicated(key, &cluster, &uid)).await {
+                Ok(Ok(next)) => next,
+                failed => {
+                    if let Ok(Err(error)) = failed {
+                        debug!(cluster = %key, error = %error_chain(&error), "failed to revoke the former tenant");
+                    }
+                    Next::After(RETRY_INTERVAL)
+                }
+            },
             false => self.ensure_policy(key, &cluster, &uid).await,
         };
         let swept = self.clean_up(key, &cluster, &uid).await?;
-        Ok(earliest(after_policy, swept))
+        Ok(earliest(next, swept))
     }
 }
 

@@ -10,10 +10,15 @@ use serde_json::{Value, json};
 use super::rbac::{MANAGER, list, parse};
 use crate::framework::{is_conflict, is_not_found};
 
+/// Lists all ServiceAccounts.
+pub(crate) async fn read_accounts(cluster: &Client) -> Result<Vec<Value>, kube::Error> {
+    list::<ServiceAccount>(cluster, &ListParams::default()).await
+}
+
 /// Lists all ServiceAccounts and all role bindings.
 pub(crate) async fn read(cluster: &Client) -> Result<(Vec<Value>, Vec<Value>), kube::Error> {
     let all = ListParams::default();
-    let accounts = list::<ServiceAccount>(cluster, &all).await?;
+    let accounts = read_accounts(cluster).await?;
     let mut bindings = list::<ClusterRoleBinding>(cluster, &all).await?;
     bindings.extend(list::<RoleBinding>(cluster, &all).await?);
     Ok((accounts, bindings))
@@ -32,6 +37,17 @@ pub(crate) async fn apply(cluster: &Client, plan: &Revocation<'_>) -> Result<(),
         let (api, binding) = parse(cluster, binding)?;
         let patch = json!({"metadata": {"resourceVersion": binding.resource_version()}, "subjects": subjects});
         skip_stale(api.patch(&binding.name_any(), &params, &Patch::Merge(patch)).await)?;
+    }
+    Ok(())
+}
+
+/// Removes the finalizers of a revocation's accounts, whose tokens would otherwise outlive the deletion.
+pub(crate) async fn remove_finalizers(cluster: &Client, plan: &Revocation<'_>) -> Result<(), kube::Error> {
+    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let patch = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+    for account in plan.accounts.iter().filter(|account| !account["metadata"]["finalizers"].is_null()) {
+        let (api, account) = parse(cluster, account)?;
+        skip_stale(api.patch(&account.name_any(), &params, &patch).await)?;
     }
     Ok(())
 }

@@ -1,15 +1,22 @@
-//! Plans the revocation of the ServiceAccounts that former tenants left in a shared Cluster.
+//! Plans the revocation of the ServiceAccounts that former tenants left in a Cluster.
 //!
 //! Deleting a ServiceAccount invalidates its tokens. That is not enough, because a finalizer can delay the deletion and
 //! Kubernetes recreates `default`. The accounts are therefore also removed from role bindings.
+//!
+//! A dedicated Cluster is handled once, so that an administrator can use it afterwards. Its bindings cannot be told
+//! from those of the system, so they stay, and the accounts lose their finalizers instead.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use allotment_api::names::{ACCESS_NAMESPACE, TENANT_REVOKED};
 use allotment_api::requests::Cluster;
 use serde_json::Value;
 
 use super::names::enforced_prefixes;
-use crate::requests::{owns, quarantined};
+use super::remote_objects::object_name;
+use crate::metadata::{annotate, annotation};
+use crate::requests::{Snapshot, owns, quarantined};
+use crate::write::{Kind, Write};
 
 /// Groups that include the ServiceAccounts of every namespace.
 const BROAD_GROUPS: [&str; 2] = ["system:authenticated", "system:serviceaccounts"];
@@ -64,6 +71,36 @@ pub fn decide_revocation<'a>(
     plan.accounts.retain(|account| account["metadata"]["namespace"].as_str().is_some_and(is_pending));
     plan.is_last = true;
     (!plan.accounts.is_empty()).then_some(plan)
+}
+
+/// Returns the write that records the revocation of a dedicated Cluster's former tenant, or `None` if none is due.
+pub fn mark_tenant_revoked(cluster: &Cluster) -> Option<Write> {
+    let [tenant] = &cluster.spec.tenants[..] else { return None };
+    let is_due = cluster.spec.dedicated == Some(true)
+        && tenant.released
+        && annotation(&cluster.metadata, TENANT_REVOKED) != Some(tenant.request_uid.as_str());
+    let mark = || BTreeMap::from([(TENANT_REVOKED, Some(tenant.request_uid.clone()))]);
+    is_due.then(|| annotate(Kind::Cluster, &cluster.metadata, &mark()))
+}
+
+/// Plans the deletion of every ServiceAccount in a dedicated Cluster, except those of active AccessRequests.
+pub fn decide_dedicated_revocation<'a>(
+    snapshot: &Snapshot,
+    cluster_uid: &str,
+    accounts: &'a [Value],
+) -> Revocation<'a> {
+    let active = snapshot.live_access.get(cluster_uid).into_iter().flatten();
+    let kept: Vec<String> =
+        active.filter_map(|key| snapshot.access.get(key)?.metadata.uid.as_deref()).map(object_name).collect();
+    let is_kept = |metadata: &Value| {
+        metadata["namespace"] == ACCESS_NAMESPACE && kept.iter().any(|name| metadata["name"] == name.as_str())
+    };
+    let accounts: Vec<&Value> = accounts.iter().filter(|account| !is_kept(&account["metadata"])).collect();
+    // `default` always comes back, so a pass that finds nothing else is the last.
+    let is_last = accounts
+        .iter()
+        .all(|account| account["metadata"]["name"] == "default" && account["metadata"]["finalizers"].is_null());
+    Revocation { accounts, bindings: Vec::new(), is_last }
 }
 
 /// Returns the namespace whose ServiceAccounts a subject names. A broad group counts for the binding's own namespace.

@@ -45,15 +45,20 @@ async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<Strin
         return Ok(format!("Released cluster {name}. It is shared, so your namespaces remain in it."));
     }
     let policy = cluster.as_ref().map_or(Some(resolved.deletion_policy), |cluster| cluster.spec.deletion_policy);
+    let caveat = match cluster.as_ref().is_some_and(|cluster| !request_status::is_logical(cluster)) {
+        true => "\nwarning: ServiceAccounts that you created in it keep working while it exists",
+        false => "",
+    };
     if policy != Some(DeletionPolicy::WhenIdle) {
-        return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data."));
+        return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data.{caveat}"));
     }
     if let Some(cluster) = cluster
         && delete_now(scope, &cluster, request).await?
     {
         return Ok(format!("Deleted cluster {name}."));
     }
-    Ok(format!("Released cluster {name}. The platform deletes it after it has been idle for {}.", resolved.idle_grace))
+    let grace = &resolved.idle_grace;
+    Ok(format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.{caveat}"))
 }
 
 /// Deletes the request's own Cluster without waiting for the idle period. Returns `false` if the user may not.
