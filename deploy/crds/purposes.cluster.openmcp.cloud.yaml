@@ -106,7 +106,7 @@ spec:
                 nullable: true
                 type: string
               permissionCeiling:
-                description: Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose imposes no limit.
+                description: Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose imposes no limit, unless it is dedicated and a request overrides that. A default ceiling then applies.
                 items:
                   description: An RBAC rule that limits the permissions of AccessRequests.
                   properties:
