@@ -33,13 +33,22 @@ spec:
   traits:
   - trait: infrastructure/vendor/example
   permissionCeiling:
-  # Tenants can run applications in their own namespaces. The cluster must enforce Pod Security by default, because a
-  # privileged Pod can take over its node. `namespaces` is left out so that tenants cannot change their level.
-  - apiGroups: ["", apps, batch, autoscaling, networking.k8s.io, policy]
-    resources: [configmaps, cronjobs, deployments, deployments/scale, events, horizontalpodautoscalers, ingresses, jobs,
-      networkpolicies, persistentvolumeclaims, poddisruptionbudgets, pods, pods/exec, pods/log, pods/portforward,
-      replicasets, secrets, serviceaccounts, services, statefulsets, statefulsets/scale]
+  # Tenants can run applications in their own namespaces, with `--role view` or `--role edit`. The cluster must enforce
+  # Pod Security by default, because a privileged Pod can take over its node.
+  - apiGroups: ["", apps, autoscaling, batch, coordination.k8s.io, events.k8s.io, extensions, networking.k8s.io, policy,
+      resource.k8s.io]
+    resources: [configmaps, cronjobs, daemonsets, deployments, deployments/rollback, deployments/scale, events,
+      horizontalpodautoscalers, ingresses, jobs, leases, networkpolicies, persistentvolumeclaims, poddisruptionbudgets,
+      pods, pods/attach, pods/eviction, pods/exec, pods/log, pods/portforward, pods/proxy, replicasets,
+      replicasets/scale, replicationcontrollers, replicationcontrollers/scale, resourceclaims, resourceclaimtemplates,
+      secrets, serviceaccounts, serviceaccounts/token, services, services/proxy, statefulsets, statefulsets/scale]
     verbs: ["*"]
+    scope: PrefixedNamespaces
+  # `namespaces` is read-only, so that tenants cannot change their Pod Security level.
+  - apiGroups: ["", apps, autoscaling, batch, discovery.k8s.io, extensions, networking.k8s.io, policy, resource.k8s.io]
+    resources: [bindings, controllerrevisions, endpoints, endpointslices, limitranges, namespaces, resourcequotas,
+      "*/status"]
+    verbs: [get, list, watch]
     scope: PrefixedNamespaces
   # Administrators can request anything.
   - apiGroups: ["*"]

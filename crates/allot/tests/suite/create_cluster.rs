@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
+use allotment_machinery::yaml;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -13,6 +14,7 @@ use kube::config::Kubeconfig;
 use kube::{Api, Client};
 use serde_json::json;
 
+use crate::existing::EXAMPLE;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, retry_forbidden,
     wait_for,
@@ -129,6 +131,14 @@ async fn requester_shares_a_renewing_kubeconfig() {
     check("edit", "create cluster dev -p typo", 2, "available Purposes");
     check("edit", "create cluster dev", 0, "runs no Pods");
     check("edit", "create cluster shop -p workload", 0, "This cluster is shared");
+    let example = yaml::parse_stream(EXAMPLE).expect("YAML").pop().expect("a Purpose");
+    let example: serde_json::Value = serde_json::from_slice(&example.value.to_vec()).expect("JSON");
+    let spec = json!({"dedicated": false, "permissionCeiling": example["spec"]["permissionCeiling"]});
+    let purposes = Api::<Purpose>::all(admin.clone());
+    create(&purposes, json!({"metadata": {"name": "example"}, "spec": spec})).await;
+    for (role, code, expect) in [("view", 0, "role view"), ("edit", 0, "role edit"), ("admin", 2, "ExceedsCeiling")] {
+        check("edit", &format!("create cluster app -p example --role {role}"), code, expect);
+    }
     check("edit", "share cluster dev --with alice", 1, "needs the `admin` role");
     let shared = check("admin", "share cluster dev --with alice --write-kubeconfig -", 0, "role view");
     check("view", "get clusters -o wide", 0, "alice");

@@ -22,7 +22,7 @@ use crate::harness::{
 use crate::requests::is_ready;
 
 /// The documented example manifests.
-const EXAMPLE: &str = include_str!("../../../../examples/existing.yaml");
+pub(crate) const EXAMPLE: &str = include_str!("../../../../examples/existing.yaml");
 pub(crate) const SHARED: &str = "team-workload";
 
 /// Starts the cluster to import.
