@@ -39,9 +39,16 @@ pub(crate) async fn discover_strictly(target: &Target) -> anyhow::Result<Discove
 }
 
 async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
+    let has_flags = target.kubeconfig.is_some() || target.context.is_some();
     let target = &follow(target);
     let is_explicit = target.kubeconfig.is_some() || target.context.is_some();
-    let from_env = std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty());
+    let from_env = has_kubeconfig_variable();
+    let fix = match (has_flags, from_env) {
+        (true, true) => "unset KUBECONFIG and omit --kubeconfig and --context",
+        (true, false) => "omit --kubeconfig and --context",
+        (false, true) => "unset KUBECONFIG",
+        (false, false) => "run `allot up --detach`",
+    };
     let local = || Daemon::new(None).map(Discovered::Local);
     let path = match locate(target) {
         Ok(path) if is_explicit || !has_no_context(&path) => path,
@@ -65,7 +72,7 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
     match probe(target, timeout).await {
         Ok(Some(platform)) => return Ok(Discovered::Configured(platform)),
         Ok(None) if is_explicit => {
-            bail!("{source} is not an Allotment platform; omit --kubeconfig and --context to use the local platform")
+            bail!("{source} is not an Allotment platform; {fix} to use the local platform")
         }
         Ok(None) if from_env && is_strict => {
             bail!("{source} is not an Allotment platform; unset KUBECONFIG to use the local platform")
@@ -73,9 +80,7 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
         Ok(None) => note(&format!("Using the local platform, because {source} is not an Allotment platform.")),
         // The server may be a platform that is down. Falling back would act on the wrong clusters.
         Err(error) if is_explicit || from_env => {
-            bail!(
-                "cannot use {source}: {error}\nhint: to use the local platform, unset KUBECONFIG and omit --kubeconfig"
-            )
+            bail!("cannot use {source}: {error}\nhint: to use the local platform, {fix}")
         }
         Err(error) => note(&format!("Using the local platform, because {source} is unavailable: {error}")),
     }
@@ -105,7 +110,21 @@ impl Discovered {
 pub(super) fn follow(target: &Target) -> Target {
     let is_implicit = target.kubeconfig.is_none() && target.context.is_none();
     let path = locate(target).ok().filter(|_| is_implicit);
-    path.and_then(|path| granting_platform(&Kubeconfig::read_from(path).ok()?)).unwrap_or_else(|| target.clone())
+    let Some(granting) = path.and_then(|path| granting_platform(&Kubeconfig::read_from(path).ok()?)) else {
+        return target.clone();
+    };
+    // All jobs of a user share `~/.kube/config`, so `XDG_DATA_HOME` decides between their local platforms.
+    let is_from_local = granting.kubeconfig.as_ref().is_some_and(|path| path.ends_with("allot/kubeconfig"));
+    match Daemon::new(None) {
+        Ok(daemon) if is_from_local && !has_kubeconfig_variable() => {
+            Target { kubeconfig: Some(daemon.kubeconfig()), context: None }
+        }
+        Ok(_) | Err(_) => granting,
+    }
+}
+
+fn has_kubeconfig_variable() -> bool {
+    std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty())
 }
 
 fn granting_platform(kubeconfig: &Kubeconfig) -> Option<Target> {

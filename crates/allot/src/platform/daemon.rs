@@ -6,6 +6,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -51,6 +52,13 @@ impl Daemon {
         Ok(Daemon { root: std::path::absolute(root).context("cannot resolve the data directory")? })
     }
 
+    /// Selects the data directory that contains this admin kubeconfig, if there is one.
+    pub(crate) fn of_kubeconfig(path: &Path) -> Option<Self> {
+        let path = paths::resolve(path);
+        let daemon = Daemon { root: path.parent()?.to_owned() };
+        (daemon.kubeconfig() == path && daemon.address().is_some()).then_some(daemon)
+    }
+
     pub(crate) fn data_dir(&self) -> &Path {
         &self.root
     }
@@ -65,8 +73,12 @@ impl Daemon {
 
     /// Returns the server's URL, if it has ever started.
     pub(crate) fn url(&self) -> Option<String> {
-        let address = DataDir::inspect(&self.root).ok()?.address().ok()??;
-        Some(format!("https://{address}"))
+        self.address().map(|address| format!("https://{address}"))
+    }
+
+    /// Returns the server's latest listen address.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        DataDir::inspect(&self.root).ok()?.address().ok()?
     }
 
     /// Returns the PID of the server if it has finished starting.

@@ -105,3 +105,21 @@ fn detached_start_reports_the_servers_error() {
     home.check("up -d --listen 127.0.0.1:0 --kubeconfig admin", 0, "Started");
     home.check("status --kubeconfig admin", 0, "Ready");
 }
+
+#[test]
+fn jobs_with_their_own_data_directory_leave_each_other_alone() {
+    embedded_only!("starts its own platform");
+    // The job has its own data directory, but the same home directory.
+    let (home, job) = (Home(TestEnv::new()), Home(TestEnv::new()));
+    let in_job = |line: &str, expect: &str| {
+        check_command(allot(&home.0).env("XDG_DATA_HOME", job.0.path().join(".local/share")), line, 0, expect)
+    };
+    home.check("create cluster dev", 0, "Created");
+    home.check("create cluster dev --merge", 0, "use-context");
+    let files = || [".kube/allot/dev.kubeconfig", ".kube/config"].map(|path| home.read(path));
+    let before = files();
+    in_job("create cluster dev", "Started a local platform");
+    in_job("delete cluster dev", "Deleted");
+    in_job("delete cluster dev", "does not exist");
+    assert_eq!(files(), before);
+}

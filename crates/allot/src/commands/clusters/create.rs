@@ -208,7 +208,7 @@ fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted)
         kubeconfig_file::write(path, &text)?;
     }
     if arguments.merge {
-        let platform = kubeconfig_file::platform_id(&scope.platform);
+        let platform = &kubeconfig_file::platform_id(&scope.platform);
         merge::apply(&merge::Entry { name: &scope.context_name(name), platform, kubeconfig: &text }, true)?;
     }
     Ok(path)

@@ -77,5 +77,5 @@ async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ClusterRequest) 
 
 fn remove_kubeconfigs(scope: &Scope, name: &str) -> anyhow::Result<()> {
     kubeconfig_file::remove(&kubeconfig_file::default_path(scope, name)?)?;
-    merge::remove(&scope.context_name(name), kubeconfig_file::platform_id(&scope.platform))
+    merge::remove(&scope.context_name(name), &kubeconfig_file::platform_id(&scope.platform))
 }

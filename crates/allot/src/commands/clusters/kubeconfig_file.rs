@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use allotment_pki::token_digest;
 use anyhow::{Context as _, bail};
 use kube::config::Kubeconfig;
 
@@ -9,19 +10,18 @@ use super::scope::Scope;
 use crate::client::{CONTEXT_PREFIX, Platform};
 use crate::commands::merge::file::{read_optional, replace};
 use crate::exit::Outcome;
-use crate::output;
 use crate::platform::Daemon;
+use crate::{output, paths};
 
-/// The ID of the default local platform. Its URL changes when its data directory is recreated.
+/// The ID of the platform in the home directory.
 const LOCAL: &str = "local";
 
-/// Returns `~/.kube/allot/[SERVER/][NAMESPACE/]NAME.kubeconfig`, omitting the local platform and namespace `default`.
+/// Returns `~/.kube/allot/[PLATFORM/][NAMESPACE/]NAME.kubeconfig`, omitting the local platform and namespace `default`.
 pub(super) fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf> {
-    let home = std::env::home_dir().context("cannot find your home directory; pass --write-kubeconfig")?;
-    let mut path = home.join(".kube/allot");
+    let mut path = paths::cluster_kubeconfigs().context("cannot find your home directory; pass --write-kubeconfig")?;
     let platform = platform_id(&scope.platform);
     if platform != LOCAL {
-        // The underscore after the scheme distinguishes this directory from a namespace.
+        // An underscore distinguishes this directory from a namespace.
         path.push(platform.replace("://", "_").replace(['/', ':'], "_"));
     }
     if scope.namespace != "default" {
@@ -30,10 +30,19 @@ pub(super) fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf>
     Ok(path.join(format!("{name}.kubeconfig")))
 }
 
-/// Identifies a platform in paths and in merged contexts.
-pub(super) fn platform_id(platform: &Platform) -> &str {
-    let is_local = Daemon::new(None).is_ok_and(|daemon| daemon.url().as_ref() == Some(&platform.server));
-    if is_local { LOCAL } else { &platform.server }
+/// Identifies a platform in paths and in merged contexts. A platform on this machine is identified by its data
+/// directory, because its URL can change.
+pub(super) fn platform_id(platform: &Platform) -> String {
+    let mut daemons = Daemon::of_kubeconfig(&platform.kubeconfig).into_iter().chain(Daemon::new(None).ok());
+    let Some(daemon) = daemons.find(|daemon| daemon.url().as_ref() == Some(&platform.server)) else {
+        return platform.server.clone();
+    };
+    let dir = paths::resolve(daemon.data_dir());
+    if paths::home_data_dir().is_some_and(|home| paths::resolve(&home) == dir) {
+        return LOCAL.to_owned();
+    }
+    let [a, b, c, d, ..] = token_digest(dir.as_os_str().as_encoded_bytes());
+    format!("{LOCAL}_{:08x}", u32::from_be_bytes([a, b, c, d]))
 }
 
 pub(super) fn is_stdout(path: &Path) -> bool {
