@@ -176,8 +176,8 @@ pub(crate) struct Up {
     /// Directory for the store, keys and kubeconfig [default: `allot` in the user's data directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Address to listen on. Port 0 picks a free port and reuses it after a restart [default: the previous address, or
-    /// 127.0.0.1:7443]
+    /// Address to listen on. Port 0 reuses the previous port if it is free, and otherwise picks another [default: the
+    /// previous address, or 127.0.0.1:7443]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<SocketAddr>,
     /// Write the process ID to this file when the platform is ready

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::client::{self, Discovered, Platform};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
 use crate::paths;
-use crate::platform::{Daemon, Start};
+use crate::platform::{Daemon, Start, address_change};
 
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +28,7 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
         .iter()
         .map(|argument| argument.to_string_lossy())
         .any(|argument| argument.starts_with("--") && argument != "--detach" && !argument.starts_with("--data-dir"));
-    let start = daemon.start(arguments).await?;
+    let start = start(daemon, arguments).await?;
     let (url, flag) = (daemon.url().unwrap_or_default(), data_dir_flag(daemon));
     match start {
         Start::AlreadyRunning if has_settings => {
@@ -49,12 +50,14 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
 /// Starts the default platform unless it is running.
 pub(super) async fn ensure_running(daemon: &Daemon) -> Outcome {
     let mut arguments = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
-    let is_new = daemon.url().is_none();
-    if is_new {
-        // The default port may belong to another user or CI job.
-        arguments.push("--listen=127.0.0.1:0".into());
+    let previous = daemon.address();
+    let is_new = previous.is_none();
+    let ip = previous.map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip());
+    // The default or previous port may belong to another user or CI job. An address that other machines use must stay.
+    if ip.is_loopback() {
+        arguments.push(format!("--listen={}", SocketAddr::new(ip, 0)).into());
     }
-    match daemon.start(arguments).await {
+    match start(daemon, arguments).await {
         Ok(Start::Started) => {
             let action =
                 if is_new { "Started a local platform" } else { "Restarted the local platform with default flags" };
@@ -64,8 +67,23 @@ pub(super) async fn ensure_running(daemon: &Daemon) -> Outcome {
         Ok(Start::AlreadyRunning) => Ok(()),
         // An older server does not report that it is ready.
         Err(failure) if failure.code == Code::DataDirInUse && daemon.kubeconfig().exists() => Ok(()),
+        Err(failure) if failure.code == Code::AddressInUse => {
+            let hint = "to change the address, run `allot up --detach --listen IP:PORT`";
+            Err(Failure::new(failure.code, format!("{:#}\nhint: {hint}", failure.error)))
+        }
         Err(failure) => Err(failure),
     }
+}
+
+/// Starts the platform in the background, and warns if its address has changed.
+async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failure> {
+    let previous = daemon.address();
+    let start = daemon.start(arguments).await?;
+    if let Some((previous, current)) = previous.zip(daemon.address()).filter(|(previous, current)| previous != current)
+    {
+        note(&format!("warning: {}", address_change(previous, current)));
+    }
+    Ok(start)
 }
 
 /// Stops the platform.

@@ -13,11 +13,23 @@ use crate::exit::{Code, Failure};
 /// The default address of a new platform.
 const DEFAULT_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 7443);
 
+/// The reaction to another process on the previous port, if port 0 is requested.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum PortConflict {
+    PickAnother,
+    /// Fails, because the other process may be a previous leader that is shutting down.
+    Fail,
+}
+
 /// Opens the store and binds the address.
 ///
 /// An existing directory is locked first, so that a second server reports the lock rather than the address. A new
 /// directory is created last, so that a bind error leaves nothing behind.
-pub(super) async fn claim(dir: &DataDir, requested: Option<SocketAddr>) -> Result<(TcpListener, Embedded), Failure> {
+pub(super) async fn claim(
+    dir: &DataDir,
+    requested: Option<SocketAddr>,
+    on_conflict: PortConflict,
+) -> Result<(TcpListener, Embedded), Failure> {
     if dir.is_new() {
         let listener = bind(choose_address(requested, None)).await?;
         dir.create()?;
@@ -26,7 +38,11 @@ pub(super) async fn claim(dir: &DataDir, requested: Option<SocketAddr>) -> Resul
     }
     let previous = dir.address()?;
     let store = open(dir).await?;
-    let listener = bind(choose_address(requested, previous)).await?;
+    let fallback = requested.filter(|address| address.port() == 0 && on_conflict == PortConflict::PickAnother);
+    let listener = match (bind(choose_address(requested, previous)).await, fallback) {
+        (Err(failure), Some(any_port)) if failure.code == Code::AddressInUse => bind(any_port).await?,
+        (result, _) => result?,
+    };
     Ok((listener, store))
 }
 

@@ -105,8 +105,11 @@ impl Platform {
         let env = system_env();
         // Validate the keys first. Opening the store can write, and an unusable directory must stay unchanged.
         let existing = dir.identity()?;
-        let (listener, store) = listen::claim(&dir, options.listen).await?;
+        let (listener, store) = listen::claim(&dir, options.listen, listen::PortConflict::PickAnother).await?;
         let address = listener.local_addr().context("cannot determine the listen address")?;
+        if let Some(previous) = dir.address()?.filter(|previous| *previous != address) {
+            warn!("{}", address_change(previous, address));
+        }
         dir.set_address(address)?;
         let now = env.now();
         let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, now.as_second()), Ok)?;
@@ -239,6 +242,14 @@ fn kubeconfig(url: &str, root_ca_pem: &str, admin: CertificatePair) -> String {
         user: KubeconfigUser::ClientCertificate(admin),
     };
     kubeconfig.to_yaml().to_string()
+}
+
+/// Describes the consequence of a new listen address.
+pub(crate) fn address_change(previous: SocketAddr, current: SocketAddr) -> String {
+    format!(
+        "the platform moved from {previous} to {current}; to refresh a kubeconfig, repeat its `allot create cluster`, \
+         `allot share cluster` or `allot access` command"
+    )
 }
 
 /// Maps a store error to a message and an exit code.

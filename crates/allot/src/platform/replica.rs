@@ -483,7 +483,7 @@ impl Replica {
         loop {
             let dir = DataDir::inspect(&self.dir)?;
             dir.check_platform(Some(&self.platform))?;
-            match listen::claim(&dir, self.listen).await {
+            match listen::claim(&dir, self.listen, listen::PortConflict::Fail).await {
                 Ok((listener, store)) => {
                     dir.set_platform(&self.platform)?;
                     dir.set_address(listener.local_addr().context("cannot determine the listen address")?)?;

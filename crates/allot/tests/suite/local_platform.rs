@@ -65,6 +65,11 @@ async fn concurrent_commands_share_one_platform_that_survives_a_crash() {
     assert!(!path.exists());
     home.check_with(".kube/allot/a.kubeconfig", "get clusters", 0, "cluster-admin");
     home.check("down", 0, "Stopped");
+
+    let address = status["server"].as_str().expect("a URL").trim_start_matches("https://");
+    let _taken = std::net::TcpListener::bind(address).expect("the port is free");
+    home.check("create cluster b", 0, &format!("warning: the platform moved from {address}"));
+    home.check("down", 0, "Stopped");
     home.check("store check", 0, "No damage");
     assert_eq!(home.check("logs --tail 1", 0, "").lines().count(), 1);
 }
