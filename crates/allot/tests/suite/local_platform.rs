@@ -69,6 +69,9 @@ async fn concurrent_commands_share_one_platform_that_survives_a_crash() {
     let address = status["server"].as_str().expect("a URL").trim_start_matches("https://");
     let _taken = std::net::TcpListener::bind(address).expect("the port is free");
     home.check("create cluster b", 0, &format!("warning: the platform moved from {address}"));
+    let moved = client(&home.0.path().join(".kube/allot/b.kubeconfig")).await;
+    assert!(!home.read(".kube/allot/b.kubeconfig").contains(address));
+    moved.list_api_groups().await.expect("the kubeconfig works");
     home.check("down", 0, "Stopped");
     home.check("store check", 0, "No damage");
     assert_eq!(home.check("logs --tail 1", 0, "").lines().count(), 1);

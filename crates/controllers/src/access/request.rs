@@ -40,6 +40,8 @@ const PREFIX_SCAN_TIMEOUT: Duration = Duration::from_secs(30);
 const OBSTACLE_TTL: Duration = Duration::from_secs(30);
 /// Requeue delay for an unreachable cluster.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Requeue delay just after the controller has started, when logical clusters are about to be served.
+const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(crate) struct AccessController {
     client: Client,
@@ -48,6 +50,7 @@ pub(crate) struct AccessController {
     providers: Arc<ProviderRegistry>,
     prefix_policies: Arc<PrefixPolicies>,
     env: Env,
+    started: Timestamp,
     token_lifetime_secs: i64,
     /// The last successful check of the target cluster, by AccessRequest UID.
     last_checks: Mutex<BTreeMap<String, DriftCheck>>,
@@ -121,6 +124,7 @@ impl AccessController {
             cache,
             providers,
             prefix_policies,
+            started: env.now(),
             env,
             token_lifetime_secs,
             last_checks,
@@ -150,6 +154,11 @@ impl AccessController {
         let plan = decide_access(&state.snapshot, &observed);
         drop(state);
         Some((request, plan))
+    }
+
+    /// Returns the requeue delay for an unreachable cluster. It doubles with each attempt after a start.
+    fn retry_interval(&self) -> Duration {
+        self.env.now().duration_since(self.started).unsigned_abs().clamp(MIN_RETRY_INTERVAL, RETRY_INTERVAL)
     }
 
     fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, DriftCheck>> {
@@ -394,7 +403,7 @@ impl AccessController {
                 AccessPlan::Done { again } => {
                     self.record_check(&request, &observation);
                     let unreachable = matches!(observation, Observation::Unreachable(_) | Observation::NotEnforced(..))
-                        .then_some(RETRY_INTERVAL);
+                        .then(|| self.retry_interval());
                     let again = again.map(|at| self.env.until(at)).into_iter().chain(unreachable).min();
                     return Ok(again.map_or(Next::Change, Next::After));
                 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_api::names::access_secret;
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{
     AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
@@ -12,12 +13,18 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::roles;
 use super::scope::Scope;
 use crate::cli::Role;
-use crate::commands::access;
+use crate::commands::{access, request_status};
 use crate::exit::{Code, Failure};
+use crate::platform::Daemon;
+
+/// The time that a restarted platform has to write its new address to a Secret.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(10);
+const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The requested access. An unset role or TTL keeps its current value, so that repeating a command never widens it.
 pub(super) struct RoleAccess<'a> {
@@ -48,8 +55,21 @@ impl RoleAccess<'_> {
             );
             return Err(Failure::new(Code::Denied, message));
         }
-        let secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+        let mut secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+        let deadline = Instant::now() + ADDRESS_TIMEOUT.min(scope.remaining());
+        while self.has_old_address(scope, &secret).await && Instant::now() < deadline {
+            tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
+            secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+        }
         Ok(Granted { access, grant, secret })
+    }
+
+    /// Returns whether the Secret predates a move of the local platform that serves the cluster.
+    async fn has_old_address(&self, scope: &Scope, secret: &Secret) -> bool {
+        let platform = &scope.platform;
+        access::text(secret, access_secret::HOST).is_ok_and(|host| !host.starts_with(&format!("{}/", platform.server)))
+            && Daemon::of_kubeconfig(&platform.kubeconfig).is_some()
+            && request_status::cluster(platform, self.request).await.as_ref().is_some_and(request_status::is_logical)
     }
 
     async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {
