@@ -76,6 +76,9 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         false => format!("Cluster {name} already exists and is ready ({details})."),
     });
     notes.iter().for_each(|line| note(line));
+    if let Some(namespace) = granted.namespace().filter(|_| granted.role() != "custom") {
+        note(&format!("Your role applies only in {namespace}. To get more namespaces, list them in an AccessRequest."));
+    }
     let release = match installation {
         Some(installation) => Some(installation.apply(&connect(&scope, &granted).await?, scope.remaining()).await?),
         None => None,
