@@ -28,6 +28,7 @@ const LOG: &str = "server.log";
 const ROTATED_LOG: &str = "server.log.1";
 const MAX_LOG_BYTES: u64 = 10 << 20;
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const FIRST_NON_STDIO_FD: i32 = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -107,6 +108,8 @@ impl Daemon {
         let offset = log.metadata()?.len();
         let mut command = Command::new(std::env::current_exe().context("cannot find the allot executable")?);
         command.args(arguments).arg("--daemon").stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        // The server must not keep the caller's locks and pipes open.
+        close_fds::set_fds_cloexec_threadsafe(FIRST_NON_STDIO_FD, &[]);
         let mut child = command.spawn().context("cannot start the platform")?;
         let started = Instant::now();
         while self.pid().is_none() {

@@ -1,6 +1,7 @@
 //! The platform that runs in the background: how commands start, find and stop it.
 
-use std::process::Stdio;
+use std::fs::File;
+use std::process::{Command, Stdio};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
@@ -110,8 +111,17 @@ fn detached_start_reports_the_servers_error() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     home.check(&format!("up -d --listen {}", taken.local_addr().expect("an address")), 13, "already in use");
     home.check("up -d --listen 127.0.0.1:0 --data-dir .", 11, "not an Allotment data directory");
-    home.check("up -d --listen 127.0.0.1:0 --kubeconfig admin", 0, "Started");
+    // The shell passes the lock on as descriptor 9, as flock(1) would.
+    let path = home.0.path().join("ci.lock");
+    let lock = File::create(&path).expect("a file");
+    lock.lock().expect("the lock");
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec "$0" "$@" 9<&0"#, env!("CARGO_BIN_EXE_allot")]).stdin(lock).current_dir(home.0.path());
+    shell.env("HOME", home.0.path()).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
+    check_command(&mut shell, "up -d --listen 127.0.0.1:0 --kubeconfig admin", 0, "Started");
+    drop(shell);
     home.check("status --kubeconfig admin", 0, "Ready");
+    File::open(&path).expect("the file").try_lock().expect("the platform does not hold the caller's lock");
 }
 
 #[test]
