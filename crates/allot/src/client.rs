@@ -13,7 +13,7 @@ use tower::util::MapResponseLayer;
 
 use crate::cli::Target;
 use crate::{output, paths};
-pub(crate) use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly};
+pub(crate) use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, selected_daemon};
 pub(crate) use inline::INLINE_KUBECONFIG;
 
 /// A connection to the platform's API server.

@@ -87,6 +87,11 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
     local()
 }
 
+/// Returns the platform on this machine that the user's kubeconfig belongs to, if any.
+pub(crate) fn selected_daemon(target: &Target) -> Option<Daemon> {
+    Daemon::of_kubeconfig(&locate(&follow(target)).ok()?)
+}
+
 impl Discovered {
     /// Connects to the platform. Fails if it is local and not running.
     pub(crate) async fn connect(self) -> anyhow::Result<Platform> {

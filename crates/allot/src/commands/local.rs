@@ -203,7 +203,17 @@ fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure>
     if data_dir.is_none() && (target.kubeconfig.is_some() || target.context.is_some()) {
         return Err(Failure::new(Code::Usage, "this command does not use a kubeconfig; pass --data-dir instead"));
     }
-    Ok(Daemon::new(data_dir.as_deref())?)
+    let daemon = Daemon::new(data_dir.as_deref())?;
+    let is_other = |other: &Daemon| data_dir.is_none() && other.data_dir() != paths::resolve(daemon.data_dir());
+    if let Some(other) = client::selected_daemon(target).filter(is_other) {
+        let (other, default) = (shell_quote(other.data_dir()), shell_quote(daemon.data_dir()));
+        let message = format!(
+            "your kubeconfig selects another platform than the default one; pass --data-dir {other} for it, or \
+             --data-dir {default} for the default"
+        );
+        return Err(Failure::new(Code::Usage, message));
+    }
+    Ok(daemon)
 }
 
 /// Returns the flag that selects the platform in a suggested command. The default platform needs none.

@@ -140,4 +140,10 @@ fn jobs_with_their_own_data_directory_leave_each_other_alone() {
     in_job("delete cluster dev", "Deleted");
     in_job("delete cluster dev", "does not exist");
     assert_eq!(files(), before);
+
+    let exported = job.0.path().join(".local/share/allot/kubeconfig");
+    for line in ["logs", "down"] {
+        home.check_with(&exported.to_string_lossy(), line, 64, "pass --data-dir");
+    }
+    home.check_with(".kube/allot/dev.kubeconfig", "logs", 0, "platform is ready");
 }
