@@ -20,8 +20,8 @@ use anyhow::{Context as _, anyhow, bail};
 use serde_json::json;
 
 use crate::exit::Outcome;
-use crate::output;
 use crate::platform::is_written_by_up;
+use crate::{output, paths};
 use file::{distinct, read_optional};
 
 /// The name of the kubeconfig extension that marks entries written by this command.
@@ -90,6 +90,11 @@ pub(super) fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
 /// Merges the entry. Skips the prompt if `confirmed` is set.
 pub(super) fn apply(entry: &Entry<'_>, confirmed: bool) -> Outcome {
     let files = candidates()?;
+    if listed_files().iter().any(|path| is_cluster_file(path)) {
+        output::note(
+            "warning: not merging into a file under ~/.kube/allot; remove it from KUBECONFIG to use the context",
+        );
+    }
     for _ in 0..MAX_ATTEMPTS {
         let plan = Plan::new(entry, &files)?;
         if try_apply(entry, confirmed, &plan)? {
@@ -126,10 +131,20 @@ fn try_apply(entry: &Entry<'_>, confirmed: bool, plan: &Plan) -> anyhow::Result<
     plan.write()
 }
 
-/// Returns the files that kubectl reads: those in `$KUBECONFIG`, or `~/.kube/config`.
-fn candidates() -> anyhow::Result<Vec<PathBuf>> {
+fn listed_files() -> Vec<PathBuf> {
     let listed = std::env::var_os("KUBECONFIG").unwrap_or_default();
-    let listed: Vec<PathBuf> = std::env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()).collect();
+    std::env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()).collect()
+}
+
+/// Returns whether `allot create cluster` owns the file. It could no longer refresh one with a second context.
+fn is_cluster_file(path: &Path) -> bool {
+    paths::cluster_kubeconfigs().is_some_and(|dir| paths::resolve(path).starts_with(paths::resolve(&dir)))
+}
+
+/// Returns the files to merge into: those in `$KUBECONFIG` that are not a single cluster's, or `~/.kube/config`.
+fn candidates() -> anyhow::Result<Vec<PathBuf>> {
+    let mut listed = listed_files();
+    listed.retain(|path| !is_cluster_file(path));
     if !listed.is_empty() {
         return Ok(distinct(listed));
     }

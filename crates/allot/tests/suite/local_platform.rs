@@ -133,7 +133,7 @@ fn jobs_with_their_own_data_directory_leave_each_other_alone() {
         check_command(allot(&home.0).env("XDG_DATA_HOME", job.0.path().join(".local/share")), line, 0, expect)
     };
     home.check("create cluster dev", 0, "Created");
-    home.check("create cluster dev --merge", 0, "use-context");
+    home.check_with(".kube/allot/dev.kubeconfig", "create cluster dev --merge", 0, "not merging into");
     let files = || [".kube/allot/dev.kubeconfig", ".kube/config"].map(|path| home.read(path));
     let before = files();
     in_job("create cluster dev", "Started a local platform");
