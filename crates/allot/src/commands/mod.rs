@@ -46,14 +46,20 @@ use crate::exit::Outcome;
 pub(crate) async fn run(cli: Cli) -> Outcome {
     let target = &cli.target;
     match cli.command {
-        Command::Create(Create::Cluster(arguments)) => clusters::create::run(target, *arguments).await,
+        Command::Create(Create::Cluster(arguments)) => {
+            clusters::with_timeout(arguments.timeout, clusters::create::run(target, *arguments)).await
+        }
         Command::Create(Create::Manifests(arguments)) => release::create_manifests(&arguments).await,
         Command::Release(command) => release::run(target, command).await,
         Command::Get(Get::Clusters(arguments)) | Command::List(arguments) => {
             clusters::get::run(target, arguments).await
         }
-        Command::Delete(Delete::Cluster(arguments)) => clusters::delete::run(target, arguments).await,
-        Command::Share(Share::Cluster(arguments)) => clusters::share::run(target, arguments).await,
+        Command::Delete(Delete::Cluster(arguments)) => {
+            clusters::with_timeout(arguments.timeout, clusters::delete::run(target, arguments)).await
+        }
+        Command::Share(Share::Cluster(arguments)) => {
+            clusters::with_timeout(arguments.timeout, clusters::share::run(target, arguments)).await
+        }
         Command::Up(arguments) => up::run(target, arguments).await,
         Command::Status(arguments) => local::status(target, arguments).await,
         Command::Logs(arguments) => local::logs(target, arguments).await,

@@ -56,7 +56,11 @@ async fn concurrent_commands_share_one_platform_that_survives_a_crash() {
     home.check("up -d --environment other", 10, "allot down");
 
     let status: Value = serde_json::from_str(&home.check("status -o json", 0, "Ready")).expect("JSON");
-    signal(serde_json::from_value(status["pid"].clone()).expect("a PID"), "KILL");
+    let pid = serde_json::from_value(status["pid"].clone()).expect("a PID");
+    signal(pid, "STOP");
+    let paused = allot(&home.0).args(["create", "cluster", "a", "--timeout", "1s"]).output().expect("allot");
+    signal(pid, "KILL");
+    assert!(String::from_utf8_lossy(&paused.stderr).contains("timed out after 1"), "{paused:?}");
     // This returns when the process is gone.
     home.check("logs --follow", 0, "platform is ready");
     home.check("get clusters", 1, "allot up --detach");

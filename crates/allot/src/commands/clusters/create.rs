@@ -54,7 +54,8 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     if let Discovered::Local(daemon) = &discovered {
         local::ensure_running(daemon).await?;
     }
-    let scope = Scope::new(discovered.connect().await?, arguments.object.namespace.as_deref(), arguments.timeout);
+    let remaining = arguments.timeout.saturating_sub(started.elapsed());
+    let scope = Scope::new(discovered.connect().await?, arguments.object.namespace.as_deref(), remaining);
     let name = arguments.object.name.as_str();
     let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args)).await?;
     let request = wait_until_ready(&scope, name).await?;

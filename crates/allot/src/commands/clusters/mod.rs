@@ -8,3 +8,5 @@ mod role_access;
 mod roles;
 mod scope;
 pub(super) mod share;
+
+pub(super) use scope::with_timeout;
