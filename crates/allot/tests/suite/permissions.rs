@@ -59,7 +59,7 @@ async fn commands_show_visible_objects_and_report_forbidden_ones() {
     check(&run_restricted(&["tree", "-n", "default"]), 1, &["cannot list", "in namespace default"]);
     let top = run_restricted(&["top", "-n", "team"]);
     check(&top, 0, &["not shown: cannot list clusters", "1 granted, 0 pending", "- Clusters: no permission to list"]);
-    check(&run_restricted(&["top"]), 1, &["cannot list", "-n names another"]);
+    check(&run_restricted(&["top"]), 1, &["cannot list", "select another with -n"]);
     check(&run_restricted(&["top", "purposes"]), 0, &["workload"]);
     let bindings = Api::<ClusterRoleBinding>::all(admin.clone());
     bindings.delete("allotment:purposes-view", &Default::default()).await.expect("the write succeeds");

@@ -84,12 +84,11 @@ fn aggregates_outside_prefix(prefix: &str, label: &str) -> bool {
 
 // These messages are also stored in the policies on target clusters.
 const SUBJECTS_MESSAGE: &str =
-    "this cluster is shared: subjects of a ClusterRoleBinding have to be ServiceAccounts in namespaces that begin with";
-const SUBJECTS_HINT: &str = ", or the group system:serviceaccounts:NAMESPACE of one such; in a namespace of your own, a RoleBinding may name others";
+    "this cluster is shared: ClusterRoleBinding subjects must be ServiceAccounts in namespaces that start with";
+const SUBJECTS_HINT: &str = ", or the group system:serviceaccounts:NAMESPACE of such a namespace; for other subjects, use a RoleBinding in one of your namespaces";
 const LABELS_MESSAGE: &str =
-    "this cluster is shared: a ClusterRole may have labels aggregate-to-ROLE only where ROLE begins with";
-const CERTIFICATES_MESSAGE: &str =
-    "this cluster is shared: certificates are for its operators to approve, since users are kept to no prefix";
+    "this cluster is shared: a ClusterRole can have an aggregate-to-ROLE label only if ROLE starts with";
+const CERTIFICATES_MESSAGE: &str = "this cluster is shared: only its operators can approve certificates, because certificate users are not restricted to a prefix";
 
 /// Returns the rules as CEL `(expression, message, messageExpression)` triples for `variables.prefix`. Every rule
 /// passes if the `exempt` expression is true.

@@ -247,12 +247,12 @@ impl Lister<'_> {
         }
         match listing::list_with::<K, T, R>(self.platform, Some(fallback), &mut row, |_| {}).await {
             Ok(rows) => {
-                self.omissions.push(format!("{cause}; those of namespace {fallback} are shown, -n names another"));
+                self.omissions.push(format!("{cause}; showing only namespace {fallback}; select another with -n"));
                 Ok(Some((rows, Coverage::Fallback)))
             }
             Err(ListError::Failed(error)) => Err(error),
             Err(ListError::Forbidden(_)) => {
-                self.omissions.push(format!("{cause}; nor those of namespace {fallback}, -n names another"));
+                self.omissions.push(format!("{cause}; namespace {fallback} is forbidden too; select another with -n"));
                 Ok(None)
             }
         }
