@@ -1,9 +1,10 @@
 //! The `pattern` keyword, in the syntax of Go's `regexp` package (RE2).
 //!
-//! Patterns are rewritten for the `regex` crate. In Go, `\d`, `\w`, `\s` and `\b` are ASCII-only, and brackets and `&&`
-//! are literals inside a character class. Matching takes linear time. A compiled pattern can be large, so it is built
-//! on first use.
+//! Patterns are rewritten for the `regex` crate. In Go, `\d`, `\w`, `\s` and `\b` are ASCII-only, brackets and `&&`
+//! are literals inside a character class, and so is a brace that starts no repetition. Matching takes linear time. A
+//! compiled pattern can be large, so it is built on first use.
 
+use std::str::Chars;
 use std::sync::OnceLock;
 
 use regex::{Regex, RegexBuilder};
@@ -41,8 +42,16 @@ impl Pattern {
 
     /// Returns whether the pattern matches anywhere in `text`.
     pub fn is_match(&self, text: &str) -> bool {
-        let compiled = self.compiled.get_or_init(|| compile(&self.source).ok().map(Box::new));
-        compiled.as_ref().is_some_and(|regex| regex.is_match(text))
+        self.regex().is_some_and(|regex| regex.is_match(text))
+    }
+
+    /// Returns the byte ranges of the non-overlapping matches in `text`. Each step may scan the rest of `text`.
+    pub fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = std::ops::Range<usize>> + 'a {
+        self.regex().into_iter().flat_map(move |regex| regex.find_iter(text)).map(|found| found.range())
+    }
+
+    fn regex(&self) -> Option<&Regex> {
+        self.compiled.get_or_init(|| compile(&self.source).ok().map(Box::new)).as_deref()
     }
 }
 
@@ -106,68 +115,122 @@ fn error_message(source: &str, error: &regex::Error) -> String {
 /// Rewrites the constructs that Go and the `regex` crate interpret differently.
 fn from_go(source: &str) -> String {
     let mut out = String::with_capacity(source.len() + 8);
-    let mut characters = source.chars().peekable();
-    let mut in_class = false;
-    // A `]` directly after `[` or `[^` is a literal.
-    let mut class_opened = false;
-    while let Some(character) = characters.next() {
-        let at_class_start = std::mem::take(&mut class_opened);
+    let mut rest = source.chars();
+    while let Some(character) = rest.next() {
         match character {
-            '\\' => match characters.next() {
-                Some(escaped) => push_escape(escaped, in_class, &mut characters, &mut out),
-                None => out.push('\\'),
-            },
-            '[' if !in_class => {
-                in_class = true;
-                class_opened = true;
-                out.push('[');
-                if characters.next_if_eq(&'^').is_some() {
-                    out.push('^');
-                }
-            }
-            '[' if characters.peek() == Some(&':') => out.push('['),
-            ']' if in_class && at_class_start => out.push_str("\\]"),
-            ']' if in_class && out.ends_with(':') && out.rfind("[:").is_some_and(|from| from + 2 < out.len()) => {
-                out.push(']');
-            }
-            ']' if in_class => {
-                in_class = false;
-                out.push(']');
-            }
-            '[' | '&' | '~' if in_class => out.extend(['\\', character]),
+            '\\' => drop(push_escape(&mut rest, false, &mut out)),
+            '[' => push_class(&mut rest, &mut out),
+            '{' if !starts_with_bounds(rest.as_str()) => out.push_str("\\{"),
             other => out.push(other),
         }
     }
     out
 }
 
-fn push_escape(escaped: char, in_class: bool, rest: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
+/// Returns whether `text` continues a `{` as a repetition: `2}`, `2,}` or `2,3}`. Any other brace is a literal.
+fn starts_with_bounds(text: &str) -> bool {
+    let is_digit = |character: char| character.is_ascii_digit();
+    let rest = text.trim_start_matches(is_digit);
+    text.starts_with(is_digit) && rest.strip_prefix(',').unwrap_or(rest).trim_start_matches(is_digit).starts_with('}')
+}
+
+/// Translates a character class after its `[`. A `-` is a literal unless it joins two single characters.
+fn push_class(rest: &mut Chars<'_>, out: &mut String) {
+    out.push('[');
+    if rest.as_str().starts_with('^') {
+        out.extend(rest.next());
+    }
+    // A `]` directly after `[` or `[^` is a literal.
+    let mut is_first = true;
+    while !rest.as_str().is_empty() && (std::mem::take(&mut is_first) || !rest.as_str().starts_with(']')) {
+        let text = rest.as_str();
+        let name =
+            text.strip_prefix("[:").map(|name| name.trim_start_matches(|c: char| c.is_ascii_lowercase() || c == '^'));
+        if let Some(after) = name.and_then(|after| after.strip_prefix(":]")) {
+            out.push_str(&text[..text.len() - after.len()]);
+            *rest = after.chars();
+        } else if push_member(rest, out) && rest.as_str().strip_prefix('-').is_some_and(|end| !end.starts_with(']')) {
+            out.extend(rest.next());
+            push_member(rest, out);
+        }
+    }
+    out.extend(rest.next());
+}
+
+/// Translates one member of a class. Returns whether it is a single character.
+fn push_member(rest: &mut Chars<'_>, out: &mut String) -> bool {
+    match rest.next() {
+        Some('\\') => return push_escape(rest, true, out),
+        Some(special @ ('[' | ']' | '&' | '~' | '-' | '^' | ':')) => out.extend(['\\', special]),
+        other => out.extend(other),
+    }
+    true
+}
+
+/// Translates an escape after its backslash. Returns whether it stands for a single character.
+fn push_escape(rest: &mut Chars<'_>, in_class: bool, out: &mut String) -> bool {
+    let text = rest.as_str();
+    let octal = text.bytes().take(3).take_while(|digit| (b'0'..=b'7').contains(digit)).count();
+    let Some(escaped) = rest.next() else {
+        out.push('\\');
+        return false;
+    };
     match (escaped, in_class) {
-        ('d', false) => out.push_str("[0-9]"),
-        ('d', true) => out.push_str("0-9"),
-        ('D', false) => out.push_str("[^0-9]"),
-        ('D', true) => out.push_str("[^0-9]"),
-        ('w', false) => out.push_str("[0-9A-Za-z_]"),
-        ('w', true) => out.push_str("0-9A-Za-z_"),
+        ('d', _) => out.push_str("[0-9]"),
+        ('D', _) => out.push_str("[^0-9]"),
+        ('w', _) => out.push_str("[0-9A-Za-z_]"),
         ('W', _) => out.push_str("[^0-9A-Za-z_]"),
-        ('s', false) => out.push_str("[\\t\\n\\x0C\\r ]"),
-        ('s', true) => out.push_str("\\t\\n\\x0C\\r "),
+        ('s', _) => out.push_str("[\\t\\n\\x0C\\r ]"),
         ('S', _) => out.push_str("[^\\t\\n\\x0C\\r ]"),
         ('b', false) => out.push_str("(?-u:\\b)"),
         ('B', false) => out.push_str("(?-u:\\B)"),
-        ('Q', false) => push_quoted(rest, out),
+        ('Q', false) => {
+            let (quoted, after) = rest.as_str().split_once("\\E").unwrap_or((rest.as_str(), ""));
+            out.push_str(&regex::escape(quoted));
+            *rest = after.chars();
+        }
+        ('<' | '>', _) => out.push(escaped),
+        ('0'..='7', _) if escaped == '0' || octal > 1 => {
+            let code = text.bytes().take(octal).fold(0, |code, digit| code * 8 + u32::from(digit - b'0'));
+            out.push_str(&format!("\\x{{{code:x}}}"));
+            *rest = text[octal..].chars();
+        }
+        ('p' | 'P' | 'x' | 'u' | 'U', _) if rest.as_str().starts_with('{') => {
+            let (name, after) = text.split_at(text.find('}').map_or(text.len(), |end| end + 1));
+            out.extend(["\\", &name.replacen("p{^", "P{", 1)]);
+            *rest = after.chars();
+        }
+        ('p' | 'P', _) => out.extend(['\\', escaped].into_iter().chain(rest.next())),
+        ('x', _) => out.extend(['\\', escaped].into_iter().chain(rest.take(2))),
         (other, _) => out.extend(['\\', other]),
     }
+    !"dDwWsSpP".contains(escaped)
 }
 
-/// Translates `\Q…\E`, whose content is literal.
-fn push_quoted(rest: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
-    let mut quoted = String::new();
-    while let Some(character) = rest.next() {
-        if character == '\\' && rest.next_if_eq(&'E').is_some() {
-            break;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_mean_the_same_as_in_go() {
+        let cases = [
+            (r"^[\w-.]+$", "a-.", "a/"),
+            (r"^[\d-z]+$", "1-z", "a"),
+            (r"^[+--]+$", "+,-", "."),
+            (r"^[a-c--]+$", "b-", "d"),
+            (r"^[]^[&&]+$", "]^[&", "a"),
+            (r"^[[:alpha:]][_:]$", "a:", "1:"),
+            (r"^[^\x00-\x{1f}\pN]$", "a", "1"),
+            (r"^{a}b{,2}c{2}d{1,}$", "{a}b{,2}ccd", "{a}bbccd"),
+            (r"^\<\101\0\>$", "<A\0>", "A\0"),
+            (r"^\p{^Greek}\Q.\E$", "a.", "α."),
+        ];
+        for (source, matching, other) in cases {
+            let pattern = Pattern::new(source).expect(source);
+            assert!(pattern.is_match(matching) && !pattern.is_match(other), "{source}");
         }
-        quoted.push(character);
+        for source in ["[a", "[]", "[a-", "[z-a]", r"\1", "a\\"] {
+            assert!(Pattern::new(source).is_err(), "{source}");
+        }
     }
-    out.push_str(&regex::escape(&quoted));
 }
