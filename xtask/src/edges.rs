@@ -19,19 +19,20 @@ const NO_IO: &[&str] = &["tokio", "kube-client", "hyper"];
 const RULES: &[Rule] = &[
     Rule { name: "allotment-machinery", allowed: &[], forbidden: &["tokio", "kube-core", "k8s-openapi", "hyper"] },
     Rule { name: "allotment-pki", allowed: &[], forbidden: &["tokio", "kube-core", "k8s-openapi"] },
+    Rule { name: "allotment-cel", allowed: &["machinery"], forbidden: NO_IO },
     Rule { name: "allotment-api", allowed: &["machinery"], forbidden: NO_IO },
     Rule { name: "allotment-core", allowed: &["api", "machinery"], forbidden: NO_IO },
     Rule { name: "allotment-admission", allowed: &["core", "api", "machinery"], forbidden: NO_IO },
     Rule { name: "allotment-store", allowed: &["machinery"], forbidden: &["kube-core", "k8s-openapi", "hyper"] },
     Rule {
         name: "allotment-apiserver",
-        allowed: &["store", "machinery", "pki"],
+        allowed: &["cel", "store", "machinery", "pki"],
         forbidden: &["kube-core", "kube-client", "k8s-openapi"],
     },
     Rule { name: "allotment-controllers", allowed: &["core", "api", "machinery", "pki"], forbidden: &[] },
     Rule {
         name: "allotment-landscape",
-        allowed: &["admission", "apiserver", "controllers", "core", "api", "machinery", "pki", "store"],
+        allowed: &["admission", "apiserver", "cel", "controllers", "core", "api", "machinery", "pki", "store"],
         forbidden: &[],
     },
 ];

@@ -18,6 +18,7 @@ use crate::{assets, assets::Assets};
 /// The implemented areas. Other recorded areas need features that the server lacks.
 const AREAS: &[&str] = &[
     "apply",
+    "cel",
     "config",
     "create",
     "crd",
@@ -45,6 +46,7 @@ const AREAS: &[&str] = &[
 
 /// Areas that also run against a logical cluster, because they depend on its own storage, RBAC, CRDs or keys.
 const TENANT_AREAS: &[&str] = &[
+    "cel",
     "crd",
     "delete",
     "discovery",

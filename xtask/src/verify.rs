@@ -94,6 +94,7 @@ fn soak_tests() -> Result<()> {
             run(cargo().args(["test", "--release", "--locked", "-p", package, "--test", target]))
         };
         test("allotment-machinery", "hostile")?;
+        test("allotment-cel", "cel")?;
         test("allotment-apiserver", "api")
     })?;
     step("soak", || {

@@ -11,6 +11,7 @@ mod hostile;
 mod kinds;
 mod openapi;
 mod quota;
+mod rules;
 mod tenants;
 mod tokens;
 

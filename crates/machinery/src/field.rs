@@ -166,7 +166,7 @@ impl From<&Value> for BadValue {
 }
 
 impl BadValue {
-    /// Uses `text` without quoting, truncating it if it is too long.
+    /// Uses `text` without quoting, truncating it if it is too long. Messages omit an empty text.
     pub fn raw(text: impl Into<String>) -> Self {
         BadValue(truncate(text.into(), MAX_VALUE_BYTES))
     }
@@ -274,7 +274,7 @@ impl FieldError {
             FieldErrorKind::Internal => ("Internal error", None),
         };
         let mut text = title.to_owned();
-        if let Some(BadValue(formatted)) = value {
+        if let Some(BadValue(formatted)) = value.filter(|value| !value.0.is_empty()) {
             text.extend([": ", formatted]);
         }
         if !self.detail.is_empty() {

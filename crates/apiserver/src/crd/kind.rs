@@ -12,10 +12,10 @@ use allotment_pki::token_digest;
 use allotment_store::Entry;
 use base64::Engine;
 
-use super::scale;
 use super::schema::{CustomSchema, Source};
 use super::spec::{self, VersionSpec};
 use super::status::is_terminating;
+use super::{rules, scale};
 use crate::registry::{Column, Kind, Operation, Scale, Strategy, Subresources, Version, Warnings};
 
 /// The strategy for custom resources.
@@ -140,8 +140,9 @@ pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner
         versions: versions
             .into_iter()
             .map(|(version, own)| {
-                let schema =
-                    CustomSchema { own, storage: Arc::clone(&storage), changed, source: source(stored, version) };
+                let source = source(stored, version);
+                let rules = version.schema().and_then(|written| rules::shared(written, &own, &source.name));
+                let schema = CustomSchema { own, storage: Arc::clone(&storage), rules, changed, source };
                 build_version(crd, version, schema)
             })
             .collect(),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use allotment_cel::Rules;
 use allotment_machinery::apply::TypeRef;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json::{self, Map, Value};
@@ -20,6 +21,8 @@ pub(super) struct CustomSchema {
     pub(super) own: Arc<schema::Schema>,
     /// The storage version's schema.
     pub(super) storage: Arc<schema::Schema>,
+    /// This version's CEL rules, if it has any.
+    pub(super) rules: Option<Arc<Rules>>,
     /// Whether objects may have been written under another schema.
     pub(super) changed: bool,
     pub(super) source: Source,
@@ -90,6 +93,10 @@ impl Schema for CustomSchema {
         schema::validate_status(&self.own, object, old)
     }
 
+    fn validate_rules(&self, old: Option<&Map>, object: &Map, errors: &mut Vec<FieldError>) -> Vec<String> {
+        self.rules.as_ref().map(|rules| rules.validate(object, old, errors)).unwrap_or_default()
+    }
+
     fn validate_parts(&self, old: Option<&Map>, object: &Map) -> Vec<FieldError> {
         schema::validate_parts(&self.own, object, old)
     }
@@ -131,12 +138,14 @@ mod tests {
     fn reads_use_storage_version_defaults() {
         let storage = schema(r#"{"a":{"type":"string"},"s":{"type":"string","default":"stored"}}"#);
         let own = schema(r#"{"a":{"type":"string"},"b":{"type":"string","default":"own"}}"#);
-        let other = CustomSchema { own, storage: Arc::clone(&storage), changed: false, source: Source::default() };
+        let other =
+            CustomSchema { own, storage: Arc::clone(&storage), rules: None, changed: false, source: Source::default() };
         let mut read = object(r#"{"a":"1","gone":1}"#);
         assert!(other.reads_need_work());
         other.read_stored(&mut read);
         assert_eq!(read, object(r#"{"a":"1"}"#));
-        let stored = CustomSchema { own: Arc::clone(&storage), storage, changed: true, source: Source::default() };
+        let stored =
+            CustomSchema { own: Arc::clone(&storage), storage, rules: None, changed: true, source: Source::default() };
         let mut read = object(r#"{"a":"1","gone":1}"#);
         stored.read_stored(&mut read);
         assert_eq!(read, object(r#"{"a":"1","s":"stored"}"#));

@@ -323,6 +323,8 @@ fn validate(resource: &RegisteredResource, object: &Map) -> Result<(), ApiError>
         let rule = resource.kind.strategy.name_rule();
         errors.splice(0..0, rules::validate_create(metadata, resource.kind.namespaced, rule));
     }
+    // Only updates have warnings, which are about unchanged values.
+    resource.version().schema.validate_rules(None, object, &mut errors);
     if errors.is_empty() {
         return Ok(());
     }

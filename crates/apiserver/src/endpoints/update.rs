@@ -283,7 +283,7 @@ async fn prepare_update(
         // A replica count outside the schema increments the generation and is then pruned.
         resource.version().schema.decode(&mut object).map_err(|error| ApiError::bad_request(error.message))?;
     }
-    validate(resource, operation, old, &object, name)?;
+    validate(cx, resource, operation, old, &object, name)?;
     for text in resource.kind.strategy.warnings(operation, &object) {
         cx.warn(text);
     }
@@ -347,6 +347,7 @@ fn update_generation(
 }
 
 fn validate(
+    cx: &Context,
     resource: &RegisteredResource,
     operation: Operation<'_>,
     old: &Map,
@@ -370,6 +371,9 @@ fn validate(
         _ => schema.validate(Some(old), new),
     });
     errors.extend(resource.kind.strategy.validate(operation, new));
+    for text in schema.validate_rules(Some(old), new, &mut errors) {
+        cx.warn(text);
+    }
     if errors.is_empty() {
         Ok(())
     } else {

@@ -72,7 +72,7 @@ pub trait Schema: Debug + Send + Sync + 'static {
         self.default(object);
     }
 
-    /// Validates the object against the schema (422). `old` is used for ratcheting and transition rules.
+    /// Validates the object against the schema (422). `old` is used for ratcheting.
     fn validate(&self, _old: Option<&Map>, _object: &Map) -> Vec<FieldError> {
         Vec::new()
     }
@@ -80,6 +80,12 @@ pub trait Schema: Debug + Send + Sync + 'static {
     /// Validates an update of the status subresource (422).
     fn validate_status(&self, old: &Map, object: &Map) -> Vec<FieldError> {
         self.validate(Some(old), object)
+    }
+
+    /// Evaluates the CEL rules after all other validations, whose results are in `errors`. Appends the violations (422)
+    /// and returns warnings.
+    fn validate_rules(&self, _old: Option<&Map>, _object: &Map, _errors: &mut Vec<FieldError>) -> Vec<String> {
+        Vec::new()
     }
 
     /// Validates only embedded resources and list uniqueness (422). This subset of [`Schema::validate`] also runs for

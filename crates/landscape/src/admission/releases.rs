@@ -1,4 +1,4 @@
-//! The admission plugin of ClusterVersions. It stands in for a CEL rule, which the embedded API server cannot evaluate.
+//! The admission plugin of ClusterVersions. It protects the profile even if the installed CRD has no CEL rule for it.
 
 use allotment_admission::Denial;
 use allotment_api::releases::names::GROUP;

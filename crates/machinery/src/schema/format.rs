@@ -57,7 +57,7 @@ pub(super) fn effective<'a>(kind: &str, format: &'a str) -> &'a str {
 }
 
 /// Returns whether `text` matches `format`. An unknown format matches everything.
-pub(super) fn matches(format: &str, text: &str) -> bool {
+pub fn matches(format: &str, text: &str) -> bool {
     match strip_dashes(format).as_str() {
         "bsonobjectid" => text.len() == 24 && all_hex(text),
         "byte" => is_base64(text),

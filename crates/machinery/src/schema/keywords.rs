@@ -64,7 +64,6 @@ fn check_node(schema: Raw<'_>, context: Context, path: &Path, report: &mut Repor
     }
     check_extensions(schema, path, report);
     check_list_extensions(schema, path, report);
-    reject_cel_rules(schema, path, report);
     check_children(schema, context, path, report);
 }
 
@@ -253,14 +252,5 @@ fn check_map_key(items: Raw<'_>, key: &str, property: Raw<'_>, path: &Path, repo
     }
     if property.flag("nullable") {
         report.forbid(path, "nullable", "this property is in x-kubernetes-list-map-keys, so it cannot be nullable");
-    }
-}
-
-/// Rejects CEL validation rules. The server cannot evaluate them yet, and ignoring them would admit invalid objects.
-fn reject_cel_rules(schema: Raw<'_>, path: &Path, report: &mut Report) {
-    let path = path.child("x-kubernetes-validations");
-    for index in 0..schema.list("x-kubernetes-validations").len() {
-        let detail = "CEL validation rules are not supported by this server; use other schema keywords instead";
-        report.errors.push(FieldError::forbidden(&path.index(index), detail));
     }
 }

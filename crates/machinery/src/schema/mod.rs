@@ -8,7 +8,7 @@
 //! resources. [`crate::metadata`] validates the top-level metadata.
 //!
 //! Recursion never goes deeper than the input value, whose depth the JSON parser limits. Patterns match in linear time.
-//! CEL rules are rejected, never ignored.
+//! A [`Schema`] does not contain the rules in `x-kubernetes-validations`. `allotment-cel` checks and evaluates them.
 
 mod default;
 mod defaults_check;
@@ -32,6 +32,7 @@ mod tests;
 
 pub use default::{apply_defaults, fill_defaults};
 pub use embedded::check_embedded_metadata;
+pub use format::matches as matches_format;
 pub use intern::Interner;
 pub use node::{Additional, Junctors, ListType, MapType, NamedSchema, Patch, Schema, SchemaRef, Shape, ValueRules};
 pub use numbers::{canonical_number, convert_integral_floats, normalise_keeping_floats, normalise_numbers};

@@ -333,9 +333,8 @@ fn rejects_non_structural_schemas() {
         ],
     );
     assert_schema_errors(
-        r#"{"a":{"type":"string","x-kubernetes-validations":[{"rule":"self != ''"}]}}"#,
-        &["properties[a].x-kubernetes-validations[0]: Forbidden: CEL validation rules are not supported by \
-             this server; use other schema keywords instead"],
+        r#"{"a":{"type":"string","allOf":[{"x-kubernetes-validations":[{"rule":"self != ''"}]}]}}"#,
+        &["properties[a].allOf[0].x-kubernetes-validations: Forbidden: must be empty to be structural"],
     );
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::fixture::{Cluster, DEFAULT, INVENTORY, STATUS, VERSION, column, config_map, config_map_path, crd, payload};
+use super::fixture::{
+    CRDS, Cluster, DEFAULT, INVENTORY, STATUS, VERSION, column, config_map, config_map_path, crd, payload,
+};
 use crate::harness::{self, Server, TestEnv, code, embedded_only};
 
 #[tokio::test]
@@ -146,8 +148,15 @@ async fn installs_into_a_new_cluster(platform: &Cluster<'_>) {
 
     let cluster = Cluster::logical(platform.env, &["--payload", &release, "--profile", "edge"]).await;
     assert_eq!(applied_profile(&cluster).await, "edge");
-    // A logical cluster has no rule against this write.
-    cluster.send("PATCH", STATUS, json!({"status": {"clusterProfile": DEFAULT, "history": null}})).await;
+    let overwrite = json!({"status": {"clusterProfile": DEFAULT, "history": null}});
+    assert_eq!(code(cluster.try_send("PATCH", STATUS, overwrite.clone()).await), 422);
+
+    // Without the CRD's rule, the next pass restores the profile.
+    let path = format!("{CRDS}/clusterversions.config.openshift.io");
+    let mut versions = cluster.get(&path).await["spec"]["versions"].take();
+    versions[0]["schema"]["openAPIV3Schema"]["properties"]["status"]["x-kubernetes-validations"] = json!([]);
+    cluster.send("PATCH", &path, json!({"spec": {"versions": versions}})).await;
+    cluster.send("PATCH", STATUS, overwrite).await;
     cluster.run(&["apply", &release]);
     let status = cluster.get(VERSION).await["status"].take();
     assert_eq!((&status["clusterProfile"], column(&status["history"], "state")), (&json!("edge"), vec!["Completed"]));

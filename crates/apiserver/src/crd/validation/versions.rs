@@ -1,5 +1,6 @@
 //! Validates a CRD's versions and the fields that they share.
 
+use allotment_cel::{Budget, check_rules};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names::dns1035_label;
@@ -78,6 +79,7 @@ fn is_shared(versions: &[VersionSpec<'_>], field: &str) -> bool {
 fn check_schemas(versions: &[VersionSpec<'_>], path: &Path, errors: &mut Vec<FieldError>) -> Vec<Option<Schema>> {
     let shared = versions_to_check(versions, "schema", path).len() == 1;
     let mut schemas = Vec::with_capacity(versions.len());
+    let mut budget = Budget::default();
     for (index, version) in versions.iter().enumerate() {
         let Some(schema) = version.schema() else {
             schemas.push(None);
@@ -90,11 +92,15 @@ fn check_schemas(versions: &[VersionSpec<'_>], path: &Path, errors: &mut Vec<Fie
         if version.has_status() && first {
             errors.extend(check_root(schema, &schema_path));
         }
-        let (schema, found) = read_structural(schema, &schema_path);
-        schemas.push(schema);
+        let (parsed, found) = read_structural(schema, &schema_path);
         if first {
+            let is_valid = found.is_empty();
             errors.extend(found);
+            if let Some(parsed) = &parsed {
+                errors.extend(check_rules(schema, parsed, is_valid, &schema_path, &mut budget));
+            }
         }
+        schemas.push(parsed);
     }
     schemas
 }

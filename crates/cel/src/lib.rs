@@ -1,0 +1,25 @@
+//! The Common Expression Language (CEL), as Kubernetes 1.36 configures it.
+//!
+//! [`Environment`] parses and type-checks an expression, and the resulting [`Program`] evaluates it. [`Rules`] and
+//! [`check_rules`] build on them to implement `x-kubernetes-validations`.
+//!
+//! Expressions come from tenants. Their size and depth are limited before parsing, and a [`Budget`] limits the time and
+//! memory of both compilation and evaluation. This crate performs no I/O and reads no clock.
+
+mod budget;
+mod check;
+mod declaration;
+mod error;
+mod estimate;
+mod evaluate;
+mod library;
+mod node;
+mod parse;
+mod program;
+mod rules;
+mod value;
+
+pub use budget::Budget;
+pub use error::{CompileError, EvalError};
+pub use program::{Environment, Program, ResultType};
+pub use rules::{Rules, check_rules};

@@ -1,0 +1,132 @@
+//! Validation rules in schemas: their definitions, transition rules, ratcheting and messages.
+
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+
+use crate::{definition_errors, object, object_errors, parse, root_schema};
+
+/// Parses the schema of `spec`, in which `rules` abbreviates `x-kubernetes-validations`.
+fn schema(spec: &str) -> Value {
+    root_schema(parse(&spec.replace("rules:", "x-kubernetes-validations:")))
+}
+
+/// Checks that the schema of `spec` has one error for each expected fragment.
+#[track_caller]
+fn check_definition(spec: &str, expected: &[&str]) {
+    let errors = definition_errors(&schema(spec));
+    let matches =
+        errors.len() == expected.len() && errors.iter().zip(expected).all(|(error, text)| error.contains(text));
+    assert!(matches, "{errors:#?}");
+}
+
+#[track_caller]
+fn check(spec: &str, old: Option<&str>, new: &str, expected: &[&str]) {
+    check_definition(spec, &[]);
+    let old = old.map(|old| object(parse(old)));
+    assert_eq!(object_errors(&schema(spec), &object(parse(new)), old.as_ref()), expected);
+}
+
+fn keyed_list(rule: &str) -> String {
+    format!(
+        "{{type: array, maxItems: 9, x-kubernetes-list-type: map, x-kubernetes-list-map-keys: [k], items: {{type: \
+         object, required: [k], properties: {{k: {{type: integer}}, \
+         v: {{type: integer, rules: [{{rule: {rule}}}]}}}}}}}}"
+    )
+}
+
+#[test]
+fn malformed_rules_are_rejected() {
+    check_definition(r#"{type: integer, rules: [{rule: "true &&\ntrue"}]}"#, &["message must be specified"]);
+    check_definition("{type: integer, rules: [{rule: 'true', messageExpression: ' '}]}", &["must be non-empty"]);
+    check_definition("{x-kubernetes-preserve-unknown-fields: true, rules: [{rule: 'true'}]}", &["with a type"]);
+    for path in ["a", ".b", ".a.", ".a[0]", "['a'", ".a.b"] {
+        let rules = format!("[{{rule: 'true', fieldPath: \"{path}\"}}]");
+        let spec = format!("{{type: object, properties: {{a: {{type: integer}}}}, rules: {rules}}}");
+        check_definition(&spec, &["must be a valid path"]);
+    }
+}
+
+#[test]
+fn old_self_requires_items_with_keys() {
+    check_definition(&keyed_list("self == oldSelf"), &[]);
+    let spec = format!("{{type: array, maxItems: 9, items: {}}}", keyed_list("self == oldSelf"));
+    check_definition(&spec, &["uncorrelatable portion of the schema within properties[spec]"]);
+}
+
+#[test]
+fn defaults_must_satisfy_the_rules() {
+    check_definition("{type: integer, default: 1, rules: [{rule: self > 0}, {rule: self == oldSelf}]}", &[]);
+    let expected = "properties[spec].default: Invalid value: 0: failed rule: self > 0";
+    check_definition("{type: integer, default: 0, rules: [{rule: self > 0}]}", &[expected]);
+    let spec = "{type: integer, default: 0, rules: [{rule: oldSelf.hasValue(), optionalOldSelf: true}]}";
+    check_definition(spec, &["failed rule: oldSelf.hasValue()"]);
+}
+
+#[test]
+fn estimated_cost_depends_on_declared_limits() {
+    let spec = |limit: u32| {
+        let rules = "[{rule: 'self.all(x, self.exists(y, x < y))'}]";
+        format!("{{type: array, maxItems: {limit}, items: {{type: integer}}, rules: {rules}}}")
+    };
+    check_definition(&spec(1000), &[]);
+    check_definition(&spec(2000), &["estimated rule cost exceeds budget by factor of 2.0x"]);
+}
+
+#[test]
+fn transition_rules_need_an_old_value() {
+    let spec = "{type: integer, nullable: true, rules: [{rule: self > oldSelf}]}";
+    check(spec, None, "1", &[]);
+    check(spec, Some("null"), "1", &[]);
+    check(spec, Some("2"), "null", &[]);
+    check(spec, Some("1"), "1", &["spec: Invalid value: 1: failed rule: self > oldSelf"]);
+    let expected = "spec[1].v: Invalid value: 1: failed rule: self >= oldSelf";
+    check(&keyed_list("self >= oldSelf"), Some("[{k: 1, v: 5}]"), "[{k: 2, v: 0}, {k: 1, v: 1}]", &[expected]);
+    let spec =
+        "{type: object, additionalProperties: {type: integer, rules: [{rule: self == oldSelf, message: fixed}]}}";
+    check(spec, Some("{a: 1}"), "{a: 2, b: 3}", &["spec[a]: Invalid value: 2: fixed"]);
+}
+
+#[test]
+fn unchanged_values_are_ratcheted() {
+    let (old, new) = ("[{k: 1, v: 0}, {k: 2, v: 1}]", "[{k: 2, v: -1}, {k: 1, v: 0}]");
+    let error = "spec[0].v: Invalid value: -1: failed rule: self > 0";
+    let warning = "warning: spec[1].v: Invalid value: 0: failed rule: self > 0";
+    check(&keyed_list("self > 0"), Some(old), new, &[error, warning]);
+
+    // The items of an atomic list are ratcheted only if the whole list is unchanged.
+    let spec = "{type: array, items: {type: integer, rules: [{rule: self > 0, message: small}]}}";
+    check(spec, Some("[0]"), "[0]", &["warning: spec[0]: Invalid value: 0: small"]);
+    check(spec, Some("[0]"), "[0, 1]", &["spec[0]: Invalid value: 0: small"]);
+
+    let spec = "{type: integer, rules: [{rule: 1 / self > 0}]}";
+    check(spec, Some("0"), "0", &["spec: Invalid value: \"integer\": division by zero evaluating rule: 1 / self > 0"]);
+}
+
+#[test]
+fn violations_use_the_message_reason_and_field_path() {
+    let cases = [
+        (r#"messageExpression: "' %d keys '.format([size(self.m)])""#, "spec: Invalid value: 1 keys"),
+        (r#"messageExpression: "self.m['b']", message: fallback"#, "spec: Invalid value: fallback"),
+        (r#"messageExpression: "'a\\nb'""#, "spec: Invalid value: failed rule: false"),
+        (r#"reason: FieldValueForbidden, fieldPath: ".m['a.b']""#, "spec.m[a.b]: Forbidden: failed rule: false"),
+        ("reason: FieldValueDuplicate", "spec: Duplicate value"),
+    ];
+    for (fields, expected) in cases {
+        let map = "{type: object, additionalProperties: {type: string}}";
+        let spec = format!("{{type: object, properties: {{m: {map}}}, rules: [{{rule: 'false', {fields}}}]}}");
+        check(&spec, None, "{m: {a: x}}", &[expected]);
+    }
+}
+
+#[test]
+fn rules_that_do_not_compile_reject_objects() {
+    let errors = object_errors(&schema("{type: integer, rules: [{rule: nothing}]}"), &object(json!(1)), None);
+    assert!(matches!(&errors[..], [error] if error.contains("rule compile error")), "{errors:?}");
+}
+
+#[test]
+fn all_rules_of_an_object_share_one_budget() {
+    let source = schema("{type: array, items: {type: integer, rules: [{rule: 'lists.range(self).size() > 0'}]}}");
+    let errors = object_errors(&source, &object(Value::Array(vec![json!(500_000); 30])), None);
+    assert!(matches!(&errors[..], [error] if error.contains("running out of cost budget")), "{errors:?}");
+}
