@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::{ACCESS_NAMESPACE, TENANT_REVOKED};
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{Cluster, DeletionPolicy};
 use serde_json::Value;
 
 use super::names::enforced_prefixes;
@@ -74,9 +74,12 @@ pub fn decide_revocation<'a>(
 }
 
 /// Returns the write that records the revocation of a dedicated Cluster's former tenant, or `None` if none is due.
+///
+/// A retained Cluster keeps all of its objects.
 pub fn mark_tenant_revoked(cluster: &Cluster) -> Option<Write> {
     let [tenant] = &cluster.spec.tenants[..] else { return None };
     let is_due = cluster.spec.dedicated == Some(true)
+        && cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle)
         && tenant.released
         && annotation(&cluster.metadata, TENANT_REVOKED) != Some(tenant.request_uid.as_str());
     let mark = || BTreeMap::from([(TENANT_REVOKED, Some(tenant.request_uid.clone()))]);

@@ -45,13 +45,11 @@ async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<Strin
         return Ok(format!("Released cluster {name}. It is shared, so your namespaces remain in it."));
     }
     let policy = cluster.as_ref().map_or(Some(resolved.deletion_policy), |cluster| cluster.spec.deletion_policy);
-    let caveat = match cluster.as_ref().is_some_and(|cluster| !request_status::is_logical(cluster)) {
-        true => "\nwarning: ServiceAccounts that you created in it keep working while it exists",
-        false => "",
-    };
+    let caveat = "\nwarning: ServiceAccounts that you created in it keep working while it exists";
     if policy != Some(DeletionPolicy::WhenIdle) {
         return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data.{caveat}"));
     }
+    let caveat = if cluster.as_ref().is_none_or(request_status::is_logical) { "" } else { caveat };
     if let Some(cluster) = cluster
         && delete_now(scope, &cluster, request).await?
     {
