@@ -125,18 +125,20 @@ impl Engine<'_> {
         recorder.save_inventory(&intent).await?;
         let generation = recorder.ensure_cluster_version().await?;
         let inputs = StatusInputs { accepted: &accepted, inventory: &intent, rejection, generation };
-        let pass = Pass::new(self.client, &plan, intent.clone(), self.options.no_wait);
-        self.report(&mut recorder, inputs, Phase::Running, &pass.progress()).await?;
+        let progress = Progress { total: plan.tasks.len(), ..Progress::default() };
+        self.report(&mut recorder, inputs, Phase::Running, &progress).await?;
 
         let unmanaged = recorder.record.unmanaged();
+        let pass = Pass::new(recorder, &plan, intent.clone(), self.options.no_wait);
         let result = tokio::select! {
             biased;
             result = self.run(&pass, &unmanaged) => result,
             never = self.show_progress(&pass) => match never {},
-            never = self.report_progress(&mut recorder, inputs, &pass) => match never {},
+            never = self.report_progress(inputs, &pass) => match never {},
         };
 
         let mut state = std::mem::take(&mut *pass.state());
+        let mut recorder = pass.recorder.into_inner();
         (self.on_progress)(&state.progress);
         state.inventory.release.complete |= result.is_ok();
         state.inventory.release.installed |= result.is_ok();
@@ -188,15 +190,11 @@ impl Engine<'_> {
         }
     }
 
-    async fn report_progress(
-        &self,
-        recorder: &mut Recorder<'_>,
-        inputs: StatusInputs<'_>,
-        pass: &Pass<'_>,
-    ) -> Infallible {
+    async fn report_progress(&self, inputs: StatusInputs<'_>, pass: &Pass<'_>) -> Infallible {
         loop {
             sleep(STATUS_INTERVAL).await;
-            if let Err(error) = self.report(recorder, inputs, Phase::Running, &pass.progress()).await {
+            let mut recorder = pass.recorder.lock().await;
+            if let Err(error) = self.report(&mut recorder, inputs, Phase::Running, &pass.progress()).await {
                 debug!(%error, "failed to report the progress");
             }
         }

@@ -1,10 +1,13 @@
 //! Runs the tasks of a plan: writes the objects that have changed, and waits for them.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_core::releases::ObjectId;
-use allotment_core::releases::apply::{ApplyError, Inventory, Plan, Progress, Readiness, ReadinessCheck, Task, Wait};
+use allotment_core::releases::apply::{
+    ApplyError, Entry, Inventory, Plan, Progress, Readiness, ReadinessCheck, Task, Wait,
+};
 use allotment_core::releases::graph::Mode;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -15,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::body::render_body;
 use super::objects::Object;
+use super::record::Recorder;
 use super::{fingerprint, version_crd};
 use crate::framework::{Operation, is_conflict};
 
@@ -27,6 +31,7 @@ const RECONCILE_WORKERS: usize = 2;
 pub(super) struct Pass<'a> {
     pub(super) client: &'a Client,
     pub(super) plan: &'a Plan,
+    pub(super) recorder: tokio::sync::Mutex<Recorder<'a>>,
     no_wait: bool,
     requests: Semaphore,
     /// Signals that each task has finished.
@@ -44,6 +49,8 @@ pub(super) struct PassState {
     /// The number of objects that were applied or deleted.
     pub(super) written: usize,
     pub(super) pruned: Vec<ObjectId>,
+    /// The entries of the deletions and Jobs that have finished since the last checkpoint.
+    pub(super) unsaved: BTreeMap<ObjectId, Entry>,
     errors: Vec<(usize, ApplyError)>,
     /// The checks that run after the last stage.
     deferred: Vec<(usize, ReadinessCheck)>,
@@ -62,11 +69,12 @@ impl From<ApplyError> for Stop {
 }
 
 impl<'a> Pass<'a> {
-    pub(super) fn new(client: &'a Client, plan: &'a Plan, inventory: Inventory, no_wait: bool) -> Self {
+    pub(super) fn new(recorder: Recorder<'a>, plan: &'a Plan, inventory: Inventory, no_wait: bool) -> Self {
         let progress = Progress { total: plan.tasks.len(), ..Progress::default() };
         Pass {
-            client,
+            client: recorder.client,
             plan,
+            recorder: tokio::sync::Mutex::new(recorder),
             no_wait,
             requests: Semaphore::new(MAX_CONCURRENCY),
             finished: plan.tasks.iter().map(|_| CancellationToken::new()).collect(),
@@ -104,14 +112,32 @@ impl<'a> Pass<'a> {
     }
 
     async fn run_chain(&self, chain: &[usize]) {
-        for &index in chain {
-            if let Err(stop) = self.run_task(index).await {
+        let is_delete = |index: usize| self.plan.tasks[index].manifest.is_delete();
+        for (position, &index) in chain.iter().enumerate() {
+            let mut result = self.run_task(index).await;
+            // Deletions never wait, so consecutive ones share a checkpoint.
+            if is_delete(index) && !chain.get(position + 1).is_some_and(|&next| is_delete(next)) {
+                result = result.and(self.checkpoint().await.map_err(Stop::from));
+            }
+            if let Err(stop) = result {
                 self.record_stop(index, stop);
                 if !self.is_reconciling() {
                     return;
                 }
             }
         }
+    }
+
+    /// Stores the finished deletions and Jobs, which an interrupted pass must not repeat. Chains that arrive during a
+    /// write share the next one.
+    async fn checkpoint(&self) -> Result<(), ApplyError> {
+        let mut recorder = self.recorder.lock().await;
+        let entries = std::mem::take(&mut self.state().unsaved);
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let release = self.state().inventory.release.clone();
+        recorder.save_entries(&release, &entries).await
     }
 
     async fn run_task(&self, index: usize) -> Result<(), Stop> {
@@ -176,6 +202,13 @@ impl<'a> Pass<'a> {
         }
     }
 
+    fn set_completed(&self, job: &Task) {
+        self.set_fingerprint(job, fingerprint::COMPLETED.to_owned());
+        let mut state = self.state();
+        let entry = state.inventory.objects.get(&job.id).cloned();
+        state.unsaved.extend(entry.map(|entry| (job.id.clone(), entry)));
+    }
+
     /// Waits until the object passes `check`, and marks the task as finished.
     async fn finish(&self, index: usize, check: Option<ReadinessCheck>) -> Result<(), Stop> {
         if let Some(check) = check {
@@ -183,7 +216,8 @@ impl<'a> Pass<'a> {
             self.state().progress.waiting.remove(&index);
             waited?;
             if check == ReadinessCheck::Job {
-                self.set_fingerprint(&self.plan.tasks[index], fingerprint::COMPLETED.to_owned());
+                self.set_completed(&self.plan.tasks[index]);
+                self.checkpoint().await?;
             }
         }
         self.state().progress.done += 1;

@@ -1,9 +1,12 @@
 //! Reads and writes a cluster's inventory and ClusterVersion.
 
+use std::collections::BTreeMap;
+
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, INVENTORY, NAMESPACE};
 use allotment_api::releases::{ClusterVersion, ClusterVersionSpec, ClusterVersionStatus};
-use allotment_core::releases::apply::{ApplyError, ClusterRecord, Inventory};
+use allotment_core::releases::ObjectId;
+use allotment_core::releases::apply::{AcceptedRelease, ApplyError, ClusterRecord, Entry, Inventory};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::api::ObjectMeta;
 use kube::{Api, Client};
@@ -61,6 +64,24 @@ impl<'a> Recorder<'a> {
             }
         }
         Err(lost_race(self.record.profile(), &own.profile))
+    }
+
+    /// Stores some entries of `release`, and keeps the results of any other writer of the same release.
+    pub(super) async fn save_entries(
+        &mut self,
+        release: &AcceptedRelease,
+        entries: &BTreeMap<ObjectId, Entry>,
+    ) -> Result<(), ApplyError> {
+        for _ in 0..MAX_CONFLICTS {
+            let stored = self.record.inventory.clone();
+            let Some(mut inventory) = stored.filter(|stored| stored.release.is_same(release)) else { break };
+            inventory.objects.extend(entries.clone());
+            if self.record.inventory.as_ref() == Some(&inventory) || self.write_inventory(&inventory).await? {
+                return Ok(());
+            }
+            *self = Recorder::observe(self.client).await?;
+        }
+        Err(lost_race(self.record.profile(), &release.profile))
     }
 
     /// Writes the inventory once. Returns `false` if another writer came first.

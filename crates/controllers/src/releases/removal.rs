@@ -26,7 +26,9 @@ impl Pass<'_> {
         if is_deleted {
             (entry.state, entry.fingerprint) = (ObjectState::Deleted, String::new());
         }
-        self.state().inventory.objects.insert(id.clone(), entry);
+        let mut state = self.state();
+        state.unsaved.insert(id.clone(), entry.clone());
+        state.inventory.objects.insert(id.clone(), entry);
         Ok(())
     }
 

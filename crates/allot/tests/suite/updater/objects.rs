@@ -29,6 +29,7 @@ pub(super) async fn manage_objects(cluster: &Cluster<'_>) {
     stops_at_a_failure(cluster).await;
     deletes_nothing_by_accident(cluster).await;
     runs_a_job_once_and_repairs_past_a_failure(cluster).await;
+    remembers_deletions_and_jobs_of_a_killed_pass(cluster).await;
 }
 
 /// Returns a release whose Namespace and CRD come after the objects that need them.
@@ -167,18 +168,14 @@ async fn deletes_nothing_by_accident(cluster: &Cluster<'_>) {
 
 async fn runs_a_job_once_and_repairs_past_a_failure(cluster: &Cluster<'_>) {
     const JOB: &str = "/apis/batch/v1/namespaces/shop/jobs/migrate";
-    let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "migrate"}]});
     let manifests = [
         ("10_a", manifest("v1", "ConfigMap", "shop/held", json!({"metadata": {"finalizers": ["shop.example/hold"]}}))),
-        ("20_a", manifest("batch/v1", "Job", "shop/migrate", json!({"spec": {"template": {"spec": pod}}}))),
+        ("20_a", job("shop/migrate")),
         ("30_a", config_map("shop/late", json!({}))),
     ];
     let release = payload(cluster.env, "6.0.0", &manifests);
     cluster.run(&["apply", &release, "--no-wait"]);
-    let conditions = ["SuccessCriteriaMet", "Complete"].map(|kind| json!({"type": kind, "status": "True"}));
-    let time = "2020-01-01T00:00:00Z";
-    let status = json!({"conditions": conditions, "succeeded": 1, "startTime": time, "completionTime": time});
-    cluster.send("PATCH", &format!("{JOB}/status"), json!({"status": status})).await;
+    complete_job(cluster, JOB).await;
     cluster.run(&["apply", &release]);
     for path in [JOB, &config_map_path("shop/held"), &config_map_path("shop/late")] {
         cluster.send("DELETE", &format!("{path}?propagationPolicy=Background"), Value::Null).await;
@@ -186,4 +183,50 @@ async fn runs_a_job_once_and_repairs_past_a_failure(cluster: &Cluster<'_>) {
     cluster.fails(&["apply", &release], "shop/held is terminating");
     assert_eq!(cluster.get(JOB).await, Value::Null);
     assert!(cluster.get(&config_map_path("shop/late")).await.is_object());
+}
+
+async fn remembers_deletions_and_jobs_of_a_killed_pass(cluster: &Cluster<'_>) {
+    const JOB: &str = "/apis/batch/v1/namespaces/shop/jobs/once";
+    let manifests = [
+        ("10_a", job("shop/once")),
+        ("20_a", manifest("config.openshift.io/v1", "ClusterOperator", "first", json!({}))),
+        ("30_a", marked("delete", config_map("shop/late", json!({})))),
+        ("30_a", config_map("shop/second", json!({}))),
+        ("30_a", manifest("config.openshift.io/v1", "ClusterOperator", "second", json!({}))),
+    ];
+    let release = payload(cluster.env, "7.0.0", &manifests);
+    let start = || {
+        let mut command = tokio::process::Command::from(cluster.command(&["apply", &release]));
+        command.kill_on_drop(true).spawn().expect("allot runs")
+    };
+    let mut pass = start();
+    cluster.wait_for(JOB, Value::is_object).await;
+    complete_job(cluster, JOB).await;
+    cluster.wait_for("/apis/config.openshift.io/v1/clusteroperators/first", Value::is_object).await;
+    pass.kill().await.expect("the pass is waiting");
+    cluster.send("DELETE", &format!("{JOB}?propagationPolicy=Background"), Value::Null).await;
+
+    let available = json!({"status": {"conditions": [{"type": "Available", "status": "True"}],
+        "versions": [{"name": "operator", "version": "7.0.0"}]}});
+    cluster.send("PATCH", "/apis/config.openshift.io/v1/clusteroperators/first/status", available).await;
+    let mut pass = start();
+    cluster.wait_for(&config_map_path("shop/second"), Value::is_object).await;
+    pass.kill().await.expect("the pass is waiting");
+    cluster.send("POST", "/api/v1/namespaces/shop/configmaps", config_map("shop/late", json!({}))).await;
+
+    cluster.run(&["apply", &release, "--no-wait"]);
+    assert_eq!(cluster.get(JOB).await, Value::Null);
+    assert!(cluster.get(&config_map_path("shop/late")).await.is_object());
+}
+
+fn job(name: &str) -> Value {
+    let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "migrate"}]});
+    manifest("batch/v1", "Job", name, json!({"spec": {"template": {"spec": pod}}}))
+}
+
+async fn complete_job(cluster: &Cluster<'_>, path: &str) {
+    let conditions = ["SuccessCriteriaMet", "Complete"].map(|kind| json!({"type": kind, "status": "True"}));
+    let time = "2020-01-01T00:00:00Z";
+    let status = json!({"conditions": conditions, "succeeded": 1, "startTime": time, "completionTime": time});
+    cluster.send("PATCH", &format!("{path}/status"), json!({"status": status})).await;
 }
