@@ -227,7 +227,8 @@ impl<'a> Fields<'a> {
         for (key, value) in given.and_then(Value::as_object).into_iter().flat_map(json::Map::iter) {
             match value.as_str() {
                 None => self.reject_type(&format!("metadata.annotations[{key}]"), value),
-                Some(text) if key == DELETE && text != "true" => {
+                // Ignoring a misspelled value would keep a deleted object, or overwrite a user's data.
+                Some(text) if text != "true" && (key == DELETE || (key == CREATE_ONLY && text != "false")) => {
                     self.errors
                         .push(format!("metadata.annotations[{key}] is {text:?}; set it to \"true\" or remove it"));
                 }

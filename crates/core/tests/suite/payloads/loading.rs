@@ -108,6 +108,7 @@ fn rejects_unusable_payloads() {
         (FILE, HEADER, "release-metadata: the file is missing"),
         ("release-manifests/release-metadata", r#"{"version": "v1"}"#, "not a semantic version"),
         ("a.yaml", "# empty", "has no manifests"),
+        ("a.yaml", &config_map("a", "default;create-only=True"), "create-only] is \"True\""),
         ("a.yaml", &aliases, "aliases enlarge the file"),
         ("a.yaml", &"a\n---\n".repeat(2000), "too many errors"),
     ] {
