@@ -50,6 +50,9 @@ impl PayloadCache {
         };
         let payload = slot.get_or_try_init(load).await?.clone();
         let release = payload.select(&settings.selector).map_err(|error| error.to_string())?;
+        if let Some(cause) = payload.unknown_capability(&settings.selector) {
+            return Err(format!("capabilities: {cause}"));
+        }
         let objects = release.manifests.iter().map(|manifest| manifest.id.clone()).collect();
         let desired =
             Desired { revision: settings.revision(&payload.info), profile: settings.selector.profile.to_string() };

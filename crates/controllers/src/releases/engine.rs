@@ -100,6 +100,9 @@ impl Engine<'_> {
         let ApplyOptions { selector, origin, prune, force, is_fleet, .. } = self.options;
         let mut accepted = record.accept(payload, selector, origin.unwrap_or(ProfileOrigin::Flag), self.rule)?;
         accepted.record.is_fleet = *is_fleet;
+        if let Some(cause) = accepted.unknown_capability.as_ref().filter(|_| *prune && !force) {
+            return Err(ApplyError::invalid(format!("cannot prune: {cause}")));
+        }
         if !force && !is_fleet {
             record.check_takeover(&accepted.record, *prune)?;
             if !self.is_continuous {

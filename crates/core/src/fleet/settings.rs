@@ -7,7 +7,7 @@ use allotment_machinery::duration::Duration as GoDuration;
 use allotment_machinery::field::{FieldError, Path};
 
 use super::Revision;
-use crate::releases::{FeatureSet, ProfileChoice, ReleaseInfo, Selector, expand_capabilities};
+use crate::releases::{FeatureSet, ProfileChoice, ReleaseInfo, Selector, expand_capabilities, intended_capability};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Length of `sha256:` and the digits that stand in for the version of a plain directory.
@@ -78,6 +78,13 @@ pub fn validate_release(release: Option<&FleetRelease>) -> Vec<FieldError> {
     if payload.contains(char::is_control) || !is_absolute(payload) {
         let detail = "must be an absolute path on the platform's host, or an image reference with a registry host";
         errors.push(invalid("payload", payload, &detail));
+    }
+    // Without pruning, the check waits for the payload, whose own capabilities can resemble OpenShift's.
+    for name in release.capabilities.iter().flatten().filter(|_| release.prune) {
+        if let Some(intended) = intended_capability(name.trim()) {
+            let detail = format!("use {intended}, or pruning would delete the objects of that capability");
+            errors.push(invalid("capabilities", name, &detail));
+        }
     }
     errors
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::SelectorError;
+use super::inclusion::CAPABILITY;
+use super::{Payload, PayloadError, Selector, SelectorError};
 
 /// The names of the baseline sets. Each one contains those before it.
 pub const CAPABILITY_SETS: [&str; 10] =
@@ -47,6 +48,27 @@ pub fn intended_capability(name: &str) -> Option<String> {
         return None;
     }
     known.into_iter().find(|known| strsim::osa_distance(&known.to_lowercase(), &name.to_lowercase()) <= 1)
+}
+
+impl Payload {
+    /// Describes an enabled capability that neither OpenShift nor this payload has. A misspelled name disables the
+    /// intended capability.
+    pub fn unknown_capability(&self, selector: &Selector) -> Option<String> {
+        let known = known_capabilities();
+        let mut others = selector.capabilities.as_ref()?.difference(&known).peekable();
+        others.peek()?;
+        let named = self.named_capabilities(selector).ok()?;
+        let name = others.find(|name| !named.contains(*name))?;
+        let fix = intended_capability(name).map_or("correct or remove it".to_owned(), |it| format!("use {it}"));
+        Some(format!("{name:?} is not a known capability, and no manifest names it; {fix}"))
+    }
+
+    /// Returns the capabilities that any manifest names.
+    pub(super) fn named_capabilities(&self, selector: &Selector) -> Result<BTreeSet<String>, PayloadError> {
+        let decisions = self.explain(selector)?;
+        let lists = decisions.iter().filter_map(|it| it.manifest.annotations.get(CAPABILITY));
+        Ok(lists.flat_map(|list| list.split_terminator('+')).map(str::to_owned).collect())
+    }
 }
 
 fn members(set: &str) -> Option<BTreeSet<String>> {

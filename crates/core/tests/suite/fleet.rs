@@ -268,6 +268,9 @@ fn validates_the_spec() {
     for payload in ["/srv/a b", "oci:/srv/a:1", "oci://example.com/a", "example.com/a:1", "http://localhost:5000/a"] {
         assert_eq!(errors(json!({"payload": payload})), [], "{payload}");
     }
+    for (name, prune, count) in [("console", true, 1), ("console", false, 0), ("Console", true, 0), ("Own", true, 0)] {
+        assert_eq!(errors(json!({"payload": "/srv", "capabilities": [name], "prune": prune})).len(), count, "{name}");
+    }
     let payloads = ["a", "a/b", "./a", "../a", "oci:a.b/c", "/a\n"].map(|payload| ("payload", payload));
     let others = [("clusterProfile", "a b"), ("featureSet", "default"), ("timeout", "0s"), ("timeout", "5")];
     for (field, value) in payloads.into_iter().chain(others) {

@@ -163,6 +163,7 @@ async fn deletes_nothing_by_accident(cluster: &Cluster<'_>) {
     let plain = tempfile::tempdir().expect("a directory");
     std::fs::write(plain.path().join("a.json"), kept.1.to_string()).expect("a manifest");
     cluster.fails(&["apply", plain.path().to_str().expect("UTF-8"), "--prune"], "plain directory");
+    cluster.fails(&["apply", &rollback, "--prune", "--capabilities", "console"], "cannot prune");
     assert_eq!(cluster.get("/api/v1/namespaces/shop").await["status"]["phase"], "Active");
 }
 

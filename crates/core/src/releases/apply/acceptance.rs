@@ -1,6 +1,6 @@
 //! Decides which profile is in force on a cluster, which release it should have, and whether it accepts a payload.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::{
@@ -10,7 +10,6 @@ use allotment_api::releases::{
 use super::status::release_name;
 use super::{AcceptedRelease, ApplyError, Inventory};
 use crate::releases::graph::Mode;
-use crate::releases::inclusion::CAPABILITY;
 use crate::releases::{
     ClusterProfile, FeatureSet, ObjectId, Override, Payload, ProfileChoice, ProfileOrigin, Release, ReleaseInfo,
     Selector, enabled_capabilities,
@@ -49,6 +48,8 @@ pub struct Accepted {
     pub mismatch: Option<String>,
     /// The capabilities that the payload names.
     pub capabilities: CapabilitiesStatus,
+    /// An explanation, if an enabled capability seems to be misspelled.
+    pub unknown_capability: Option<String>,
 }
 
 impl Accepted {
@@ -154,7 +155,9 @@ impl ClusterRecord {
             let message = format!("{reason}: {name} has no {updater} under the profile {}{fix}", profile.value);
             return Err(ApplyError::new(reason, message));
         }
-        Ok(Accepted { release, record, profile, mismatch, capabilities: capabilities(payload, &selector)? })
+        let capabilities = capabilities(payload, &selector)?;
+        let unknown_capability = payload.unknown_capability(&selector);
+        Ok(Accepted { release, record, profile, mismatch, capabilities, unknown_capability })
     }
 
     fn overrides(&self) -> impl Iterator<Item = Override> {
@@ -244,9 +247,7 @@ fn feature_flags(selector: &Selector) -> BTreeMap<String, String> {
 
 /// Lists only the capabilities that the payload names, because its ClusterVersion CRD can reject any other.
 fn capabilities(payload: &Payload, selector: &Selector) -> Result<CapabilitiesStatus, ApplyError> {
-    let decisions = payload.explain(selector).map_err(ApplyError::invalid)?;
-    let lists = decisions.iter().filter_map(|it| it.manifest.annotations.get(CAPABILITY));
-    let known: BTreeSet<String> = lists.flat_map(|list| list.split_terminator('+')).map(str::to_owned).collect();
+    let known = payload.named_capabilities(selector).map_err(ApplyError::invalid)?;
     let enabled = known.intersection(selector.capabilities.as_ref().unwrap_or(&known)).cloned().collect();
     Ok(CapabilitiesStatus { enabled_capabilities: enabled, known_capabilities: known.into_iter().collect() })
 }

@@ -195,3 +195,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn finds_capabilities_that_nothing_names() {
+    let payload = super::load(&[(super::FILE, &super::config_map("a", "default;needs=Own+ingress"))]).unwrap();
+    for (name, is_unknown) in [("Own", false), ("ingress", false), ("vCurrent", false), ("own", true), ("v4.1", true)] {
+        let selector = Selector { capabilities: Some(expand_capabilities(&[name.into()])), ..Selector::default() };
+        assert_eq!(payload.unknown_capability(&selector).is_some(), is_unknown, "{name}");
+    }
+}
