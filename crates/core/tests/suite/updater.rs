@@ -112,6 +112,21 @@ fn release_of_a_fleet_is_not_taken_over() {
 }
 
 #[test]
+fn pruning_needs_every_earlier_feature_gate() {
+    let with_gates = |gates: &str| {
+        let mut inventory = Inventory::default();
+        inventory.release.feature_flags.insert("--feature-gates".to_owned(), gates.to_owned());
+        inventory
+    };
+    let record = ClusterRecord { cluster_version: None, inventory: Some(with_gates("A,B")) };
+    for (gates, prune, allowed) in
+        [("B", true, false), ("AA,B", true, false), ("B", false, true), ("A,B,C", true, true)]
+    {
+        assert_eq!(record.check_takeover(&with_gates(gates).release, prune).is_ok(), allowed, "{gates}");
+    }
+}
+
+#[test]
 fn history_is_limited_and_keeps_the_installation() {
     let (payload, selector) = (namespace_payload("other"), Selector::default());
     let accepted = ClusterRecord::default().accept(&payload, &selector, ProfileOrigin::Default, UpdaterRule::External);

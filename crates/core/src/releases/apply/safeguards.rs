@@ -14,9 +14,14 @@ impl ClusterRecord {
         if old.is_fleet {
             return stop("a fleet manages this cluster's release; change the ProviderConfig's spec.release");
         }
-        match old.feature_flags.iter().find(|(flag, _)| prune && !new.feature_flags.contains_key(*flag)) {
+        let is_repeated = |flag: &str, value: &str| {
+            new.feature_flags.get(flag).is_some_and(|values| values.split(',').any(|it| it == value))
+        };
+        let mut enabled =
+            old.feature_flags.iter().flat_map(|(flag, values)| values.split(',').map(move |value| (flag, value)));
+        match enabled.find(|(flag, value)| prune && !is_repeated(flag, value)) {
             Some((flag, value)) => {
-                stop(&format!("--prune would delete the objects that {flag}={value} added; repeat that flag"))
+                stop(&format!("--prune would delete the objects that {flag}={value} added; repeat that value"))
             }
             None => Ok(()),
         }
