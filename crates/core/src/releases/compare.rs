@@ -34,6 +34,8 @@ pub enum ChangeType {
     Removed,
     /// Its content differs.
     Changed,
+    /// Only the second release has a manifest that deletes it.
+    Deleted,
 }
 
 /// A field that differs. The values in Secrets are redacted.
@@ -60,12 +62,14 @@ pub fn compare_releases(before: &Release, after: &Release) -> Vec<ObjectChange> 
     let mut changes = Vec::new();
     for new in after.with_bootstrap() {
         match remaining.remove(&new.id.offline_key()) {
-            None => changes.push(entry(ChangeType::Added, new, Vec::new())),
-            Some(old) if old.json() == new.json() => {}
-            Some(old) => changes.push(entry(ChangeType::Changed, new, changed_fields(old, new))),
+            Some(old) if old.json() == new.json() || (old.is_delete() && new.is_delete()) => {}
+            _ if new.is_delete() => changes.push(entry(ChangeType::Deleted, new, Vec::new())),
+            Some(old) if !old.is_delete() => changes.push(entry(ChangeType::Changed, new, changed_fields(old, new))),
+            _ => changes.push(entry(ChangeType::Added, new, Vec::new())),
         }
     }
-    changes.extend(remaining.into_values().map(|old| entry(ChangeType::Removed, old, Vec::new())));
+    let removed = remaining.into_values().filter(|old| !old.is_delete());
+    changes.extend(removed.map(|old| entry(ChangeType::Removed, old, Vec::new())));
     changes
 }
 

@@ -48,6 +48,7 @@ fn text(changes: &[ObjectChange]) -> String {
             ChangeType::Added => '+',
             ChangeType::Removed => '-',
             ChangeType::Changed => '~',
+            ChangeType::Deleted => '!',
         };
         lines.push(format!("{sign} {id}"));
         for field in fields {
@@ -60,9 +61,11 @@ fn text(changes: &[ObjectChange]) -> String {
         }
     }
     if !changes.is_empty() {
-        let [added, changed, removed] = [ChangeType::Added, ChangeType::Changed, ChangeType::Removed]
-            .map(|wanted| changes.iter().filter(|object| object.change == wanted).count());
-        lines.push(format!("{added} added, {changed} changed, {removed} removed"));
+        let [added, changed, removed, deleted] =
+            [ChangeType::Added, ChangeType::Changed, ChangeType::Removed, ChangeType::Deleted]
+                .map(|wanted| changes.iter().filter(|object| object.change == wanted).count());
+        let deleted = if deleted == 0 { String::new() } else { format!(", {deleted} deleted") };
+        lines.push(format!("{added} added, {changed} changed, {removed} removed{deleted}"));
     }
     output::lines(&lines)
 }

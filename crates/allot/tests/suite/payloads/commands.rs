@@ -75,6 +75,16 @@ fn lint_and_diff_report_through_their_exit_codes() {
     assert_eq!(column(&workspace.json("release lint q", 0), "/severity"), ["warning"]);
     assert_eq!(column(&workspace.json("release lint q --strict", 1), "/severity"), ["error"]);
 
+    let mut deleted = manifest("ConfigMap", "small", &["edge"]);
+    deleted["metadata"]["annotations"]["release.openshift.io/delete"] = "true".into();
+    write_payload(&workspace, "r", "one");
+    workspace.write("r/release-manifests/c.yaml", deleted.to_string());
+    let expected = "! ConfigMap small\n0 added, 0 changed, 0 removed, 1 deleted\n";
+    assert_eq!(workspace.run("release diff p r --profile edge", 1).0, expected);
+    workspace.run("release diff r p --profile edge", 0);
+    assert_eq!(column(&workspace.json("release diff q r --profile edge", 1), "/change"), ["changed", "deleted"]);
+    assert_eq!(column(&workspace.json("release diff r q --profile edge", 1), "/change"), ["changed", "added"]);
+
     workspace.write("q/release-manifests/c.yaml", config_map("large"));
     assert_eq!(column(&workspace.json("release lint q", 1), "/rule"), ["Duplicate"]);
     workspace.assert_error("release diff p q", 2, "is a duplicate of release-manifests/b.yaml");
