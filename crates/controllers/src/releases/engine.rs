@@ -99,7 +99,9 @@ impl Engine<'_> {
     pub(super) fn accept(&self, record: &ClusterRecord, payload: &Payload) -> Result<Accepted, ApplyError> {
         let ApplyOptions { selector, origin, prune, force, is_fleet, .. } = self.options;
         let mut accepted = record.accept(payload, selector, origin.unwrap_or(ProfileOrigin::Flag), self.rule)?;
-        accepted.record.is_fleet = *is_fleet;
+        if *is_fleet {
+            (accepted.record.is_fleet, accepted.record.is_forced) = (true, false);
+        }
         if let Some(cause) = accepted.unknown_capability.as_ref().filter(|_| *prune && !force) {
             return Err(ApplyError::invalid(format!("cannot prune: {cause}")));
         }

@@ -14,7 +14,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::fixture::{Platform, TEAM, patch_release};
-use crate::harness::{Server, TestEnv, code, embedded_only};
+use crate::create_cluster::check_command;
+use crate::harness::{Server, TestEnv, allot, client, code, embedded_only};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/fleet/payload");
 
@@ -73,7 +74,9 @@ async fn fleet_never_prunes_a_tenants_own_release() {
     let platform = Platform::connect(&env).await;
     platform.create_fleet("late", Value::Null, 0).await;
     platform.run(&format!("create cluster own -p late --payload {EXAMPLE}"), "");
-    let cluster = platform.create_cluster("own", "late").await;
+    let kubeconfig = env.path().join("own.kubeconfig");
+    platform.run(&format!("create cluster own -p late --static --write-kubeconfig {}", kubeconfig.display()), "");
+    let cluster = client(&kubeconfig).await;
 
     let directory = env.path().join("payload");
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "fleet",
@@ -84,6 +87,14 @@ async fn fleet_never_prunes_a_tenants_own_release() {
     let config_maps = Api::<ConfigMap>::namespaced(cluster.clone(), NAMESPACE);
     config_maps.delete(INVENTORY, &Default::default()).await.expect("the write succeeds");
     platform.wait_for_states("late", &["UpToDate 2.0.0"]).await;
+    assert_eq!(operators(&cluster).await.len(), 3);
+
+    let apply = format!("release apply {EXAMPLE} --force");
+    check_command(allot(&env).env("KUBECONFIG", &kubeconfig), &apply, 0, "Applied 1.0.0");
+    let next = env.path().join("next");
+    payload::write(&next, "3.0.0", &[("release-manifests/a.json", &namespace.to_string())]).expect("a payload");
+    platform.set_release("late", json!({"payload": next})).await;
+    platform.wait_for_states("late", &["UpToDate 3.0.0"]).await;
     assert_eq!(operators(&cluster).await.len(), 3);
 }
 

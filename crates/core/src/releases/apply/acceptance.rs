@@ -85,6 +85,11 @@ impl ClusterRecord {
         self.overrides().filter(|it| it.unmanaged).map(|it| it.id).collect()
     }
 
+    /// Returns whether a fleet manages the cluster's release.
+    pub fn is_fleet(&self) -> bool {
+        self.inventory.as_ref().is_some_and(|inventory| inventory.release.is_fleet)
+    }
+
     /// Returns the release that the cluster last accepted.
     pub fn current(&self) -> Option<ReleaseRef> {
         match &self.inventory {
@@ -206,7 +211,8 @@ impl ClusterRecord {
             profile: release.profile.to_string(),
             image: release.info.image.clone(),
             has_updater: release.has_updater() || release.unmanaged.contains(&ObjectId::updater()),
-            is_fleet: false,
+            is_fleet: self.is_fleet(),
+            is_forced: self.is_fleet(),
             feature_flags: feature_flags(selector),
             installed: has_completed || old.is_some_and(|old| old.installed),
             complete: old.is_some_and(|old| old.complete && old.version == version && old.hash == hash),

@@ -44,8 +44,11 @@ pub struct AcceptedRelease {
     pub hash: String,
     /// Whether the release contains the updater's Deployment.
     pub has_updater: bool,
-    /// Whether a fleet applied the release.
+    /// Whether a fleet manages the cluster's release.
     pub is_fleet: bool,
+    /// Whether a user applied this release in place of the fleet's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_forced: bool,
     /// The flags that enabled additional manifests, with their values.
     pub feature_flags: BTreeMap<String, String>,
     /// Whether this or an earlier release was completed.
@@ -163,6 +166,10 @@ impl Inventory {
             if old.remove(&id).is_some_and(|old| old.state != Deleted) {
                 objects.insert(id, new_entry(Unmanaged, String::new()));
             }
+        }
+        // The remaining objects can be the user's, which a fleet must never prune.
+        if self.release.is_forced && !accepted.record.is_forced {
+            old.clear();
         }
         for (id, entry) in old.into_iter().filter(|(id, entry)| entry.state != Deleted && !is_record(id)) {
             // A rollback cancels the deletions that a failed update never reached.
