@@ -80,7 +80,8 @@ pub async fn apply(
     options: &ApplyOptions,
     on_progress: &(dyn Fn(&Progress) + Send + Sync),
 ) -> Result<Report, ApplyError> {
-    let rule = UpdaterRule::RequiredIfRecorded;
+    // An updater is idle on a fleet's cluster, so it does no harm if it is left behind.
+    let rule = if options.is_fleet { UpdaterRule::External } else { UpdaterRule::RequiredIfRecorded };
     let engine = Engine { client, env, options, on_progress, rule, is_continuous: false };
     Box::pin(engine.apply(Recorder::observe(client).await?, payload, None)).await
 }

@@ -8,7 +8,7 @@ use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, NAMESPACE};
 use allotment_api::releases::{ClusterVersion, ClusterVersionSpec, ReleaseRef};
 use allotment_core::releases::Payload;
-use allotment_core::releases::apply::{ApplyError, Progress, UpdaterRule, with_rejection};
+use allotment_core::releases::apply::{ApplyError, Progress, UpdaterRule, with_idle_updater, with_rejection};
 use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::runtime::watcher::watch_object;
@@ -79,6 +79,7 @@ impl Updater<'_> {
     async fn check_startup(&self) -> Result<(), ApplyError> {
         let record = observe_record(&self.client).await?;
         match &self.payload {
+            _ if record.is_fleet() => Ok(()),
             Some(payload) => match self.engine(&self.client).accept(&record, payload) {
                 // A cluster that has a release still needs it reconciled. The conditions report the rejection.
                 Err(error)
@@ -97,6 +98,7 @@ impl Updater<'_> {
 
     async fn lead(&self, client: &Client) -> Infallible {
         let (mut loaded, mut failures, throttle) = (None, 0, LogThrottle::default());
+        let mut was_idle = false;
         loop {
             let recorder = match Recorder::observe(client).await {
                 Ok(recorder) => recorder,
@@ -105,7 +107,15 @@ impl Updater<'_> {
                     continue;
                 }
             };
+            let is_idle = recorder.record.is_fleet();
+            if is_idle && !was_idle {
+                info!("a fleet manages this cluster's release, so the updater stays idle");
+            }
+            was_idle = is_idle;
             let pass = async {
+                if is_idle {
+                    return self.idle(&recorder).await;
+                }
                 let result = self.sync(&recorder, &mut loaded).await;
                 sleep(self.next_delay(result, &mut failures, &throttle)).await;
             };
@@ -115,6 +125,15 @@ impl Updater<'_> {
                 () = pass => {}
             }
         }
+    }
+
+    /// Waits for one interval on a fleet's cluster. Exiting would fail a rollout that contains the updater's Deployment.
+    async fn idle(&self, recorder: &Recorder<'_>) {
+        let mut writer = recorder.clone();
+        if let Err(error) = writer.save_status(|old| with_idle_updater(old, &recorder.record, self.env.now())).await {
+            warn!(error = ?error.message, "failed to update the ClusterVersion's status, retrying");
+        }
+        sleep(self.interval).await;
     }
 
     /// Applies the target release. If that is rejected, reconciles the current one instead.

@@ -1,21 +1,23 @@
 //! The manifests that a requested cluster gets.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use allotment_api::names::SIMULATED;
 use allotment_api::reasons::ConditionType;
+use allotment_api::releases::ClusterVersion;
 use allotment_api::releases::names::{INVENTORY, NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_testkit::payload;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::ListParams;
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::fixture::{Platform, TEAM, patch_release};
 use crate::create_cluster::check_command;
-use crate::harness::{Server, TestEnv, allot, client, code, embedded_only};
+use crate::harness::{Server, TestEnv, allot, client, code, embedded_only, wait_for};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/fleet/payload");
 
@@ -96,6 +98,26 @@ async fn fleet_never_prunes_a_tenants_own_release() {
     platform.set_release("late", json!({"payload": next})).await;
     platform.wait_for_states("late", &["UpToDate 3.0.0"]).await;
     assert_eq!(operators(&cluster).await.len(), 3);
+    updater_stays_idle(&env, &kubeconfig, &next).await;
+}
+
+async fn updater_stays_idle(env: &TestEnv, kubeconfig: &Path, payload: &Path) {
+    let mut command = tokio::process::Command::from(allot(env));
+    command.args(["release", "run", "--external-updater", "--payload"]).arg(payload).env("KUBECONFIG", kubeconfig);
+    let mut updater = command.kill_on_drop(true).spawn().expect("the updater starts");
+    let versions = Api::<ClusterVersion>::all(client(kubeconfig).await);
+    for (update, is_accepted) in [(json!({"version": "1.0.0", "image": EXAMPLE}), false), (Value::Null, true)] {
+        let patch = Patch::Merge(json!({"spec": {"desiredUpdate": update}}));
+        versions.patch("version", &PatchParams::default(), &patch).await.expect("the write succeeds");
+        wait_for(&versions, "version", |object| {
+            object.status.as_ref().is_some_and(|status| {
+                ConditionType::ReleaseAccepted.is_true(&status.conditions) == is_accepted
+                    && status.desired.version == "3.0.0"
+            })
+        })
+        .await;
+    }
+    updater.kill().await.expect("the updater is running");
 }
 
 /// Returns one ConfigMap for each combination of profile, feature set and capability annotations.

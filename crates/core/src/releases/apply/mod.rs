@@ -17,4 +17,4 @@ pub use kinds::{Kind, Kinds};
 pub use plan::{Plan, Task};
 pub use progress::{Progress, Wait};
 pub use readiness::{Readiness, ReadinessCheck};
-pub use status::{Phase, StatusInputs, decide_status, release_name, with_rejection};
+pub use status::{Phase, StatusInputs, decide_status, release_name, with_idle_updater, with_rejection};

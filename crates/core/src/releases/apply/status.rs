@@ -5,7 +5,7 @@ use allotment_api::releases::{ClusterVersionStatus, UpdateHistory, UpdateState};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Accepted, AcceptedRelease, ApplyError, Inventory, ObjectState, Progress};
+use super::{Accepted, AcceptedRelease, ApplyError, ClusterRecord, Inventory, ObjectState, Progress};
 use crate::conditions::{self, DesiredCondition};
 use crate::metadata::whole_seconds;
 
@@ -75,6 +75,16 @@ pub fn with_rejection(old: &ClusterVersionStatus, error: &ApplyError, now: Times
     let rejected = condition(ConditionType::ReleaseAccepted, false, error.reason, &error.message);
     let mismatch = (error.reason == UpdaterReason::ProfileMismatch).then(|| mismatch(Some(&error.message)));
     with_conditions(old.clone(), std::iter::once(rejected).chain(mismatch), now)
+}
+
+/// Returns the status of a fleet's cluster, on which the updater rejects any `spec.desiredUpdate`.
+pub fn with_idle_updater(old: &ClusterVersionStatus, record: &ClusterRecord, now: Timestamp) -> ClusterVersionStatus {
+    let is_requested = record.cluster_version.as_ref().is_some_and(|it| it.spec.desired_update.is_some());
+    let message = "a fleet manages this cluster's release; remove spec.desiredUpdate and change the ProviderConfig's \
+                   spec.release";
+    let rejection = is_requested.then(|| ApplyError::new(UpdaterReason::InventoryConflict, message));
+    let desired = record.inventory.iter().map(|inventory| accepted(rejection.as_ref(), &inventory.release));
+    with_conditions(old.clone(), desired, now)
 }
 
 /// Returns the name of a release in messages.
