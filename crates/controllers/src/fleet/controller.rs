@@ -102,7 +102,7 @@ impl FleetController {
     fn plan(&self, key: &ObjectKey, fleet: &mut Fleet) -> Vec<Step> {
         let member = |cluster: Arc<Cluster>| {
             let job = cluster.metadata.uid.as_ref().and_then(|uid| fleet.jobs.get(uid));
-            Member { attempt: job.map(Job::attempt), cluster }
+            Member { attempt: job.map(Job::attempt), profile: job.and_then(Job::profile), cluster }
         };
         let clusters = self.context.cache.read().fleet_clusters(key);
         let members: Vec<Member> = clusters.into_iter().map(member).collect();

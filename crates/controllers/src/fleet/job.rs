@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_api::releases::names::{INVENTORY, NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_core::fleet::{Attempt, Revision, check_prefixes};
-use allotment_core::releases::ProfileOrigin;
+use allotment_core::releases::{ClusterProfile, ProfileOrigin};
 use allotment_machinery::backoff::exponential;
 use kube::Client;
 use tokio::sync::Semaphore;
@@ -44,6 +44,8 @@ struct Worker {
     cluster: Arc<Cluster>,
     release: Arc<LoadedRelease>,
     state: Mutex<Attempt>,
+    /// The profile that the last attempt found recorded in the cluster.
+    profile: Mutex<Option<String>>,
 }
 
 impl Job {
@@ -56,8 +58,9 @@ impl Job {
         permits: Arc<Semaphore>,
     ) -> Self {
         let state = Mutex::new(Attempt::Running(String::new()));
-        let (worker, cancel) =
-            (Arc::new(Worker { context: context.clone(), fleet, cluster, release, state }), CancellationToken::new());
+        let worker =
+            Arc::new(Worker { context: context.clone(), fleet, cluster, release, state, profile: Mutex::default() });
+        let cancel = CancellationToken::new();
         let job = Job { worker: worker.clone(), _cancel: cancel.clone().drop_guard() };
         context.tasks.spawn(async move {
             tokio::select! {
@@ -76,6 +79,10 @@ impl Job {
     pub(super) fn attempt(&self) -> (Revision, Attempt) {
         let state = self.worker.state.lock().unwrap_or_else(PoisonError::into_inner);
         (self.worker.release.desired.revision.clone(), state.clone())
+    }
+
+    pub(super) fn profile(&self) -> Option<String> {
+        self.worker.profile.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -125,12 +132,13 @@ impl Worker {
     async fn apply(&self, client: &Client, progress: &Mutex<String>) -> Result<String, String> {
         // Adopting another inventory would make its objects orphans of the fleet's release, which pruning deletes.
         let record = observe_record(client).await.map_err(|error| error.to_string())?;
-        if record.inventory.is_some_and(|inventory| !inventory.release.is_fleet) {
+        if record.inventory.is_some() && !record.is_fleet() {
             return Err(format!(
                 "the cluster has a release that no fleet applied; to keep its objects and continue, delete the \
                  ConfigMap {NAMESPACE}/{INVENTORY} there"
             ));
         }
+        self.report_profile(record.profile());
         let settings = &self.release.settings;
         let options = ApplyOptions {
             selector: settings.selector.clone(),
@@ -146,6 +154,16 @@ impl Worker {
         let on_progress = |now: &Progress| *progress.lock().unwrap_or_else(PoisonError::into_inner) = now.detailed();
         let report = apply(client, &self.context.env, &self.release.payload, &options, &on_progress).await;
         report.map(|report| report.profile.value.to_string()).map_err(|error| error.to_string())
+    }
+
+    fn report_profile(&self, found: Option<&str>) {
+        // Tenants can edit the record, so only a valid name reaches the Cluster.
+        let found = found.filter(|name| name.parse::<ClusterProfile>().is_ok());
+        let mut profile = self.profile.lock().unwrap_or_else(PoisonError::into_inner);
+        if profile.as_deref() != found {
+            *profile = found.map(str::to_owned);
+            self.context.cache.queues.fleets.add(self.fleet.clone());
+        }
     }
 
     /// Publishes a new state. A failure stands until an attempt succeeds.

@@ -29,7 +29,7 @@ pub(super) struct Record {
     /// The revision that was last applied completely.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) applied: Option<Revision>,
-    /// The profile under which it was applied.
+    /// The profile that is recorded in the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) profile: Option<String>,
     /// The revision that is being applied. It is recorded before the first write to the cluster.

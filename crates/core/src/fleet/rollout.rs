@@ -48,6 +48,8 @@ pub struct Member {
     pub cluster: Arc<Cluster>,
     /// The revision that this process is applying to it, and the state of that work.
     pub attempt: Option<(Revision, Attempt)>,
+    /// The profile that this work found recorded in the cluster. A failed attempt also records one.
+    pub profile: Option<String>,
 }
 
 /// The observed state of a fleet.
@@ -91,13 +93,15 @@ pub(super) struct Entry<'a> {
     pub(super) record: Record,
     /// The attempt for the record's target.
     pub(super) attempt: Option<&'a Attempt>,
+    found_profile: Option<&'a String>,
 }
 
 impl<'a> Entry<'a> {
     fn of(member: &'a Member) -> Self {
         let record = Record::of(&member.cluster);
         let current = member.attempt.as_ref().filter(|(revision, _)| record.target.as_ref() == Some(revision));
-        Entry { cluster: &member.cluster, attempt: current.map(|(_, attempt)| attempt), record }
+        let attempt = current.map(|(_, attempt)| attempt);
+        Entry { cluster: &member.cluster, attempt, record, found_profile: member.profile.as_ref() }
     }
 
     pub(super) fn is_healthy(&self) -> bool {
@@ -109,6 +113,11 @@ impl<'a> Entry<'a> {
         self.record.profile.as_deref().filter(|profile| *profile != desired.profile)
     }
 
+    /// Returns whether the Cluster began its first release under another profile than the desired one.
+    pub(super) fn installs_other_profile(&self, desired: &Desired) -> bool {
+        self.record.applied.is_none() && self.other_profile(desired).is_some()
+    }
+
     /// Returns whether the Cluster has no release and no users, so that it need not wait for a wave.
     pub(super) fn is_new(&self) -> bool {
         self.record.applied.is_none() && (awaits_release(self.cluster) || is_spare(self.cluster))
@@ -118,6 +127,7 @@ impl<'a> Entry<'a> {
     fn next_record(&self, observed: &FleetObserved<'_>, in_wave: bool) -> Record {
         let desired = observed.desired.ok();
         let mut record = self.record.clone();
+        record.profile = self.found_profile.cloned().or(record.profile);
         match self.attempt {
             Some(Attempt::Succeeded { profile }) => {
                 return Record { applied: record.target, profile: Some(profile.clone()), ..Record::default() };
@@ -142,7 +152,9 @@ pub fn decide_fleet(observed: &FleetObserved<'_>) -> FleetPlan {
         observed.members.iter().filter(|member| is_live(&member.cluster)).map(Entry::of).collect();
     let stopped = entries.iter().any(|entry| {
         let failed = entry.record.failure.is_some() || matches!(entry.attempt, Some(Attempt::Failed(_)));
-        failed && !is_skipped(entry.cluster)
+        // An installation that fails under an abandoned profile says nothing about the desired release.
+        let is_unrelated = entry.is_new() && observed.desired.is_ok_and(|it| entry.installs_other_profile(it));
+        failed && !is_unrelated && !is_skipped(entry.cluster)
     });
     let wave = match observed.desired {
         Ok(desired) if !stopped => next_wave(&entries, desired, observed.max_unavailable),

@@ -96,13 +96,14 @@ fn describe(entry: &Entry<'_>, observed: &FleetObserved<'_>, stopped: bool) -> (
         }
     };
     let version = &desired.revision.version;
-    if record.target.is_none() {
-        if let Some(message) = mismatch(entry, desired) {
-            return (FleetReason::ProfileMismatch, message);
-        }
-        if record.applied.as_ref() == Some(&desired.revision) {
-            return (FleetReason::UpToDate, format!("release {version} is applied"));
-        }
+    if (record.target.is_none() || entry.installs_other_profile(desired))
+        && let Some(message) = mismatch(entry, desired)
+    {
+        let failure = record.failure.as_ref().map(|it| format!("; the release fails under the kept profile: {it}"));
+        return (FleetReason::ProfileMismatch, format!("{message}{}", failure.unwrap_or_default()));
+    }
+    if record.target.is_none() && record.applied.as_ref() == Some(&desired.revision) {
+        return (FleetReason::UpToDate, format!("release {version} is applied"));
     }
     let is_targeted = record.target.as_ref() == Some(&desired.revision);
     if is_skipped(entry.cluster) {

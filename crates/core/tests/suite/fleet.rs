@@ -71,6 +71,7 @@ impl Fleet {
     fn reconcile(&mut self, max_writes: usize) -> usize {
         let member = |cluster: Arc<Cluster>| Member {
             attempt: self.jobs.get(&ObjectKey::of(&cluster.metadata)).cloned(),
+            profile: self.jobs.contains_key(&ObjectKey::of(&cluster.metadata)).then(|| "hosted".to_owned()),
             cluster,
         };
         let members: Vec<_> = self.clusters().into_iter().map(member).collect();
@@ -229,6 +230,17 @@ fn changed_profile_blocks_updates() {
     fleet.roll_out("2");
     fleet.check(RolloutState::Partial, &["ProfileMismatch"]);
     assert!(fleet.jobs.is_empty());
+}
+
+#[test]
+fn failed_installation_reports_a_corrected_profile() {
+    let mut fleet = Fleet::installing(1, 0);
+    fleet.report(1, &Attempt::Failed("denied".to_owned()));
+    fleet.desired.profile = "other".to_owned();
+    fleet.settle();
+    fleet.check(RolloutState::Partial, &["ProfileMismatch"]);
+    let message = fleet.ready()["message"].to_string();
+    assert!(["hosted", "replace the Cluster", "denied"].iter().all(|text| message.contains(text)), "{message}");
 }
 
 #[test]
