@@ -3,6 +3,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use allotment_api::names::SKIP_ROLLOUT;
+use allotment_api::reasons::ConditionType;
 use allotment_api::releases::names::{INVENTORY, NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_core::fleet::{Attempt, Revision, check_prefixes};
@@ -10,7 +12,7 @@ use allotment_core::releases::{ClusterProfile, ProfileOrigin};
 use allotment_machinery::backoff::exponential;
 use kube::Client;
 use tokio::sync::Semaphore;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::payloads::LoadedRelease;
@@ -21,6 +23,8 @@ use crate::releases::{ApplyOptions, Progress, apply, observe_record};
 
 /// Minimum interval between progress reports, each of which causes status writes.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between checks of an unhealthy Cluster. They read only the cache.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -88,9 +92,15 @@ impl Job {
 
 impl Worker {
     async fn run(&self, permits: &Semaphore) {
+        let started = Instant::now();
+        while !self.is_healthy() {
+            self.report(self.waiting(started, "the Cluster to be healthy"));
+            sleep(HEALTH_INTERVAL).await;
+        }
+        let mut first_attempt = None;
         for retries in 0.. {
             let permit = permits.acquire().await;
-            let outcome = self.attempt().await;
+            let outcome = self.attempt(*first_attempt.get_or_insert_with(Instant::now)).await;
             drop(permit);
             let succeeded = matches!(outcome, Attempt::Succeeded { .. });
             self.report(outcome);
@@ -101,18 +111,37 @@ impl Worker {
         }
     }
 
-    async fn attempt(&self) -> Attempt {
-        let admin = match self.context.providers.admin_access(&self.context.cache, &self.cluster).await {
+    /// Returns the state of a job that cannot reach its cluster. It fails when the release's timeout has passed.
+    fn waiting(&self, since: Instant, what: &str) -> Attempt {
+        if since.elapsed() < self.release.settings.timeout {
+            return Attempt::Running(format!("waiting for {what}"));
+        }
+        Attempt::Failed(format!(
+            "timed out waiting for {what}; repair the Cluster or annotate it with {SKIP_ROLLOUT}=true"
+        ))
+    }
+
+    fn latest(&self) -> Arc<Cluster> {
+        let cached = self.context.cache.read().clusters.get(&ObjectKey::of(&self.cluster.metadata)).cloned();
+        cached.filter(|cached| cached.metadata.uid == self.cluster.metadata.uid).unwrap_or_else(|| self.cluster.clone())
+    }
+
+    fn is_healthy(&self) -> bool {
+        self.latest().status.as_ref().is_some_and(|status| ConditionType::ClusterHealthy.is_true(&status.conditions))
+    }
+
+    async fn attempt(&self, first_attempt: Instant) -> Attempt {
+        let cluster = self.latest();
+        let admin = match self.context.providers.admin_access(&self.context.cache, &cluster).await {
             Ok(admin) => admin,
             // This says nothing about the release. After a restart, the provider may not have reached the cluster yet.
             Err(error) => {
                 tracing::debug!(error = %error_chain(&error), "no admin access for applying a release, retrying");
-                return Attempt::Running("waiting for the provider to supply admin access".to_owned());
+                return self.waiting(first_attempt, "the provider to supply admin access");
             }
         };
         // Tenants come and go while a job retries.
-        let latest = self.context.cache.read().clusters.get(&ObjectKey::of(&self.cluster.metadata)).cloned();
-        if let Err(message) = check_prefixes(latest.as_ref().unwrap_or(&self.cluster), &self.release.objects) {
+        if let Err(message) = check_prefixes(&self.latest(), &self.release.objects) {
             return Attempt::Failed(message);
         }
         let progress = Mutex::new(String::new());

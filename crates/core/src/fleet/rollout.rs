@@ -166,8 +166,9 @@ pub fn decide_fleet(observed: &FleetObserved<'_>) -> FleetPlan {
         plan.steps.extend(next_step(entry, observed, in_wave, stopped));
         // Work that has begun continues if the payload becomes unusable.
         let is_current = |target: &Revision| observed.desired.ok().is_none_or(|desired| desired.revision == *target);
-        let is_reachable = entry.is_healthy() || entry.attempt.is_some();
-        if entry.record.target.as_ref().is_some_and(is_current) && is_reachable && !is_skipped(entry.cluster) {
+        // An unfinished update delays later waves, so it needs a job that can time out even if the Cluster is unhealthy.
+        let needs_job = entry.is_healthy() || entry.attempt.is_some() || !entry.is_new();
+        if entry.record.target.as_ref().is_some_and(is_current) && needs_job && !is_skipped(entry.cluster) {
             plan.apply_to.push(entry.cluster.clone());
         }
     }

@@ -111,7 +111,10 @@ fn describe(entry: &Entry<'_>, observed: &FleetObserved<'_>, stopped: bool) -> (
     } else if let Some(failure) = record.failure.as_ref().filter(|_| is_targeted) {
         (FleetReason::ReleaseFailed, format!("release {version} failed and is being retried: {failure}"))
     } else if !entry.is_healthy() && !entry.is_new() {
-        (FleetReason::WaitingForCluster, format!("release {version} waits for the Cluster to be healthy"))
+        let fix =
+            is_targeted.then(|| format!(" and delays later waves; repair it or annotate it with {SKIP_ROLLOUT}=true"));
+        let message = format!("release {version} waits for the Cluster to be healthy{}", fix.unwrap_or_default());
+        (FleetReason::WaitingForCluster, message)
     } else if is_targeted {
         describe_progress(entry, version)
     } else if stopped && observed.max_unavailable != Some(0) {

@@ -199,6 +199,19 @@ fn failure_stops_the_rollout_until_it_is_reverted_or_skipped() {
 }
 
 #[test]
+fn update_of_an_unhealthy_cluster_can_time_out_after_a_restart() {
+    let mut fleet = Fleet::installed(1, 0);
+    fleet.roll_out("2");
+    fleet.jobs.clear();
+    fleet.edit(&ObjectKey::of(&fleet.clusters()[0].metadata), &json!({"status": {"conditions": null}}));
+    fleet.settle();
+    fleet.check(RolloutState::Progressing, &["WaitingForCluster"]);
+    assert!(json!(fleet.clusters()[0].status).to_string().contains(SKIP_ROLLOUT));
+    fleet.report(1, &Attempt::Failed("timed out".to_owned()));
+    fleet.check(RolloutState::Stopped, &["ReleaseFailed"]);
+}
+
+#[test]
 fn pause_allows_only_a_rollback() {
     let mut fleet = Fleet::installed(1, 0);
     fleet.roll_out("2");
