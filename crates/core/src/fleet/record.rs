@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names::{AWAITS_RELEASE, RELEASE, SKIP_ROLLOUT};
-use allotment_api::reasons::ConditionType;
+use allotment_api::reasons::{ConditionType, FleetReason};
 use allotment_api::requests::Cluster;
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +90,12 @@ pub(crate) fn is_usable(cluster: &Cluster) -> bool {
 /// Returns whether the Cluster is held back, and is unlikely to get its release without an operator.
 pub(crate) fn failed_before_use(cluster: &Cluster) -> bool {
     awaits_release(cluster) && (is_skipped(cluster) || Record::of(cluster).failure.is_some())
+}
+
+/// Returns whether the Cluster is held back because its fleet's payload is not usable. A replacement would be too.
+pub(crate) fn lacks_payload(cluster: &Cluster) -> bool {
+    let condition = cluster.status.as_ref().and_then(|status| find(&status.conditions, ConditionType::ReleaseApplied));
+    awaits_release(cluster) && condition.is_some_and(|it| it.reason == FleetReason::PayloadNotUsable.as_str())
 }
 
 /// Returns whether a failed update of this Cluster is stopping a rollout.

@@ -57,6 +57,11 @@ impl<'a> Ranked<'a> {
         self.spares.iter().filter(|(usefulness, ..)| *usefulness == Usefulness::Available).map(|(_, _, key)| *key)
     }
 
+    /// Counts the available spares, without those that wait for a usable release payload.
+    fn count_ready(&self, snapshot: &Snapshot) -> usize {
+        self.available().filter_map(|key| snapshot.clusters.get(key)).filter(|it| !fleet::lacks_payload(it)).count()
+    }
+
     /// Returns the spares that can serve requests now or after they recover.
     fn useful(&self) -> impl Iterator<Item = &'a ObjectKey> {
         self.spares.iter().filter(|(usefulness, ..)| *usefulness != Usefulness::Useless).map(|(_, _, key)| *key)
@@ -96,8 +101,14 @@ pub fn decide_purpose(
     let (condition, again) = match pool_state(snapshot, name, purpose, requirements.as_ref(), &ranked, proposals) {
         PoolState::Next(plan) => return plan,
         PoolState::Full { again } => {
-            let message = format!("{} of {} spare Clusters are available", ranked.available().count(), ranked.warm);
-            ((SparesReason::AllGood, message), again)
+            let ready = ranked.count_ready(snapshot);
+            let message = format!("{ready} of {} spare Clusters are available", ranked.warm);
+            if ready < ranked.warm {
+                let fix = "the others lack a usable release payload; correct spec.release of their ProviderConfig";
+                ((SparesReason::Unhealthy, format!("{message}, because {fix}")), again)
+            } else {
+                ((SparesReason::AllGood, message), again)
+            }
         }
         PoolState::Missing(reason, message) => {
             // An existing spare may still miss its provisioning deadline.
@@ -201,7 +212,7 @@ fn decide_status(
         observed_generation: generation,
         last_reconcile_time: old.last_reconcile_time.clone(),
         clusters: count(snapshot.count_clusters(name)),
-        spares: count(ranked.available().count()),
+        spares: count(ranked.count_ready(snapshot)),
         conditions,
     };
     if new == old {

@@ -22,6 +22,7 @@ struct Fleet {
     scheduler: Scheduler,
     names: Names,
     desired: Desired,
+    load_error: Option<&'static str>,
     max_unavailable: i32,
     jobs: BTreeMap<ObjectKey, (Revision, Attempt)>,
 }
@@ -38,6 +39,7 @@ impl Fleet {
             scheduler: Scheduler::default(),
             names: Names(0),
             desired,
+            load_error: None,
             max_unavailable: 2,
             jobs: BTreeMap::new(),
         };
@@ -77,7 +79,7 @@ impl Fleet {
         let members: Vec<_> = self.clusters().into_iter().map(member).collect();
         let plan = decide_fleet(&FleetObserved {
             config: "local",
-            desired: Ok(&self.desired),
+            desired: self.load_error.map_or(Ok(&self.desired), Err),
             max_unavailable: Some(self.max_unavailable),
             members: &members,
             now: self.store.time(),
@@ -234,6 +236,18 @@ fn failed_spare_is_kept_but_not_handed_out() {
     fleet.settle();
     let stored = fleet.store.get("Cluster", &spare.namespace, &spare.name).expect("the spare is kept");
     assert!(stored["spec"]["tenants"].is_null(), "{stored}");
+}
+
+#[test]
+fn spare_without_a_payload_is_neither_ready_nor_replaced() {
+    let mut fleet = Fleet::installing(0, 1);
+    for (load_error, expected) in [(Some("missing"), "False"), (None, "True")] {
+        fleet.load_error = load_error;
+        fleet.settle();
+        let purpose = fleet.store.get("Purpose", "", "fleet").expect("a Purpose");
+        assert_eq!(purpose["status"]["conditions"][0]["status"], expected);
+        assert_eq!(fleet.clusters().len(), 1);
+    }
 }
 
 #[test]

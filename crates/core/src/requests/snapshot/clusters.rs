@@ -172,8 +172,8 @@ impl Snapshot {
     /// Returns the Purposes whose spares must be ranked again. Whether a spare is kept depends on all the others.
     fn purposes_with_changed_spares(&self, change: &Change<'_>) -> Vec<String> {
         let spare_state = |cluster: &Cluster| {
-            let healthy = fleet::is_usable(cluster);
-            counted_for(cluster).map(|purpose| (purpose.clone(), healthy, self.unschedulable_reason(cluster)))
+            let health = (fleet::is_usable(cluster), fleet::lacks_payload(cluster));
+            counted_for(cluster).map(|purpose| (purpose.clone(), health, self.unschedulable_reason(cluster)))
         };
         let (before, after) = (change.old.and_then(spare_state), change.new.and_then(spare_state));
         let differs = before != after;
@@ -270,6 +270,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
             == (&spec.dedicated, &spec.deletion_policy, &spec.idle_grace, &spec.ceilings)
         && same_status(old.status.as_ref(), new.status.as_ref())
         && fleet::waiting_message(old) == fleet::waiting_message(new)
+        && fleet::lacks_payload(old) == fleet::lacks_payload(new)
 }
 
 /// Compares the status fields that other decisions depend on. Ignores reasons and messages.
