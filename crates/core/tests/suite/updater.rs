@@ -141,3 +141,20 @@ fn history_is_limited_and_keeps_the_installation() {
     assert_eq!([0, 98, 99].map(|index| status.history[index].version.as_str()), ["149", "51", "0"]);
     assert_eq!([0, 1].map(|index| status.history[index].completion_time.is_some()), [false, true]);
 }
+
+#[test]
+fn edited_plain_directory_gets_a_history_entry() {
+    let (payload, selector) = (namespace_payload("other"), Selector::default());
+    let accepted = ClusterRecord::default().accept(&payload, &selector, ProfileOrigin::Default, UpdaterRule::External);
+    let accepted = &accepted.expect("an accepted release");
+    let (mut status, mut inventory) = (ClusterVersionStatus::default(), Inventory::default());
+    for (hash, complete) in [("a", false), ("a", true), ("b", false), ("b", false)] {
+        (inventory.release.hash, inventory.release.complete) = (hash.to_owned(), complete);
+        let inputs = StatusInputs { accepted, inventory: &inventory, rejection: None, generation: 1 };
+        status = decide_status(&status, inputs, Phase::Running, &Progress::default(), Timestamp::UNIX_EPOCH);
+    }
+    assert_eq!(
+        json!(status.history.iter().map(|entry| &entry.state).collect::<Vec<_>>()),
+        json!(["Partial", "Completed"])
+    );
+}

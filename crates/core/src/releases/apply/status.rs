@@ -54,7 +54,9 @@ pub fn decide_status(
         capabilities: inputs.accepted.capabilities.clone(),
         ..old.clone()
     };
-    record_history(&mut status.history, release, Time(whole_seconds(now)));
+    // Releases without a version differ only in their content.
+    let is_edited = release.version.is_empty() && !old.version_hash.is_empty() && old.version_hash != release.hash;
+    record_history(&mut status.history, release, is_edited, Time(whole_seconds(now)));
     let failing = match phase {
         Phase::Running if old.version_hash == release.hash && ConditionType::Failing.is_true(&old.conditions) => None,
         Phase::Running | Phase::Ended => Some(expected(ConditionType::Failing, false, "")),
@@ -105,8 +107,8 @@ fn with_conditions(
     status
 }
 
-fn record_history(history: &mut Vec<UpdateHistory>, release: &AcceptedRelease, now: Time) {
-    if history.first().is_none_or(|last| last.version != release.version || last.image != release.image) {
+fn record_history(history: &mut Vec<UpdateHistory>, release: &AcceptedRelease, is_edited: bool, now: Time) {
+    if is_edited || history.first().is_none_or(|last| last.version != release.version || last.image != release.image) {
         if let Some(superseded) = history.first_mut() {
             superseded.completion_time.get_or_insert_with(|| now.clone());
         }
