@@ -162,12 +162,7 @@ fn capabilities(required: &str, enabled: &BTreeSet<String>) -> Result<(), Exclus
 }
 
 fn overrides(id: &ObjectId, selector: &Selector) -> Result<(), Exclusion> {
-    let matches = |other: &ObjectId| {
-        other.is(&id.group, &id.kind)
-            && other.name == id.name
-            && (id.namespace.is_empty() || other.namespace == id.namespace)
-    };
-    match selector.overrides.iter().find(|entry| matches(&entry.id)) {
+    match selector.overrides.iter().find(|entry| id.is_named_by(&entry.id)) {
         Some(entry) if entry.unmanaged => Err(Exclusion::Unmanaged),
         _ => Ok(()),
     }

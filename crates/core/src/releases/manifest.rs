@@ -71,6 +71,13 @@ impl ObjectId {
         [&self.group, &self.kind, namespace, &self.name]
     }
 
+    /// Returns whether an override for `other` applies. Its namespace is ignored if this object has none.
+    pub(super) fn is_named_by(&self, other: &ObjectId) -> bool {
+        other.is(&self.group, &self.kind)
+            && other.name == self.name
+            && (self.namespace.is_empty() || other.namespace == self.namespace)
+    }
+
     /// Returns whether the object has this group and kind.
     pub fn is(&self, group: &str, kind: &str) -> bool {
         self.group == group && self.kind == kind

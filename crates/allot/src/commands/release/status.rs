@@ -22,6 +22,8 @@ struct Status {
     included: usize,
     orphaned: Vec<ObjectId>,
     unmanaged: Vec<ObjectId>,
+    /// The overrides that apply to no object.
+    unmatched: Vec<ObjectId>,
     deleting: Vec<ObjectId>,
 }
 
@@ -32,6 +34,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseStatus) -> Outcome {
     let objects = |state| record.inventory.as_ref().map(|inventory| inventory.in_state(state)).unwrap_or_default();
     let (version, image) = record.current().map(|current| (current.version, current.image)).unzip();
     let reported = record.status().cloned().unwrap_or_default();
+    let (unmanaged, unmatched) = record.unmanaged().into_iter().partition(|id| record.matches_override(id));
     let status = Status {
         version,
         image,
@@ -40,7 +43,8 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseStatus) -> Outcome {
         history: reported.history,
         included: objects(ObjectState::Included).len(),
         orphaned: objects(ObjectState::Orphaned),
-        unmanaged: record.unmanaged(),
+        unmanaged,
+        unmatched,
         deleting: objects(ObjectState::Deleting),
     };
     output::data(&match arguments.output {
@@ -63,6 +67,9 @@ fn describe(status: &Status) -> String {
         [("Unmanaged:", &status.unmanaged), ("Deleting:", &status.deleting), ("Orphaned:", &status.orphaned)]
     {
         lines.extend(objects.iter().map(|id| format!("{state:<11}{id}")));
+    }
+    for id in &status.unmatched {
+        lines.push(format!("Unmatched: {id} (the release has no such object; correct spec.overrides)"));
     }
     let conditions: Vec<_> = status.conditions.iter().flat_map(condition_rows).collect();
     let history: Vec<_> = status.history.iter().map(history_row).collect();

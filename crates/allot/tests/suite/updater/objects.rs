@@ -106,15 +106,17 @@ async fn deletes_only_once(cluster: &Cluster<'_>, release: &str) {
 async fn prunes_only_what_is_safe(cluster: &Cluster<'_>, release: &str) {
     let unmanaged =
         |name| json!({"group": "", "kind": "ConfigMap", "namespace": "shop", "name": name, "unmanaged": true});
-    cluster
-        .send("PATCH", VERSION, json!({"spec": {"overrides": [unmanaged("unmanaged"), unmanaged("settings")]}}))
-        .await;
+    let overrides = ["unmanaged", "settings", "misspelled"].map(unmanaged);
+    cluster.send("PATCH", VERSION, json!({"spec": {"overrides": overrides}})).await;
     cluster.send("PATCH", &config_map_path("shop/settings"), json!({"data": {"kept": "edited"}})).await;
     cluster.send("DELETE", &config_map_path("shop/reused"), Value::Null).await;
     cluster.send("POST", "/api/v1/namespaces/shop/configmaps", config_map("shop/reused", json!({}))).await;
     let report = cluster.run(&["apply", release, "--prune"]);
     assert_eq!(column(&report["pruned"], "name"), ["initial", "token"]);
     assert_eq!(column(&report["orphaned"], "name"), ["unmanaged", "shop", "carts.shop.example"]);
+    let status = cluster.run(&["status"]);
+    assert_eq!(column(&status["unmanaged"], "name"), ["unmanaged", "settings"]);
+    assert_eq!(column(&status["unmatched"], "name"), ["misspelled"]);
     assert_eq!(cluster.get(SECRET).await, Value::Null);
     assert_eq!(cluster.get(&config_map_path("shop/settings")).await["data"]["kept"], "edited");
 }

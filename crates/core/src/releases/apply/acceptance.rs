@@ -85,6 +85,12 @@ impl ClusterRecord {
         self.overrides().filter(|it| it.unmanaged).map(|it| it.id).collect()
     }
 
+    /// Returns whether an override for `id` applies to a manifest of the release or to an orphaned object.
+    pub fn matches_override(&self, id: &ObjectId) -> bool {
+        let mut objects = self.inventory.iter().flat_map(|it| it.objects.keys().chain(&it.release.unmanaged));
+        objects.any(|object| object.is_named_by(id))
+    }
+
     /// Returns whether a fleet manages the cluster's release.
     pub fn is_fleet(&self) -> bool {
         self.inventory.as_ref().is_some_and(|inventory| inventory.release.is_fleet)
@@ -214,6 +220,7 @@ impl ClusterRecord {
             is_fleet: self.is_fleet(),
             is_forced: self.is_fleet(),
             feature_flags: feature_flags(selector),
+            unmanaged: release.unmanaged.clone(),
             installed: has_completed || old.is_some_and(|old| old.installed),
             complete: old.is_some_and(|old| old.complete && old.version == version && old.hash == hash),
             superseded: old.map(|old| old.superseded_by(&version)).unwrap_or_default(),

@@ -1,6 +1,6 @@
 //! The inventory: a cluster's durable record of its profile, its release and the objects that releases have written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::ReleaseRef;
@@ -51,6 +51,9 @@ pub struct AcceptedRelease {
     pub is_forced: bool,
     /// The flags that enabled additional manifests, with their values.
     pub feature_flags: BTreeMap<String, String>,
+    /// The manifests that overrides exclude, including those that were never applied.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unmanaged: BTreeSet<ObjectId>,
     /// Whether this or an earlier release was completed.
     pub installed: bool,
     /// Whether this release was completed.
