@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use allotment_api::controlplanes::ComponentKind;
 use serde_json::{Value, json};
 
 use super::flags::flag_name;
@@ -73,10 +74,26 @@ impl Protected {
 
         keep(PORTS, "spec.ports", &|it| project(&it.service["spec"]["ports"], &["/port", "/targetPort"]))?;
         keep(PORTS, "the container's ports", &|it| project(&it.container()["ports"], &["/containerPort"]))?;
-        for (category, flag) in
-            FLAGS.iter().flat_map(|(category, flags)| flags.iter().map(move |flag| (category, flag)))
-        {
+        let is_etcd = patched.kind == ComponentKind::Etcd;
+        let keep_flag = |category: &str, flag: &str| {
             keep(category, &format!("--{flag}"), &|it| it.flag(flag))?;
+            // Etcd also reads each flag from the environment.
+            let variable = format!("ETCD_{}", flag.to_ascii_uppercase().replace('-', "_"));
+            let read = |it: &Objects| named(&it.container()["env"], &variable);
+            if is_etcd { keep(category, &format!("env {variable}"), &read) } else { Ok(()) }
+        };
+        for (category, flags) in FLAGS {
+            flags.iter().try_for_each(|flag| keep_flag(category, flag))?;
+        }
+        if is_etcd {
+            // The names of these variables are unknown, so a prefix must rule out etcd's.
+            keep(IDENTITY, "envFrom, or give it a prefix other than ETCD_", &|it| {
+                let may_set_flags = |source: &&Value| {
+                    let prefix = text(&source["prefix"]);
+                    prefix.starts_with("ETCD_") || "ETCD_".starts_with(prefix)
+                };
+                items(&it.container()["envFrom"]).filter(may_set_flags).cloned().collect()
+            })?;
         }
         keep(IDENTITY, "env POD_NAME", &|it| named(&it.container()["env"], "POD_NAME"))?;
 
@@ -95,7 +112,7 @@ impl Protected {
                 items(&it.container()["volumeMounts"]).filter(overlaps).cloned().collect()
             })?;
             for (flag, _) in before.flags().filter(|(_, value)| is_inside(value)) {
-                keep(CERTIFICATES, &format!("--{flag}"), &|it| it.flag(&flag))?;
+                keep_flag(CERTIFICATES, &flag)?;
             }
         }
         Ok(())
