@@ -1,5 +1,6 @@
 //! Runs a control plane's etcd: bootstrap, rolling updates, membership changes, and reports of lost or full storage.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,12 +9,11 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::ComponentKind::{ApiServer, Etcd};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials};
+use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials, ListedMember};
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, decide_membership};
 use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadState};
 use anyhow::{Context as _, Result, ensure};
-use futures::FutureExt as _;
-use futures::future::{select_ok, try_join_all};
+use futures::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
@@ -35,8 +35,10 @@ const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 /// The cached facts about one etcd cluster. They are rebuilt from etcd after a restart.
 #[derive(Default)]
 pub(super) struct EtcdCluster {
-    /// The members, if etcd has confirmed them and no change has been attempted since.
+    /// The members, if etcd has confirmed them, and no change or restart has happened since.
     settled: Option<Vec<MemberId>>,
+    /// The members' restart counts at the previous reconcile, which may have missed a short outage.
+    restart_counts: Vec<i32>,
     is_full: Arc<AtomicBool>,
     /// The latest quota check. It runs in the background, because it may defragment the database.
     quota_check: Option<AbortOnDropHandle<()>>,
@@ -64,11 +66,19 @@ impl EtcdCluster {
         }
 
         let wanted: Vec<_> = (0..replicas).map(MemberId::etcd).collect();
-        if stored != wanted || self.settled.as_ref() != Some(&wanted) {
+        let active = members.active(Etcd);
+        let restart_counts: Vec<_> = active.iter().map(|(_, state)| state.restart_count).collect();
+        let has_restarted = restart_counts != self.restart_counts || active.iter().any(|(_, it)| !it.is_ready());
+        self.restart_counts = restart_counts;
+        let mut split = None;
+        if has_restarted || stored != wanted || self.settled.as_ref() != Some(&wanted) {
             self.settled = None;
             match step_membership(members, template, replicas).await {
                 Ok(is_done) => self.settled = (is_done && stored == wanted).then_some(wanted),
-                Err(error) => debug!(control_plane = %plane.key(), "etcd membership is unchanged: {error:#}"),
+                Err(error) => {
+                    debug!(control_plane = %plane.key(), "etcd membership is unchanged: {error:#}");
+                    split = error.downcast::<Problem>().ok();
+                }
             }
         }
         self.check_quota(members, template.ports);
@@ -76,7 +86,9 @@ impl EtcdCluster {
         let mut state = self.observe(members, plane)?;
         if self.settled.is_none() && state.data_loss.is_none() {
             state.recheck_after = Some(MEMBERSHIP_INTERVAL);
-            if state.readiness == Readiness::Ready {
+            if let Some(problem) = split {
+                state.readiness = Readiness::NotReady(problem);
+            } else if state.readiness == Readiness::Ready {
                 let message = format!("etcd is scaling to {}", crate::output::counted(replicas as usize, "member"));
                 state.readiness = Readiness::NotReady(Problem::new(Reason::Starting, message));
             }
@@ -177,6 +189,11 @@ fn update_members(members: &Members, template: &Template<'_>, stored: &[MemberId
 async fn step_membership(members: &Members, template: &Template<'_>, replicas: u32) -> Result<bool> {
     let ports = template.ports;
     let listed = list_members(members, template).await?;
+    // Members are removed one at a time, so a list that lacks several comes from a member that has split off.
+    let stored = members_with_data(&members.dir)?;
+    if stored.iter().filter(|id| listed.iter().all(|member| member.ordinal != id.ordinal)).count() > 1 {
+        return Err(split_problem(&members.dir).into());
+    }
     for id in MemberId::all(Etcd) {
         match listed.iter().find(|member| member.ordinal == id.ordinal) {
             None => {
@@ -209,8 +226,13 @@ async fn list_members(members: &Members, template: &Template<'_>) -> Result<Vec<
     let (ports, spec) = (template.ports, template.spec(MemberId::etcd(0)));
     let client = |id: MemberId| connect(&members.dir, &spec, &ports.client_url(id.ordinal));
     let ready = MemberId::all(Etcd).filter(|id| members.state(*id).ready).map(client).collect::<Result<Vec<_>>>()?;
-    ensure!(!ready.is_empty(), "no member is ready");
-    let listed = select_ok(ready.iter().map(|client| client.members().boxed())).await?.0;
+    let responses = join_all(ready.iter().map(EtcdClient::members)).await;
+    let mut lists = responses.into_iter().flatten();
+    let listed = lists.next().context("no member is ready and has a quorum")?;
+    let ids = |list: &[ListedMember]| list.iter().map(|member| member.id).collect::<BTreeSet<_>>();
+    if lists.any(|other| ids(&other) != ids(&listed)) {
+        return Err(split_problem(&members.dir).into());
+    }
     try_join_all(listed.into_iter().map(|entry| async move {
         let id = MemberId::all(Etcd).find(|id| entry.peer_urls.contains(&ports.peer_url(id.ordinal)));
         let id = id.with_context(|| format!("the member at {:?} is unknown", entry.peer_urls))?;
@@ -221,6 +243,14 @@ async fn list_members(members: &Members, template: &Template<'_>) -> Result<Vec<
         anyhow::Ok(entry.observe(id.ordinal, status.as_ref(), id.has_data(&members.dir)?))
     }))
     .await
+}
+
+fn split_problem(dir: &Path) -> Problem {
+    let message = format!(
+        "the etcd members in {} belong to different clusters; run `allot cp restore BACKUP --force`",
+        dir.join(directory::DATA).display()
+    );
+    Problem::new(Reason::RuntimeFailed, message)
 }
 
 async fn is_member_full(dir: &Path, spec: &ProcessSpec, url: &str) -> Result<bool> {

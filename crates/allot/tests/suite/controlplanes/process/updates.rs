@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
-use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, shell, start};
+use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, scripted_assets, shell, start};
 use crate::harness::{Server, TestEnv, control_plane_pids, create, embedded_only, report_skip, run, signal};
 
 /// Waits for `size` ready members, and checks with etcdctl that they form one cluster. Returns its member list.
@@ -139,4 +139,36 @@ async fn upgrade(env: &TestEnv, old: &str, new: &str) {
     create(&Api::<Deployment>::namespaced(client.clone(), "default"), deployment).await;
     let pods = Api::<Pod>::namespaced(client, "default");
     eventually(async || pods.list(&ListParams::default()).await.expect("a list").items.pop().ok_or("no Pod")).await;
+}
+
+/// Starts three etcd members under scripted Kubernetes programs, and puts them to sleep.
+async fn sleeping_etcd(env: &TestEnv) -> (Server, Plane) {
+    let server = start(env, &scripted_assets(env, "exec sleep 3600")).await;
+    let no_probes = json!({"startupProbe": null, "readinessProbe": null, "livenessProbe": null});
+    let spec = |kind| if kind == Etcd { json!({"replicas": 3}) } else { patched("a", kind, no_probes.clone()) };
+    let plane = Plane::create(env, "a", spec).await;
+    plane.status(CommonStatus::is_ready).await;
+    plane.update(Etcd, json!({"replicas": 0})).await;
+    plane.component(Etcd, |status| has_reason(status, "Sleeping")).await;
+    (server, plane)
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn etcd_reports_storage_that_changed_during_sleep() {
+    embedded_only!("membership does not depend on the platform's API server");
+    let env = TestEnv::new();
+    let (_server, plane) = sleeping_etcd(&env).await;
+
+    // The first member becomes a cluster of its own, and the other two keep their quorum.
+    let split = r#"
+        cd DIR && mv data/etcd-0 old
+        "$ALLOTMENT_KUBERNETES/etcdutl" snapshot restore old/member/snap/db --skip-hash-check --data-dir data/etcd-0 \
+            --name etcd-0 --initial-cluster etcd-0=PEER --initial-advertise-peer-urls PEER"#;
+    let record = std::fs::read_to_string(plane.dir.join("etcd-0.log")).unwrap();
+    let peer = record.split("--listen-peer-urls=").nth(1).unwrap().split('"').next().unwrap();
+    shell(&env, &split.replace("DIR", plane.dir.to_str().unwrap()).replace("PEER", peer));
+    plane.update(Etcd, json!({"replicas": 3})).await;
+    plane.component(Etcd, |status| status.errors.concat().contains("belong to different clusters")).await;
+    assert!(plane.dir.join("data/etcd-2/member").exists(), "the majority keeps its data");
 }
