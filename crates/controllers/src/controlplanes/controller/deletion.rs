@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use allotment_api::controlplanes::{Component, names};
+use allotment_api::controlplanes::{Component, ComponentKind, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::ownership::{has_claimed_name, is_paused, remove_finalizer};
-use allotment_core::controlplanes::update::remember_version;
-use allotment_core::metadata::has_finalizer;
+use allotment_core::controlplanes::update::{has_started, remember_version};
+use allotment_core::metadata::{controller_of, has_finalizer};
+use allotment_machinery::metadata::FINALIZER_ORPHAN;
 
 use super::{Pass, bounded};
 use crate::controlplanes::{Progress, RuntimeError};
+use crate::framework::ObjectKey;
 
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -19,6 +21,10 @@ impl Pass<'_> {
     pub(super) async fn delete(&mut self) -> Result<(), RuntimeError> {
         if !has_finalizer(&self.ncp.metadata, names::FINALIZER) {
             return Ok(());
+        }
+        if let Some(problem) = self.orphaning() {
+            self.keep_serving().await?;
+            return Err(problem.into());
         }
         let writes = &self.controller.writes;
         if let Some(mut last) = self.report.components.pop() {
@@ -46,6 +52,31 @@ impl Pass<'_> {
             }
         }
         Ok(writes.edit(&mut self.ncp, |ncp| remove_finalizer(&mut ncp.metadata)).await?)
+    }
+
+    /// Holds a deletion that orphans the components. The data is stored by UID, so it cannot outlive the control plane.
+    ///
+    /// The garbage collector may remove its finalizer before a reconcile sees it, so the components are checked too.
+    fn orphaning(&self) -> Option<Problem> {
+        let state = self.controller.cache.read();
+        let orphans = ComponentKind::ALL.into_iter().filter_map(|kind| {
+            let name = self.ncp.spec.component_name(kind)?;
+            let component = state.component(kind, &ObjectKey::new(&self.plane.namespace, name))?;
+            let is_orphan = controller_of(&component.metadata).is_none() && has_started(&component);
+            is_orphan.then(|| format!("{kind} {name}"))
+        });
+        let orphans = orphans.collect::<Vec<_>>().join(", ");
+        let message = if has_finalizer(&self.ncp.metadata, FINALIZER_ORPHAN) {
+            "waiting for the garbage collector to orphan the components".to_owned()
+        } else if has_claimed_name(&self.ncp) && !orphans.is_empty() {
+            format!(
+                "the components were orphaned, but the data cannot outlive the control plane; save it with \
+                 `allot cp backup`, and then delete {orphans} to delete the data"
+            )
+        } else {
+            return None;
+        };
+        Some(Problem::new(Reason::Deleting, message))
     }
 
     /// Removes the workloads of components that were deleted on their own.

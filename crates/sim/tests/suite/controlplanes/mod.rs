@@ -240,6 +240,27 @@ fn foreign_finalizers_delay_deletion_and_nothing_reappears() {
 }
 
 #[test]
+fn orphan_deletion_keeps_the_data_until_the_components_are_deleted() {
+    scenario(async |f| {
+        start(f).await;
+        // The garbage collector finishes before the controller sees its finalizer.
+        f.stop().await;
+        f.send("DELETE", "ncp/a", json!({"propagationPolicy": "Orphan"})).await;
+        while f.get("ncp/a").await["metadata"]["finalizers"] != json!([names::FINALIZER]) {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
+        f.settle().await;
+        f.expect("ncp/a", "Deleting Ready=Deleting").await;
+        assert!(f.get("ncp/a").await["status"].to_string().contains("then delete NestedEtcd a, NestedAPIServer a"));
+        for component in &OBJECTS[1..] {
+            assert_eq!(f.runtime.machine().data.len(), 1);
+            f.delete(component).await;
+        }
+        assert!(f.get("ncp/a").await.is_null() && f.runtime.machine().data.is_empty());
+    });
+}
+
+#[test]
 fn an_external_etcd_is_owned_but_otherwise_untouched() {
     scenario(async |f| {
         // Borrow valid certificates from another control plane.
