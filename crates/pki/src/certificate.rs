@@ -29,7 +29,8 @@ struct Fields {
     dns_names: Vec<String>,
     ip_addresses: Vec<IpAddr>,
     public_key: PublicKey,
-    self_issued: bool,
+    subject: Vec<u8>,
+    issuer: Vec<u8>,
 }
 
 impl fmt::Debug for Certificate {
@@ -75,7 +76,8 @@ impl Certificate {
             dns_names,
             ip_addresses,
             public_key: PublicKey::from_der(parsed.public_key().raw)?,
-            self_issued: parsed.subject().as_raw() == parsed.issuer().as_raw(),
+            subject: subject.as_raw().to_vec(),
+            issuer: parsed.issuer().as_raw().to_vec(),
         };
         Ok(Certificate { der: Arc::from(der), fields: Arc::new(fields) })
     }
@@ -140,7 +142,12 @@ impl Certificate {
 
     /// Returns whether the subject equals the issuer, as in a root certificate.
     pub fn is_self_issued(&self) -> bool {
-        self.fields.self_issued
+        self.names_as_issuer(self)
+    }
+
+    /// Returns whether the issuer equals the subject of `other`. Does not verify the signature.
+    pub fn names_as_issuer(&self, other: &Certificate) -> bool {
+        self.fields.issuer == other.fields.subject
     }
 
     /// Returns the DNS subject alternative names.

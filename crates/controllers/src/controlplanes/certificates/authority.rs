@@ -82,6 +82,13 @@ impl<'a> Authority<'a> {
         Ok(Authority { kind, secret, public_keys, bundle, signer: signer.transpose()? })
     }
 
+    /// Returns whether the bundle is a chain. Servers trust each entry, and so every client of the parent CA.
+    pub(super) fn includes_parent(&self) -> bool {
+        let all = self.bundle.authorities();
+        let mut intermediates = all.iter().filter(|ca| !ca.is_self_issued());
+        intermediates.any(|ca| all.iter().skip(1).any(|parent| ca.names_as_issuer(parent)))
+    }
+
     /// Returns the hashes of the trusted keys, beginning with the one that signs.
     pub(super) fn key_ids(&self) -> Vec<String> {
         self.public_keys.iter().map(PublicKey::key_id).collect()

@@ -142,6 +142,11 @@ impl<'a> Planner<'a> {
             Ok(authority) => authority,
             Err(fault) => return self.reject(kind, fault),
         };
+        if self.is_needed(kind) && authority.includes_parent() {
+            let fault = "tls.crt includes the parent of an intermediate CA, so any certificate from the parent would \
+                         authenticate (keep only the intermediate)";
+            return self.reject(kind, fault);
+        }
         let (key, ids) = (trusted_keys_annotation(kind), authority.key_ids());
         let recorded = self.annotation(&key);
         let is_unrelated = recorded.is_some_and(|recorded| !ids.iter().any(|id| recorded.contains(id.as_str())));

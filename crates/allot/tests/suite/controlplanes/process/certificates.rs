@@ -149,6 +149,31 @@ async fn supplied_ca_signs_and_repairs_leaves_and_then_works_without_its_key() {
     assert_eq!(std::fs::read_to_string(mounted).unwrap(), kubeconfig);
 }
 
+#[tokio::test]
+#[ignore = "needs kubectl and openssl"]
+async fn unsafe_and_unusable_supplied_certificates_are_reported() {
+    embedded_only!("certificates do not depend on the platform's API server");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let functions = r#"
+        issue() {
+            openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" \
+                -keyout "$1.key" -out "$1.crt" "${@:2}"
+        }
+        supply() {
+            kubectl create secret generic "$1" --from-file "tls.key=$2.key" --from-file tls.crt=<(cat "${@:3}") \
+                --dry-run=client -o yaml | kubectl apply -f -
+        }"#;
+    let run = |script: &str| shell(&env, &format!("{functions}\n{script}"));
+    run("issue root; issue other; issue own -CA root.crt -CAkey root.key; supply a-ca own own.crt root.crt");
+    let plane = Plane::create(&env, "a", |_| json!({})).await;
+    let reports = async |text: &str| plane.status(|status| status.errors.concat().contains(text)).await;
+    reports("keep only the intermediate").await;
+    // A bundle of unrelated CAs, as in a rotation, is valid.
+    run("supply a-ca own own.crt other.crt");
+    plane.ready().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd, Kubernetes, kubectl and openssl"]
 async fn no_request_fails_during_ten_renewals() {
