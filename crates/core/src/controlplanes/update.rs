@@ -113,7 +113,13 @@ fn remembered_key(kind: ComponentKind) -> String {
     format!("{}-{}", names::REACHED_VERSION, kind.suffix())
 }
 
-pub(super) fn applied_spec(component: &Component) -> Option<ComponentSpec> {
+/// Returns whether the component's patches differ from those of its last good spec.
+pub fn has_untried_patches(component: &Component) -> bool {
+    applied_spec(component).is_some_and(|applied| applied.patches != component.spec.patches)
+}
+
+/// Returns the spec that [`record_applied`] stored.
+pub fn applied_spec(component: &Component) -> Option<ComponentSpec> {
     serde_json::from_str(annotation(&component.metadata, names::APPLIED_SPEC)?).ok()
 }
 

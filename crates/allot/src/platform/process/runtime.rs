@@ -112,7 +112,8 @@ impl ProcessRuntime {
 
         let first = MemberId { kind, ordinal: 0 };
         let spec = template.spec(first);
-        if members.state(first).desired_spec().is_some_and(|old| old.args != spec.args || old.program != spec.program) {
+        let is_changed = |old: &ProcessSpec| old.args != spec.args || old.program != spec.program;
+        if members.state(first).desired_spec().map_or(!component.spec.patches.is_empty(), is_changed) {
             check_flags(&members.dir, kind, &spec).await?;
         }
         let mut state = if kind == ComponentKind::Etcd {

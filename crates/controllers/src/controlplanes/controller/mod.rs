@@ -10,6 +10,7 @@
 mod adoption;
 mod deletion;
 mod network;
+mod patches;
 mod secrets;
 mod status;
 mod workloads;

@@ -5,7 +5,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::order::{Gate, decide_gate, etcd_servers, is_restarting};
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::status::ComponentReport;
-use allotment_core::controlplanes::update::{UpdatePlan, decide_update, has_started, last_good, record_applied};
+use allotment_core::controlplanes::update::{UpdatePlan, applied_spec, decide_update, has_started, last_good};
 use allotment_core::controlplanes::{Problem, Readiness, RenderInput, Workload, WorkloadState, render};
 
 use super::secrets::{LoadedRevisions, Revisions};
@@ -109,21 +109,34 @@ impl Pass<'_> {
             }
         }
         let revision = revisions.get(&report.component.kind).cloned().transpose()?;
-        let Some((revision, (spec, mut workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
-        let writes = &self.controller.writes;
-        writes
-            .edit_component(&mut report.component, |component| record_applied(&mut component.metadata, &spec))
-            .await?;
-        let mut component = Component { spec, ..report.component.clone() };
+        let Some((revision, (spec, workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
+        if self.plane.runtime == RuntimeKind::Process
+            && let Some(applied) = applied_spec(&report.component).filter(|applied| applied.patches != spec.patches)
+            && self.render(workload.kind, &applied).is_ok()
+        {
+            return self.try_patches(index, (spec, workload), applied, &revision).await.map(Some);
+        }
+        self.record(index, &spec, None).await?;
+        self.run_workload(index, spec, workload, &revision).await.map(Some)
+    }
+
+    pub(super) async fn run_workload(
+        &mut self,
+        index: usize,
+        spec: ComponentSpec,
+        mut workload: Workload,
+        revision: &str,
+    ) -> Result<WorkloadState, RuntimeError> {
+        let mut component = Component { spec, ..self.report.components[index].component.clone() };
         // A controller manager that has to restart anyway stays stopped until the API server is back.
         if component.kind == ComponentKind::ControllerManager
             && self.report.get(ComponentKind::ApiServer).is_some_and(|apiserver| is_restarting(&apiserver.state))
-            && self.observe(index).await?.secrets_revision.as_ref() != Some(&revision)
+            && self.observe(index).await?.secrets_revision.as_deref() != Some(revision)
         {
             component.spec.replicas = Some(0);
             workload.stateful_set.spec.get_or_insert_default().replicas = Some(0);
         }
-        self.apply(&component, workload, &revision).await.map(Some)
+        self.apply(&component, workload, revision).await
     }
 
     async fn apply(
@@ -150,7 +163,7 @@ impl Pass<'_> {
         })
     }
 
-    fn render(&self, kind: ComponentKind, spec: &ComponentSpec) -> Result<Workload, Problem> {
+    pub(super) fn render(&self, kind: ComponentKind, spec: &ComponentSpec) -> Result<Workload, Problem> {
         let options = &self.controller.options;
         let input = RenderInput {
             plane: &self.plane,

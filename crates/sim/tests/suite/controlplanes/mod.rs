@@ -136,6 +136,33 @@ fn updates_wait_for_the_api_server_and_bad_versions_change_nothing() {
 }
 
 #[test]
+fn a_rejected_patch_affects_neither_sleep_nor_rotation() {
+    scenario(async |f| {
+        let flag = |flag: &str| {
+            json!({"spec": {"patches": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "a-apiserver"},
+                "spec": {"template": {"spec": {"containers": [{"name": "kube-apiserver", "args": [flag]}]}}}}]}})
+        };
+        start(f).await;
+        f.patch("nkas/a", flag("--audit-log-maxage=7")).await;
+        f.take_log();
+        f.patch("nkas/a", flag("--mistyped")).await;
+        f.expect("nkas/a", "NotReady Ready=PatchInvalid").await;
+        assert_eq!(f.take_log(), NOTHING);
+
+        f.patch("nkas/a", json!({"spec": {"replicas": 0}})).await;
+        f.expect("nkas/a", "Sleeping Ready=Sleeping").await;
+        f.patch("nkas/a", json!({"spec": {"replicas": 1}})).await;
+        f.patch("ncp/a", annotation(names::ROTATE, "sa")).await;
+        assert!(f.get("ncp/a").await["metadata"]["annotations"][names::ROTATE].is_null());
+        let running = json!(f.runtime.machine().running["a-apiserver"].workload.stateful_set).to_string();
+        assert!(running.contains("--audit-log-maxage=7"), "{running}");
+        f.expect("nkas/a", "NotReady Ready=PatchInvalid").await;
+        f.patch("nkas/a", json!({"spec": {"patches": null}})).await;
+        f.expect("ncp/a", "Ready").await;
+    });
+}
+
+#[test]
 fn losing_etcd_keeps_the_data_and_the_api_server() {
     scenario(async |f| {
         start(f).await;

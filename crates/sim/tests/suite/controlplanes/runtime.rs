@@ -76,6 +76,8 @@ impl Runtime for SimulatedRuntime {
     async fn ensure(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState, RuntimeError> {
         if desired.component.spec.replicas() == 0 {
             self.remove(desired.plane, desired.workload.kind).await?;
+        } else if serde_json::json!(desired.workload.stateful_set).to_string().contains("--mistyped") {
+            return Err(Problem::new(ControlPlaneReason::PatchInvalid, "spec.patches: unknown flag").into());
         } else {
             self.start(desired);
         }
