@@ -13,6 +13,7 @@ mod child;
 mod directory;
 mod etcd;
 mod launch;
+mod log;
 mod members;
 mod ports;
 mod probe;

@@ -11,6 +11,7 @@ use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
 use allotment_controllers::runtimes::etcd::Snapshot;
+use allotment_core::controlplanes::update::has_untried_patches;
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, WorkloadState};
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -26,6 +27,7 @@ use super::etcd::{self, EtcdCluster};
 use super::launch::{LOOPBACK, Launch, ProcessSpec, Template, image_version};
 use super::members::Members;
 use super::ports::Ports;
+use super::supervisor::Startup;
 use super::{cgroup, lock, restore, unsupported, volumes};
 use crate::assets::{Assets, Program};
 use crate::platform::files::create_private_dir;
@@ -112,6 +114,9 @@ impl ProcessRuntime {
 
         let first = MemberId { kind, ordinal: 0 };
         let spec = template.spec(first);
+        if has_untried_patches(component) {
+            check_startup(members, kind, &template)?;
+        }
         let is_changed = |old: &ProcessSpec| old.args != spec.args || old.program != spec.program;
         if members.state(first).desired_spec().map_or(!component.spec.patches.is_empty(), is_changed) {
             check_flags(&members.dir, kind, &spec).await?;
@@ -269,6 +274,24 @@ fn check_container(kind: ComponentKind, container: &Container, image: &str, temp
         return Ok(());
     };
     Err(Problem::new(Reason::PatchInvalid, format!("spec.patches: {cause}")))
+}
+
+/// Rejects changed patches with which a member has failed to start, so that the controller restores the previous ones.
+///
+/// A failure after a version change is not blamed on them, because the new program may have changed the data.
+fn check_startup(members: &Members, kind: ComponentKind, template: &Template<'_>) -> Result<(), Problem> {
+    for (id, state) in members.active(kind) {
+        let spec = template.spec(id);
+        if let Startup::Failed(failure) = &state.startup
+            && state.desired_spec() == Some(&spec)
+            && state.version.as_ref() == Some(&spec.version)
+        {
+            let log = id.file(&members.dir, "log");
+            let message = format!("spec.patches: {id} {failure}; see {}, and correct the patch", log.display());
+            return Err(Problem::new(Reason::PatchInvalid, message));
+        }
+    }
+    Ok(())
 }
 
 /// Lets the program parse its new flags, so that a mistyped one does not take down the running process.

@@ -24,7 +24,7 @@ use tracing::{debug, info, warn};
 use super::child::{Child, rotate_log};
 use super::directory::{MemberId, if_exists};
 use super::launch::{Launch, ProcessSpec};
-use super::{cgroup, lock, ports};
+use super::{cgroup, lock, log, ports};
 use crate::platform::env::{RandomBytes, WallClock};
 use crate::platform::write_private;
 
@@ -54,6 +54,18 @@ pub(super) struct MemberState {
     pub(super) problem: Option<Problem>,
     #[serde(skip)]
     pub(super) limits_error: Option<String>,
+    #[serde(skip)]
+    pub(super) startup: Startup,
+}
+
+/// The outcome of the starts with the desired spec.
+#[derive(Clone, Default, PartialEq)]
+pub(super) enum Startup {
+    #[default]
+    Pending,
+    /// A process has failed, and none has been ready. The text describes the failure.
+    Failed(String),
+    Succeeded,
 }
 
 impl MemberState {
@@ -115,7 +127,10 @@ impl Supervisor {
     pub(super) fn set_desired(&self, desired: Option<Launch>) -> Result<()> {
         let mut state = lock(&self.member.state);
         if state.desired != desired {
-            let next = MemberState { desired, ..state.clone() };
+            let mut next = MemberState { desired, ..state.clone() };
+            if next.desired_spec() != state.desired_spec() {
+                next.startup = Startup::Pending;
+            }
             // The next server must not resume from an older launch, which may create an etcd cluster. Stopping needs
             // no record, so that a control plane can be deleted to free a full disk.
             if let Err(error) = self.member.save(&next)
@@ -133,7 +148,9 @@ impl Supervisor {
 impl Supervised {
     async fn supervise(self: Arc<Self>, mut adopted: Option<Child>) {
         let mut retries = 0;
+        let log_file = self.id.file(&self.dir, "log");
         loop {
+            let log_start = log::length(&log_file);
             let mut child = match adopted.take() {
                 Some(child) => child,
                 None => self.start_when_possible().await,
@@ -149,7 +166,11 @@ impl Supervised {
                 retries = 0;
                 continue;
             };
+            let cause = log::last_error(&log_file, log_start).map(|cause| format!(": {cause}")).unwrap_or_default();
             self.update(|state| {
+                if state.startup == Startup::Pending && state.desired_spec() == Some(&spec) {
+                    state.startup = Startup::Failed(format!("{failure}{cause}"));
+                }
                 state.running = None;
                 state.restart_count = state.restart_count.saturating_add(1);
                 let at = Time(allotment_core::metadata::whole_seconds(WallClock.now()));
@@ -218,6 +239,9 @@ impl Supervised {
         let set_ready = |ready: bool| {
             self.update(|state| {
                 state.ready = ready;
+                if state.is_ready() {
+                    state.startup = Startup::Succeeded;
+                }
                 state.version = Some(spec.version.clone());
                 state.problem = (!ready).then(|| self.problem("fails its readiness probe"));
             });

@@ -52,6 +52,17 @@ async fn kills_and_shutdown_lose_no_write() {
         assert_eq!(plane.pid(kind, 0), pid, "a bad flag leaves the process alone");
     }
 
+    for (kind, flag, cause) in [
+        (Etcd, "--election-timeout=100", "--election-timeout"),
+        (ApiServer, "--enable-admission-plugins=NodeRestrictionn", "NodeRestrictionn"),
+    ] {
+        plane.update(kind, patched("a", kind, json!({"args": [flag]}))).await;
+        let status = plane.component(kind, |status| has_reason(status, "PatchInvalid")).await;
+        let errors = status.common.errors.concat();
+        assert!(errors.starts_with("spec.patches: ") && errors.contains(cause), "{errors}");
+        writer.assert_nothing_lost().await;
+    }
+
     let down = run(&env, &["down", "--data-dir", env.data().to_str().unwrap()]);
     assert!(down.status.success(), "{down:?}");
     assert!(control_plane_pids(&env).is_empty());
