@@ -2,6 +2,7 @@
 //!
 //! - `ports`: the first port of the control plane's block.
 //! - `data/etcd-N/`: the data of an etcd member.
+//! - `etcd-voters`: the ordinals of etcd's voting members, as last listed.
 //! - `volumes/<component>/<volume>/`: Secrets and scratch directories.
 //! - `<member>.pid`, `<member>.json` and `<member>.log`: a process's identity, its supervisor's record, and its output.
 //! - `restore/` and `data.replaced/`: data that waits to replace `data/`, and the data that it replaced.
@@ -14,6 +15,7 @@ use allotment_core::controlplanes::membership::MAX_MEMBERS;
 use anyhow::{Context as _, Result, ensure};
 
 pub(super) const DATA: &str = "data";
+pub(super) const VOTERS: &str = "etcd-voters";
 
 /// The identity of one process within its control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +49,7 @@ impl MemberId {
     pub(super) fn has_data(self, dir: &Path) -> Result<bool> {
         let member = dir.join(self.data_dir()).join("member");
         let has_log = entries(&member.join("wal"))?.iter().any(|file| file.extension().is_some_and(|it| it == "wal"));
-        Ok(has_log && member.join("snap/db").try_exists()?)
+        Ok(has_log && if_exists(fs::metadata(member.join("snap/db")))?.is_some_and(|db| db.len() > 0))
     }
 }
 

@@ -22,6 +22,7 @@ use super::directory::{self, MemberId};
 use super::launch::{Launch, ProcessSpec, Template};
 use super::members::Members;
 use super::ports::Ports;
+use crate::platform::write_private;
 
 /// The interval between membership steps. Etcd refuses changes for about 5 s after the previous one.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(500);
@@ -100,9 +101,11 @@ impl EtcdCluster {
         let mut state = members.observe(plane, Etcd);
         state.recheck_after = Some(STORAGE_INTERVAL);
         let stored = members_with_data(&members.dir)?;
-        let active = members.active(Etcd);
-        let expected = active.iter().filter(|(_, state)| state.desired.as_ref().is_some_and(|it| it.needs_data));
-        let lost = expected.filter(|(id, _)| !stored.contains(id)).count();
+        // A member that lost its data during sleep has no launch.
+        let voters = read_voters(&members.dir)?;
+        let needs_data = |id| members.state(id).desired.is_some_and(|launch| launch.needs_data);
+        let expected = MemberId::all(Etcd).filter(|id| voters.contains(&id.ordinal) || needs_data(*id));
+        let lost = expected.filter(|id| !stored.contains(id)).count();
         // Without a majority, the survivors may lack acknowledged writes and cannot replace the others.
         if plane.initialized && lost >= stored.len() {
             let message = format!(
@@ -172,6 +175,21 @@ fn members_with_data(dir: &Path) -> Result<Vec<MemberId>> {
     MemberId::all(Etcd).filter_map(|id| id.has_data(dir).map(|has| has.then_some(id)).transpose()).collect()
 }
 
+/// Returns the recorded voting members. A missing or damaged record is empty until etcd lists them again.
+fn read_voters(dir: &Path) -> Result<BTreeSet<u32>> {
+    let path = dir.join(directory::VOTERS);
+    let record = directory::if_exists(fs::read(&path)).with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(record.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default())
+}
+
+fn record_voters(dir: &Path, listed: &[Member]) -> Result<()> {
+    let voters: BTreeSet<_> = listed.iter().filter(|it| it.role != Role::Learner).map(|it| it.ordinal).collect();
+    if voters != read_voters(dir)? {
+        write_private(&dir.join(directory::VOTERS), &serde_json::to_vec(&voters)?)?;
+    }
+    Ok(())
+}
+
 /// Runs every member that has data. A ready member is replaced only while all others are ready.
 fn update_members(members: &Members, template: &Template<'_>, stored: &[MemberId]) -> Result<()> {
     for &id in stored {
@@ -194,6 +212,7 @@ async fn step_membership(members: &Members, template: &Template<'_>, replicas: u
     if stored.iter().filter(|id| listed.iter().all(|member| member.ordinal != id.ordinal)).count() > 1 {
         return Err(split_problem(&members.dir).into());
     }
+    record_voters(&members.dir, &listed)?;
     for id in MemberId::all(Etcd) {
         match listed.iter().find(|member| member.ordinal == id.ordinal) {
             None => {

@@ -160,14 +160,22 @@ async fn etcd_reports_storage_that_changed_during_sleep() {
     let env = TestEnv::new();
     let (_server, plane) = sleeping_etcd(&env).await;
 
+    let in_plane = |script: &str| shell(&env, &format!("cd {}\n{script}", plane.dir.display()));
+    in_plane("mkdir saved && mv data/etcd-1 saved && cp -r data/etcd-2 saved && : > data/etcd-2/member/snap/db");
+    plane.update(Etcd, json!({"replicas": 3})).await;
+    plane.status(|status| has_reason(status, "DataLoss")).await;
+    plane.update(Etcd, json!({"replicas": 0})).await;
+    plane.component(Etcd, |status| has_reason(status, "Sleeping")).await;
+    in_plane("rm -r data/etcd-2 && mv saved/* data");
+
     // The first member becomes a cluster of its own, and the other two keep their quorum.
     let split = r#"
-        cd DIR && mv data/etcd-0 old
+        mv data/etcd-0 old
         "$ALLOTMENT_KUBERNETES/etcdutl" snapshot restore old/member/snap/db --skip-hash-check --data-dir data/etcd-0 \
             --name etcd-0 --initial-cluster etcd-0=PEER --initial-advertise-peer-urls PEER"#;
     let record = std::fs::read_to_string(plane.dir.join("etcd-0.log")).unwrap();
     let peer = record.split("--listen-peer-urls=").nth(1).unwrap().split('"').next().unwrap();
-    shell(&env, &split.replace("DIR", plane.dir.to_str().unwrap()).replace("PEER", peer));
+    in_plane(&split.replace("PEER", peer));
     plane.update(Etcd, json!({"replicas": 3})).await;
     plane.component(Etcd, |status| status.errors.concat().contains("belong to different clusters")).await;
     assert!(plane.dir.join("data/etcd-2/member").exists(), "the majority keeps its data");
