@@ -22,6 +22,7 @@ use super::directory::{self, MemberId};
 use super::launch::{Launch, ProcessSpec, Template};
 use super::members::Members;
 use super::ports::Ports;
+use super::supervisor::MemberState;
 use crate::platform::write_private;
 
 /// The interval between membership steps. Etcd refuses changes for about 5 s after the previous one.
@@ -30,6 +31,8 @@ const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(500);
 const STORAGE_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest time for which a restart of etcd waits for the API server to stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of members that an API server must know. The largest cluster tolerates two failures.
+const REDUNDANT_SERVERS: usize = 3;
 /// Etcd's default for `--quota-backend-bytes`.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
@@ -122,6 +125,13 @@ impl EtcdCluster {
                 .to_owned()
         });
         Ok(state)
+    }
+
+    /// Returns whether a ready API server must restart, because it knows too few members to survive their failure.
+    pub(super) fn has_outgrown(&self, apiserver: &MemberState) -> bool {
+        let known = apiserver.running_peer_args.first().map(|flag| flag.split(',').count());
+        let sizes = known.zip(self.settled.as_ref().map(Vec::len));
+        apiserver.is_ready() && sizes.is_some_and(|(known, size)| known < size.min(REDUNDANT_SERVERS))
     }
 
     /// Returns whether a restart for a new CA should wait for the API server, which restarts for the same reason.

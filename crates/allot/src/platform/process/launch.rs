@@ -22,7 +22,7 @@ pub(super) const LOOPBACK: &str = "127.0.0.1";
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Launch {
     pub(super) spec: ProcessSpec,
-    /// Flags that name the current etcd members. They apply at the next start, so scaling etcd restarts nothing.
+    /// Flags that name the current etcd members. A change restarts nothing, and applies at the next start.
     pub(super) peer_args: Vec<String>,
     /// Whether the member must not start without its data.
     pub(super) needs_data: bool,
@@ -40,6 +40,8 @@ pub(super) struct ProcessSpec {
     pub(super) probes: Probes,
     pub(super) limits: Limits,
     pub(super) secrets_revision: String,
+    /// A counter that the runtime raises to restart the process with the current [`Launch::peer_args`].
+    pub(super) peer_revision: u32,
 }
 
 impl ProcessSpec {
@@ -86,6 +88,7 @@ impl Template<'_> {
             },
             limits: Limits::of(container),
             secrets_revision: self.secrets_revision.to_owned(),
+            peer_revision: 0,
         }
     }
 

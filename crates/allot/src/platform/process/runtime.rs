@@ -126,6 +126,10 @@ impl ProcessRuntime {
         } else {
             let uses_etcd = kind == ComponentKind::ApiServer && !external_etcd;
             let peer_args = if uses_etcd { vec![etcd::servers_flag(&members.dir, ports)?] } else { Vec::new() };
+            let current = members.state(first);
+            let revision = current.desired_spec().map_or(0, |spec| spec.peer_revision);
+            let restarts = uses_etcd && etcd.has_outgrown(&current);
+            let spec = ProcessSpec { peer_revision: revision.wrapping_add(restarts.into()), ..spec };
             members.set_desired(first, Some(Launch { spec, peer_args, needs_data: false }))?;
             members.observe(plane, kind)
         };
@@ -281,7 +285,8 @@ fn check_container(kind: ComponentKind, container: &Container, image: &str, temp
 /// A failure after a version change is not blamed on them, because the new program may have changed the data.
 fn check_startup(members: &Members, kind: ComponentKind, template: &Template<'_>) -> Result<(), Problem> {
     for (id, state) in members.active(kind) {
-        let spec = template.spec(id);
+        let peer_revision = state.desired_spec().map_or(0, |spec| spec.peer_revision);
+        let spec = ProcessSpec { peer_revision, ..template.spec(id) };
         if let Startup::Failed(failure) = &state.startup
             && state.desired_spec() == Some(&spec)
             && state.version.as_ref() == Some(&spec.version)

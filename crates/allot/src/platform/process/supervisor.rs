@@ -44,6 +44,8 @@ pub(super) type OnChange = Arc<dyn Fn() + Send + Sync>;
 pub(super) struct MemberState {
     pub(super) desired: Option<Launch>,
     pub(super) running: Option<ProcessSpec>,
+    /// The [`Launch::peer_args`] of the latest start.
+    pub(super) running_peer_args: Vec<String>,
     /// Whether the running process passes its readiness probe.
     pub(super) ready: bool,
     /// The version with which the member was last ready.
@@ -198,6 +200,7 @@ impl Supervised {
                 let obstacle = state.desired.as_ref().and_then(|launch| self.obstacle(launch));
                 let launch = state.desired.clone().filter(|_| obstacle.is_none());
                 state.running = launch.as_ref().map(|launch| launch.spec.clone());
+                state.running_peer_args = launch.iter().flat_map(|launch| launch.peer_args.clone()).collect();
                 state.problem = obstacle;
                 launch
             });

@@ -45,7 +45,7 @@ async fn etcd_scales_and_replaces_members_without_losing_writes() {
     let server = start(&env, &assets()).await;
     let plane = Plane::create(&env, "a", |_| json!({})).await;
     let writer = Writer::start(plane.ready().await).await;
-    let apiserver = plane.pid(ApiServer, 0);
+    let first_apiserver = plane.pid(ApiServer, 0);
 
     // Taking the second member's port holds the scale-up between adding and starting it.
     let port = plane.component(Etcd, CommonStatus::is_ready).await.addresses[0].port + 3;
@@ -67,6 +67,9 @@ async fn etcd_scales_and_replaces_members_without_losing_writes() {
     assert_ne!(one_cluster(&plane, 3).await, before, "the lost member has a new ID");
     writer.assert_nothing_lost().await;
 
+    let apiserver = plane.pid(ApiServer, 0);
+    assert_ne!(apiserver, first_apiserver, "the API server has restarted to connect to the new members");
+
     let pids = control_plane_pids(&env);
     plane.update(Etcd, patched("a", Etcd, json!({"args": ["--snapshot-count=5000"]}))).await;
     one_cluster(&plane, 3).await;
@@ -78,7 +81,7 @@ async fn etcd_scales_and_replaces_members_without_losing_writes() {
         writer.assert_nothing_lost().await;
         assert_eq!(std::fs::read_dir(plane.dir.join("data")).unwrap().count(), size);
     }
-    assert_eq!(plane.pid(ApiServer, 0), apiserver, "scaling etcd does not restart the API server");
+    assert_eq!(plane.pid(ApiServer, 0), apiserver, "further scaling does not restart the API server");
 }
 
 #[tokio::test]
