@@ -160,7 +160,10 @@ pub fn component_spec(config: &NestedConfigSpec, kind: ComponentKind, name: &str
 /// Returns the health of `cluster`, which `plane` serves.
 fn health(cluster: &Cluster, plane: &NestedControlPlane) -> Health {
     let status = plane.status.as_ref().map(|status| &status.common);
-    if let Some(version) = status.and_then(|status| status.version.clone()).filter(|_| plane.is_ready()) {
+    // A mistake in a component's spec makes the control plane unready, but its API keeps serving.
+    let available = status.and_then(|status| conditions::find(&status.conditions, ConditionType::Available));
+    let is_serving = plane.is_ready() || (is_provisioned(cluster) && available.is_some_and(|it| it.status == "True"));
+    if let Some(version) = status.and_then(|status| status.version.clone()).filter(|_| is_serving) {
         return Health::Healthy { version };
     }
     let ready = status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
@@ -182,18 +185,35 @@ mod tests {
         Inventory::new(RuntimeKind::Process, &Channels::embedded(), has_program, Some("install".to_owned()))
     }
 
+    fn condition(kind: &str, is_true: bool) -> Value {
+        json!({"type": kind, "status": if is_true { "True" } else { "False" },
+            "reason": "", "message": "", "lastTransitionTime": "2027-01-01T00:00:00Z"})
+    }
+
+    fn cluster(version: &str, provisioned: bool) -> Cluster {
+        let cluster = json!({"metadata": {}, "status": {"conditions": [condition("Provisioned", provisioned)]},
+            "spec": {"purposes": [], "clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {"version": version}}});
+        serde_json::from_value(cluster).unwrap()
+    }
+
     fn plan(version: &str, provisioned: bool, plane_version: Option<&str>) -> Plan {
-        let condition = json!({"type": "Provisioned", "status": if provisioned { "True" } else { "False" },
-            "reason": "", "message": "", "lastTransitionTime": "2027-01-01T00:00:00Z"});
-        let cluster = json!({"metadata": {}, "status": {"conditions": [condition]}, "spec": {"purposes": [],
-            "clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {"version": version}}});
         let plane = plane_version.map(|version| {
             let plane = json!({"metadata": {"annotations": {names::REQUESTED_VERSION: version}}, "spec": {},
                 "status": {"ready": true, "version": version}});
             serde_json::from_value(plane).unwrap()
         });
-        let (cluster, config) = (serde_json::from_value(cluster).unwrap(), NestedConfigSpec::default());
+        let (cluster, config) = (cluster(version, provisioned), NestedConfigSpec::default());
         decide(&cluster, "c", plane.as_ref(), Some(&config), |_| inventory(&["3.6.8", "1.35.4", "1.36.2"]))
+    }
+
+    #[test]
+    fn a_provisioned_cluster_is_healthy_while_its_api_is_available() {
+        for (provisioned, available, expected) in [(true, true, true), (true, false, false), (false, true, false)] {
+            let status =
+                json!({"ready": false, "version": "1.36.3", "conditions": [condition("Available", available)]});
+            let plane = serde_json::from_value(json!({"metadata": {}, "spec": {}, "status": status})).unwrap();
+            assert_eq!(matches!(health(&cluster("1.36", provisioned), &plane), Health::Healthy { .. }), expected);
+        }
     }
 
     #[test]
