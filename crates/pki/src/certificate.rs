@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
+use rustls_pki_types::{CertificateDer, ServerName};
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 use zeroize::Zeroizing;
 
@@ -26,6 +27,7 @@ struct Fields {
     not_before: i64,
     not_after: i64,
     is_ca: bool,
+    allows_certificate_signing: bool,
     dns_names: Vec<String>,
     ip_addresses: Vec<IpAddr>,
     public_key: PublicKey,
@@ -66,6 +68,7 @@ impl Certificate {
             }
         }
         let constraints = parsed.basic_constraints().map_err(|error| malformed(&error))?;
+        let may_sign = parsed.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()));
         let fields = Fields {
             common_name: common_name.map_err(|error| malformed(&error))?.unwrap_or_default(),
             organizations: organizations.map_err(|error| malformed(&error))?,
@@ -73,6 +76,7 @@ impl Certificate {
             not_before: parsed.validity().not_before.timestamp(),
             not_after: parsed.validity().not_after.timestamp(),
             is_ca: constraints.is_some_and(|extension| extension.value.ca),
+            allows_certificate_signing: may_sign,
             dns_names,
             ip_addresses,
             public_key: PublicKey::from_der(parsed.public_key().raw)?,
@@ -138,6 +142,18 @@ impl Certificate {
     /// Returns whether the basic constraints mark the certificate as a CA.
     pub fn is_ca(&self) -> bool {
         self.fields.is_ca
+    }
+
+    /// Returns whether the key usage is unrestricted or includes `keyCertSign`.
+    pub fn allows_certificate_signing(&self) -> bool {
+        self.fields.allows_certificate_signing
+    }
+
+    /// Returns whether a subject alternative name, which may be a wildcard, matches a DNS name or IP address.
+    pub fn is_valid_for_host(&self, host: &str) -> bool {
+        let (der, name) = (CertificateDer::from(self.der()), ServerName::try_from(host));
+        let certificate = webpki::EndEntityCert::try_from(&der);
+        name.is_ok_and(|name| certificate.is_ok_and(|it| it.verify_is_valid_for_subject_name(&name).is_ok()))
     }
 
     /// Returns whether the subject equals the issuer, as in a root certificate.

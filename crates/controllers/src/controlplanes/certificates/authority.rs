@@ -74,6 +74,9 @@ impl<'a> Authority<'a> {
         let bundle = CaBundle::from_pem(public)?;
         let first =
             bundle.authorities().first().filter(|first| first.is_ca()).ok_or("tls.crt is not a CA certificate")?;
+        if !first.allows_certificate_signing() {
+            return Err("the key usage of tls.crt lacks keyCertSign".into());
+        }
         if !first.is_valid_at(now) {
             return Err("tls.crt has expired or is not yet valid".into());
         }

@@ -129,7 +129,27 @@ impl<'a> DesiredLeaf<'a> {
             None if pair.certificate().is_valid_at(now) => {}
             None => return Err(ChainError::OutsideValidity.into()),
         }
+        if self.kind == SecretKind::ApiServer
+            && !self.input.plane.owns(&secret.metadata)
+            && let Some(host) = self.kubeconfig_hosts().find(|host| !pair.certificate().is_valid_for_host(host))
+        {
+            return Err(format!("tls.crt lacks the subject alternative name {host}, which a kubeconfig uses").into());
+        }
         Ok(Some(pair.certificate().not_after()))
+    }
+
+    /// Returns the server names that the managed kubeconfigs verify.
+    fn kubeconfig_hosts(&self) -> impl Iterator<Item = String> {
+        let CertificateInput { plane, network, secrets, .. } = *self.input;
+        let servers = [
+            (SecretKind::Kubeconfig, network.endpoint.url()),
+            (SecretKind::ControllerManager, network.internal_url.clone()),
+        ];
+        let is_managed = move |kind: &SecretKind| secrets.get(kind).is_none_or(|secret| plane.owns(&secret.metadata));
+        servers.into_iter().filter(move |(kind, _)| is_managed(kind)).filter_map(move |(_, url)| {
+            let host = || Some(url.parse::<http::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned());
+            network.tls_server_name.clone().or_else(host)
+        })
     }
 
     pub(super) fn verify(&self, pair: &CertificatePair, bundle: &CaBundle, now: i64) -> Result<(), ChainError> {

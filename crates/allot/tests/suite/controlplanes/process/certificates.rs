@@ -169,9 +169,23 @@ async fn unsafe_and_unusable_supplied_certificates_are_reported() {
     let plane = Plane::create(&env, "a", |_| json!({})).await;
     let reports = async |text: &str| plane.status(|status| status.errors.concat().contains(text)).await;
     reports("keep only the intermediate").await;
+    run("issue weak -addext keyUsage=digitalSignature; supply a-ca weak weak.crt");
+    reports("lacks keyCertSign").await;
     // A bundle of unrelated CAs, as in a rotation, is valid.
     run("supply a-ca own own.crt other.crt");
     plane.ready().await;
+
+    let serve = |name: &str| {
+        run(&format!(
+            "issue leaf -CA own.crt -CAkey own.key -addext basicConstraints=CA:false -addext 'subjectAltName=DNS:{name}'
+            supply a-apiserver leaf leaf.crt"
+        ))
+    };
+    run(r#"kubectl patch secret a-apiserver --type merge -p '{"metadata": {"ownerReferences": null}}'"#);
+    serve("localhost");
+    reports("lacks the subject alternative name").await;
+    serve("*.clusters.allotment.internal");
+    plane.ready().await.apiserver_version().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
