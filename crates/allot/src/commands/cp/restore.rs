@@ -29,6 +29,8 @@ use crate::platform::system_env;
 
 /// The annotation with the time of the last restore. Writing it triggers a reconcile.
 const RESTORED_AT: &str = "controlplane.allotment.dev/restored-at";
+const REVOKED_ACCESS_WARNING: &str = "warning: access that was revoked after the backup works again; in the restored \
+    cluster, review `kubectl get serviceaccounts,rolebindings,clusterrolebindings -A` and delete the revoked ones";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Restores the backup and waits until the control plane is ready.
@@ -55,6 +57,7 @@ pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
         let restore = unpack(&arguments, &backup, snapshot, existing.and_then(|ncp| ncp.uid())).await?;
         restore_processes(&location, &backup, restore, arguments.timeout).await?
     };
+    note(REVOKED_ACCESS_WARNING);
     location.wake().await.map_err(explain_transfer)?;
     let components = location.components(&ncp).await.map_err(explain_transfer)?;
     if components.iter().all(|component| component.spec.replicas() > 0) {

@@ -74,7 +74,8 @@ async fn reports_full_and_lost_storage_and_restores_a_backup() {
     let newest = create(&api, json!({"metadata": {"name": "discarded"}})).await;
     assert!(revision(&newest) > revision(&later));
 
-    restore(&["--force"]).unwrap();
+    let forced = run(&env, &["cp", "restore", &dir, "--data-dir", &data, "--assets", &assets, "--force"]);
+    assert!(forced.status.success() && String::from_utf8_lossy(&forced.stderr).contains("revoked"), "{forced:?}");
     assert!(eventually(async || api.get_opt("discarded").await).await.is_none());
 
     plane.api().delete("a", &DeleteParams::default()).await.unwrap();
