@@ -18,6 +18,7 @@ mod shoots;
 use allotment_core::agent::FINALIZER;
 pub(crate) use cache::AgentCache;
 pub use credentials::{AdminKubeconfig, AdminKubeconfigError};
+pub(crate) use records::is_seed_held;
 pub(crate) use setup::{register, shared_cache};
 
 const FIELD_MANAGER: &str = "allot-seed-agent";

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::placement::Seed;
 use allotment_core::agent::Record;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::ObjectMeta;
+use kube::api::{ListParams, ObjectMeta};
+use kube::{Api, Client};
 
 use super::shoots::ShootController;
 use super::{SHOOT_ANNOTATION, SHOOT_UID_LABEL};
 use crate::contract::records;
-use crate::framework::{ObjectKey, Operation, is_not_found};
+use crate::framework::{ObjectKey, Operation, is_not_found, with_timeout};
 
 /// A record, and the version of the Secret that it was read from.
 pub(super) struct StoredRecord {
@@ -50,6 +52,16 @@ impl ShootController {
         }
         Ok(())
     }
+}
+
+/// Returns whether a record holds a terminating Seed, according to the API server.
+pub(crate) async fn is_seed_held(client: &Client, seed: &Seed) -> kube::Result<bool> {
+    if seed.is_externally_managed() {
+        return Ok(false);
+    }
+    let secrets = Api::<Secret>::namespaced(client.clone(), PLANES_NAMESPACE);
+    let secrets = with_timeout(secrets.list(&ListParams::default().labels(SHOOT_UID_LABEL))).await?;
+    Ok(secrets.iter().filter_map(decode).any(|(_, record)| record.holds(seed)))
 }
 
 /// Returns the metadata of an object that belongs to `shoot`.

@@ -12,10 +12,13 @@ use kube::{Client, ResourceExt};
 use super::Binder;
 use super::cache::State;
 use super::refresh::{bound_shoots, hosts_shoots};
+use crate::agent::is_seed_held;
 use crate::framework::{Cache, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, with_timeout};
 
 /// Interval at which a Seed is checked while binds are in progress.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval at which a terminating Seed is checked while the seed agent removes a control plane from it.
+const DRAIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct SeedController {
     pub(super) cache: Arc<Cache<State>>,
@@ -48,11 +51,16 @@ impl Reconcile for SeedController {
                 usage
             }
             SeedPlan::Release => {
-                if !hosts_shoots(&self.client, &key.name).await? {
-                    let mut released = Seed::clone(&seed);
-                    released.finalizers_mut().retain(|finalizer| finalizer != SEED_FINALIZER);
-                    binder.update(&seed, &released).await?;
+                if hosts_shoots(&self.client, &key.name).await? {
+                    return Ok(Next::Change);
                 }
+                // A Shoot stops naming the Seed before the agent has removed the stopped control plane there.
+                if is_seed_held(&self.client, &seed).await? {
+                    return Ok(Next::After(DRAIN_INTERVAL));
+                }
+                let mut released = Seed::clone(&seed);
+                released.finalizers_mut().retain(|finalizer| finalizer != SEED_FINALIZER);
+                binder.update(&seed, &released).await?;
                 return Ok(Next::Change);
             }
         };

@@ -1,6 +1,7 @@
 //! The durable record of where a Shoot's data is. Project members can edit a Shoot, so the record is stored elsewhere.
 
 use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::placement::Seed;
 use serde::{Deserialize, Serialize};
 
 use crate::write::ObjectKey;
@@ -67,6 +68,14 @@ impl Record {
     /// Returns every site that may have a control plane of the Shoot.
     pub fn sites(&self) -> impl Iterator<Item = &Site> {
         self.migration.iter().map(|migration| &migration.other).chain([&self.site])
+    }
+
+    /// Returns whether the agent needs a terminating Seed to move or remove a control plane. A Seed that is not ready
+    /// or refers to another cluster is of no use for that, and deleting it is how an operator gives it up.
+    pub fn holds(&self, seed: &Seed) -> bool {
+        let cluster = seed.status.as_ref().and_then(|status| status.cluster_identity.as_ref());
+        let is_there = |site: &Site| seed.metadata.name.as_ref() == Some(&site.seed) && cluster == Some(&site.cluster);
+        seed.is_ready() && self.sites().any(is_there)
     }
 
     /// Returns the record of a migration to `target` that enters `phase`.

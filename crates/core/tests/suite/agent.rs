@@ -150,3 +150,17 @@ fn a_routine_reconcile_in_gardener_leaves_the_cluster_healthy() {
         assert!(format!("{:?}", shoot_health(&shoot, provisioned)).starts_with(expected), "{shoot}");
     }
 }
+
+#[test]
+fn a_record_holds_the_source_of_a_migration_while_it_is_reachable() {
+    let seed = |name: &str, cluster: &str, ready: &str| -> Seed {
+        let status = json!({"clusterIdentity": cluster, "conditions": [{"type": "Ready", "status": ready}]});
+        decode(json!({"metadata": {"name": name}, "spec": {}, "status": status}))
+    };
+    let cleaning = record().moving(MovePhase::Cleaning, &site("b"));
+    assert!(cleaning.holds(&seed("a", "a", "True")));
+    for lost in [seed("a", "a", "False"), seed("a", "other", "True"), seed("c", "a", "True")] {
+        assert!(!cleaning.holds(&lost), "{lost:?}");
+    }
+    assert!(!Record { migration: None, ..cleaning }.holds(&seed("a", "a", "True")));
+}

@@ -1,16 +1,19 @@
-//! Migrations that are interrupted by SIGKILL or cancelled, while a client writes.
+//! Migrations that are interrupted by SIGKILL or cancelled while a client writes, and the drain of a Seed.
 
 use std::collections::BTreeMap;
 
 use allotment_api::catalog::Shoot;
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::requests::AccessRequest;
 use k8s_openapi::api::authentication::v1::TokenRequest;
-use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::config::Kubeconfig;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 
-use super::fixture::{Garden, admin_kubeconfig, condition, eventually, migrate, wait_until_on};
+use super::fixture::{Garden, admin_kubeconfig, condition, eventually, migrate, secret_text, wait_until_on};
+use crate::access::is_granted;
 use crate::harness::{
     Server, TestEnv, client, client_from, client_with_token, code, create, embedded_only, wait_for, wait_for_deletion,
 };
@@ -60,6 +63,28 @@ async fn interrupted_migrations_lose_nothing() {
     assert_eq!(code(maps.get("dependent").await), 200);
     maps.delete("owner", &Default::default()).await.expect("the owner was moved");
     wait_for_deletion(&maps, "dependent").await;
+    drain(&garden).await;
+    check_data(&garden, &written).await;
+}
+
+/// Deletes the Seed `annex` and moves its Shoot away. The Seed must outlast its control plane.
+async fn drain(garden: &Garden) {
+    let access = json!({"metadata": {"name": "annex"}, "spec": {"clusterRef": {"name": "annex"},
+        "permissions": [{"rules": [{"apiGroups": ["*"], "resources": ["nestedcontrolplanes"], "verbs": ["list"]}]}]}});
+    let requests = Api::<AccessRequest>::namespaced(garden.admin.clone(), "allot-clusters");
+    create(&requests, access).await;
+    let access = wait_for(&requests, "annex", is_granted).await.status.and_then(|status| status.access);
+    let secrets = Api::<Secret>::namespaced(garden.admin.clone(), "allot-clusters");
+    let secret = secrets.get(&access.expect("access").secret_ref.name).await.expect("the Secret");
+    let planes = Api::<NestedControlPlane>::all(client_from(&secret_text(&secret, "kubeconfig")).await);
+    let count = async || eventually(async || planes.list(&ListParams::default()).await).await.items.len();
+    assert_eq!(count().await, 1);
+
+    garden.seeds().delete("annex", &Default::default()).await.expect("the deletion starts");
+    bind(&garden.shoots("blog"), "vault").await;
+    wait_for_deletion(&garden.seeds(), "annex").await;
+    assert_eq!(count().await, 0, "the control plane is removed before the Seed");
+    wait_until_on(&garden.shoots("blog"), "web", "vault").await;
 }
 
 /// Creates an owner with a dependent, and returns a service account token.
