@@ -175,6 +175,12 @@ fn check_seed_name(write: &Write<'_>, route: MigrationRoute, results: &LookupRes
     if shoot.metadata.deletion_timestamp.is_some() {
         return reject("cannot be changed while the Shoot is being deleted");
     }
+    // A cancellation is no new bind: the data is still there, and so is the Shoot's place on that Seed.
+    let is_return =
+        decode::<Shoot>(write.old).is_ok_and(|stored| ShootEntry::from(stored).migration_source() == Some(to));
+    if is_return && results.seed(to)?.is_some_and(|seed| !seed.is_externally_managed()) {
+        return Ok(Admitted::Now(Vec::new()));
+    }
     if let Some(from) = from
         && let (Some(source), Some(target)) = (results.seed(from)?, results.seed(to)?)
         && let Err(blocker) = check_migration(&shoot, source, target)

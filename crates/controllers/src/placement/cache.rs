@@ -146,8 +146,9 @@ impl Cached<State> for ReducedShoot {
         if let Some(before) = change.before.as_ref().map(|shoot| &shoot.entry) {
             state.pending.remove(&rank(before));
             state.due.remove(&rank(before));
-            let vacated = before.seed.as_ref().filter(|_| after.is_none_or(|after| after.seed != before.seed));
-            state.retry_all |= vacated.and_then(|seed| state.snapshot.policy.seed(seed)?.capacity()).is_some();
+            let mut vacated = before.occupied_seeds().filter(|seed| after.is_none_or(|after| !after.occupies(seed)));
+            let is_limited = |seed| state.snapshot.policy.seed(seed).is_some_and(|seed| seed.capacity().is_some());
+            state.retry_all |= vacated.any(is_limited);
         }
         if let Some(shoot) = after.filter(|shoot| shoot.is_pending()) {
             state.pending.insert(rank(shoot));

@@ -44,13 +44,18 @@ pub(super) fn originals() -> String {
 /// Returns whether a Shoot is bound to the Seed or still has its data there, according to the API server.
 pub async fn hosts_shoots(client: &Client, seed: &str) -> Result<bool, kube::Error> {
     let has_data = |shoot: &ShootEntry| shoot.status.seed_name.as_deref() == Some(seed);
-    Ok(!bound_shoots(client, seed).await?.is_empty() || list_shoots(client, "status", seed).await?.iter().any(has_data))
+    let is_bound = list_shoots(client, "spec", seed).await?.iter().any(|shoot| shoot.occupies(seed));
+    Ok(is_bound || list_shoots(client, "status", seed).await?.iter().any(has_data))
 }
 
-/// Lists the UIDs of the Shoots that are bound to a Seed.
-pub(super) async fn bound_shoots(client: &Client, seed: &str) -> Result<BTreeSet<String>, kube::Error> {
-    let shoots = list_shoots(client, "spec", seed).await?.into_iter();
-    Ok(shoots.filter(|shoot| shoot.seed.as_deref() == Some(seed)).map(|shoot| shoot.uid).collect())
+/// Lists the UIDs of the Shoots that use the capacity of a Seed.
+pub(super) async fn bound_shoots(client: &Client, seed: &Seed) -> Result<BTreeSet<String>, kube::Error> {
+    let name = seed.name_any();
+    let mut shoots = list_shoots(client, "spec", &name).await?;
+    if !seed.is_externally_managed() {
+        shoots.extend(list_shoots(client, "status", &name).await?);
+    }
+    Ok(shoots.into_iter().filter(|shoot| shoot.occupies(&name)).map(|shoot| shoot.uid).collect())
 }
 
 /// Lists at least the Shoots whose `spec` or `status` names the Seed.

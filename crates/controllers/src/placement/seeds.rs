@@ -47,7 +47,7 @@ impl Reconcile for SeedController {
         let usage = match plan {
             SeedPlan::Record(usage) => usage,
             SeedPlan::Recount(mut usage) => {
-                usage.recount(&bound_shoots(&self.client, &key.name).await?);
+                usage.recount(&bound_shoots(&self.client, &seed).await?);
                 usage
             }
             SeedPlan::Release => {
@@ -67,7 +67,7 @@ impl Reconcile for SeedController {
         binder.record(&seed, &usage).await?;
         if seed.metadata.deletion_timestamp.is_some() && usage.shoots > 0 {
             let list = format!("kubectl get shoots -A --field-selector spec.seedName={}", key.name);
-            let message = format!("the Seed still hosts Shoots; migrate or delete those that `{list}` shows");
+            let message = format!("the Seed still hosts Shoots; migrate or delete those that `{list}` shows, and wait");
             with_timeout(emit_warning(&self.client, &self.env, &*seed, EventReason::DeletionBlocked, &message)).await?;
         }
         // A reservation can end without any change that names this Seed.

@@ -101,7 +101,7 @@ impl<'a> Candidate<'a> {
 
     /// Returns the number of Shoots on the Seed other than `shoot`.
     pub(super) fn load_without(&self, shoot: &ShootEntry) -> usize {
-        let is_counted = shoot.seed.as_deref() == Some(self.name) || self.usage.pending.contains_key(&shoot.uid);
+        let is_counted = shoot.occupies(self.name) || self.usage.pending.contains_key(&shoot.uid);
         self.usage.shoots.saturating_sub(usize::from(is_counted))
     }
 }

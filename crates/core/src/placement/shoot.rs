@@ -43,6 +43,23 @@ impl ShootEntry {
     pub fn is_pending(&self) -> bool {
         self.is_active && self.seed.is_none() && self.other_scheduler.is_none()
     }
+
+    /// Returns the Seed that the seed agent has yet to move the data from.
+    pub fn migration_source(&self) -> Option<&str> {
+        // Only the agent sets the technical ID. On externally managed Seeds, a migration completes at once.
+        let host = self.status.technical_id.as_ref().and(self.status.seed_name.as_deref());
+        host.filter(|host| self.seed.as_deref().is_some_and(|seed| seed != *host))
+    }
+
+    /// Iterates over the Seeds whose capacity the Shoot uses. The source counts, so that a migration can be cancelled.
+    pub fn occupied_seeds(&self) -> impl Iterator<Item = &str> {
+        self.seed.as_deref().into_iter().chain(self.migration_source())
+    }
+
+    /// Returns whether the Shoot uses the capacity of a Seed.
+    pub fn occupies(&self, seed: &str) -> bool {
+        self.occupied_seeds().any(|name| name == seed)
+    }
 }
 
 impl From<Shoot> for ShootEntry {

@@ -31,7 +31,7 @@ pub struct Snapshot {
     versions: BTreeMap<String, u64>,
     /// The UIDs of the most recently deleted Shoots.
     deleted: VecDeque<String>,
-    /// The number of Shoots by `spec.seedName`.
+    /// The number of Shoots that occupy each Seed.
     bound: BTreeMap<String, usize>,
     /// The usage record of each Seed.
     records: BTreeMap<String, Usage>,
@@ -62,15 +62,15 @@ impl Snapshot {
                 self.deleted.push_front(old.uid.clone());
                 self.deleted.truncate(MAX_DELETED);
             }
-            if let Some(seed) = &old.seed {
+            for seed in old.occupied_seeds() {
                 let remaining = self.bound(seed).saturating_sub(1);
-                replace(&mut self.bound, seed.clone(), (remaining > 0).then_some(remaining));
+                replace(&mut self.bound, seed.to_owned(), (remaining > 0).then_some(remaining));
             }
         }
         if let Some(new) = shoot {
             self.versions.insert(new.uid.clone(), new.version);
-            if let Some(seed) = &new.seed {
-                *self.bound.entry(seed.clone()).or_default() += 1;
+            for seed in new.occupied_seeds() {
+                *self.bound.entry(seed.to_owned()).or_default() += 1;
             }
         }
     }
@@ -90,7 +90,7 @@ impl Snapshot {
         self.shoots.values()
     }
 
-    /// Returns the number of Shoots that are bound to a Seed.
+    /// Returns the number of Shoots that are bound to a Seed or are still migrating from it.
     pub fn bound(&self, seed: &str) -> usize {
         self.bound.get(seed).copied().unwrap_or(0)
     }

@@ -24,7 +24,7 @@ const MAX_PENDING: usize = 256;
 /// The used capacity of a Seed. All users can read it, so it names no Shoots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// The number of Shoots that are bound or have a reservation.
+    /// The number of Shoots that are bound, are still migrating away, or have a reservation.
     pub shoots: usize,
     /// The binds in progress, by Shoot UID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -78,7 +78,11 @@ impl Explanation {
         let mut scheduler = Scheduler::new(snapshot, now);
         let verdicts = scheduler.candidates.iter().map(|candidate| SeedVerdict {
             seed: SeedSummary::new(snapshot, candidate.name, candidate.seed),
-            failures: rule.rejections(candidate).map(FailedFilter::new).collect(),
+            failures: if shoot.migration_source() == Some(candidate.name) {
+                Vec::new()
+            } else {
+                rule.rejections(candidate).map(FailedFilter::new).collect()
+            },
         });
         let mut seeds: Vec<_> = verdicts.collect();
         seeds.sort_by_key(|verdict| (shoot.seed.as_ref() != Some(&verdict.seed.name), verdict.failures.len()));

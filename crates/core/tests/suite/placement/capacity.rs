@@ -60,3 +60,18 @@ fn reservation_ends_when_its_write_cannot_succeed() {
         assert_eq!(decide_seed(&snapshot, &seed(&snapshot), now), SeedPlan::Recount(Usage::default()));
     }
 }
+
+#[test]
+fn migrating_shoot_keeps_its_place_until_the_data_has_moved() {
+    let (mut snapshot, mut moving) = (platform(), shoot("team", "moving", &json!({"seedName": "y"})));
+    add_seed(&mut snapshot, "x", &json!({"status": {"allocatable": {"shoots": 1}}}));
+    moving.status = decode(json!({"seedName": "x", "technicalID": "shoot--team--moving"}));
+    store(&mut snapshot, &moving);
+    assert_eq!(reserve(&mut snapshot, "next"), Err(PlacementReason::CapacityExhausted));
+    assert_eq!(feasible(&snapshot, &moving), ["x"]);
+
+    moving.status.seed_name = Some("y".to_owned());
+    store(&mut snapshot, &moving);
+    assert_eq!((snapshot.bound("x"), snapshot.bound("y")), (0, 1));
+    assert_eq!(reserve(&mut snapshot, "next"), Ok(()));
+}

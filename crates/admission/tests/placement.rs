@@ -1,0 +1,55 @@
+//! Tests admission of Seeds and of the placement fields of Shoots.
+
+#![cfg(test)]
+
+use allotment_admission::placement::shoot::{self, Admitted, MigrationRoute};
+use allotment_admission::placement::{Found, Halt, Lookup, LookupResults};
+use allotment_admission::{Caller, Operation, Write};
+use allotment_machinery::json::parse;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+
+/// Runs a rule on a write until `resolve` has answered all its lookups. `old` is null for a create.
+fn run<T>(
+    kind: &str,
+    [old, new]: [&Value; 2],
+    resolve: impl Fn(&Lookup) -> Found,
+    rule: impl Fn(&Write<'_>, &LookupResults) -> Result<T, Halt>,
+) -> Result<T, String> {
+    let operation = if old.is_null() { Operation::Create } else { Operation::Update };
+    let [old, object] = &[old, new].map(|object| parse(object.to_string().as_bytes()).expect("JSON"));
+    let (caller, now) = (&Caller::default(), Timestamp::UNIX_EPOCH);
+    let write = Write { operation, kind, subresource: "", namespace: "team", name: "x", object, old, caller, now };
+    let mut results = LookupResults::default();
+    loop {
+        match rule(&write, &results) {
+            Ok(admitted) => return Ok(admitted),
+            Err(Halt::Denied(denial)) => return Err(denial.to_string()),
+            Err(Halt::Needs(lookup)) => results.put(lookup.clone(), resolve(&lookup)),
+        }
+    }
+}
+
+/// Validates an operator's update of a Shoot. All Seeds are managed and not ready, and have one zone.
+fn update_shoot(old: &Value, new: &Value) -> Result<Admitted, String> {
+    let resolve = |lookup: &Lookup| match lookup {
+        Lookup::Seed(name) => {
+            let spec = json!({"clusterRef": {"name": name}, "provider": {"zones": ["a"]},
+                "accessRestrictions": [{"name": "eu-only"}]});
+            Found::Seed(serde_json::from_value(json!({"metadata": {"name": name}, "spec": spec})).expect("a Seed"))
+        }
+        _ => Found::Answer(true),
+    };
+    run("Shoot", [old, new], resolve, |write, results| shoot::validate(write, MigrationRoute::MainResource, results))
+}
+
+#[test]
+fn only_a_return_to_the_stored_source_skips_the_filters() {
+    let shoot = |bound: &str, data: &str| json!({"metadata": {}, "spec": {"seedName": bound}, "status": {"seedName": data, "technicalID": "id"}});
+    let cancelled = update_shoot(&shoot("b", "a"), &shoot("a", "a"));
+    assert!(matches!(cancelled, Ok(Admitted::Now(_))), "{cancelled:?}");
+    for old in [shoot("b", "a"), shoot("b", "b")] {
+        let forged = update_shoot(&old, &shoot("c", "c"));
+        assert!(!matches!(forged, Ok(Admitted::Now(_))), "{forged:?}");
+    }
+}
