@@ -3,8 +3,8 @@
 #![cfg(test)]
 
 use allotment_admission::placement::shoot::{self, Admitted, MigrationRoute};
-use allotment_admission::placement::{Found, Halt, Lookup, LookupResults};
-use allotment_admission::{Caller, Operation, Write};
+use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, seed};
+use allotment_admission::{Caller, Config, Operation, Write};
 use allotment_machinery::json::parse;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -52,4 +52,31 @@ fn only_a_return_to_the_stored_source_skips_the_filters() {
         let forged = update_shoot(&old, &shoot("c", "c"));
         assert!(!matches!(forged, Ok(Admitted::Now(_))), "{forged:?}");
     }
+}
+
+#[test]
+fn new_seed_reference_needs_permission_on_its_target() {
+    let seed = |field: &str, name: &str| {
+        let spec = json!({field: {"name": name}, "provider": {"type": "aws", "region": "eu"}});
+        json!({"metadata": {"name": "x"}, "spec": spec})
+    };
+    let resolve = |lookup: &Lookup| match lookup {
+        Lookup::MayUpdateCluster(key) | Lookup::MayGetSecret(key) => Found::Answer(key.name != "foreign"),
+        Lookup::HasTenants(key) => Found::Answer(key.name == "shared"),
+        _ => Found::Nothing,
+    };
+    let write = |old: &Value, new: &Value| {
+        run("Seed", [old, new], resolve, |write, results| seed::validate(&Config::default(), write, results))
+    };
+    for (field, needed) in
+        [("clusterRef", "update Cluster allot-clusters/foreign"), ("secretRef", "get Secret allot-system/foreign")]
+    {
+        let (own, foreign) = (seed(field, "own"), seed(field, "foreign"));
+        assert_eq!(write(&Value::Null, &own), Ok(Vec::new()));
+        assert_eq!(write(&foreign, &foreign), Ok(Vec::new()));
+        for old in [&Value::Null, &own] {
+            assert!(write(old, &foreign).expect_err(field).contains(needed));
+        }
+    }
+    assert!(write(&Value::Null, &seed("clusterRef", "shared")).expect("admitted")[0].contains("has tenants"));
 }

@@ -2,6 +2,7 @@
 
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::Project;
+use allotment_core::write::ObjectKey;
 use k8s_openapi::api::core::v1::ConfigMap;
 
 use crate::Denial;
@@ -26,6 +27,12 @@ pub enum Lookup {
     MayMigrate,
     /// Whether the caller has the verb `taint-seeds` in all namespaces.
     IsOperator,
+    /// Whether the caller may update this Cluster.
+    MayUpdateCluster(ObjectKey),
+    /// Whether the caller may get this Secret.
+    MayGetSecret(ObjectKey),
+    /// Whether this Cluster has tenants.
+    HasTenants(ObjectKey),
 }
 
 /// The result of a [`Lookup`].

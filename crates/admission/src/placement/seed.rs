@@ -1,9 +1,12 @@
 //! Seeds: their fields, their labels and the metadata that only the platform writes.
 
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::{SEED_FINALIZER, Seed, SeedSpec};
 use allotment_api::tenancy::names::TAINT_SEEDS;
+use allotment_core::agent::hosting_cluster;
 use allotment_core::metadata::has_finalizer;
 use allotment_core::placement::{Policy, Strategy, Usage, seed_labels, seed_metadata};
+use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -43,9 +46,9 @@ pub fn validate(config: &Config, write: &Write<'_>, results: &LookupResults) -> 
     errors.extend(invalid(&path, new.metadata.name.as_deref().unwrap_or_default(), names::dns1123_label));
     deny_if_any(errors)?;
 
-    let Some(old) = old else { return Ok(Vec::new()) };
-    let is_released = has_finalizer(&old.metadata, SEED_FINALIZER) && !has_finalizer(&new.metadata, SEED_FINALIZER);
     let is_admin = config.is_platform(write.caller);
+    let Some(old) = old else { return check_references(&new.spec, &SeedSpec::default(), is_admin, results) };
+    let is_released = has_finalizer(&old.metadata, SEED_FINALIZER) && !has_finalizer(&new.metadata, SEED_FINALIZER);
     let message = if Usage::of(&new) != Usage::of(&old) {
         "metadata.annotations: only the platform may change the usage record; keep the stored value".to_owned()
     } else if seed_labels(&new) != seed_labels(&old) && !is_admin && !results.answer(Lookup::IsOperator)? {
@@ -58,7 +61,9 @@ pub fn validate(config: &Config, write: &Write<'_>, results: &LookupResults) -> 
         let is_repointed = new.spec.cluster_ref != old.spec.cluster_ref || new.spec.secret_ref != old.spec.secret_ref;
         let warning =
             format!("Seed {name} hosts Shoots, which do not move: the new reference must be the same cluster");
-        return Ok((is_repointed && is_used()?).then_some(warning).into_iter().collect());
+        let mut warnings = check_references(&new.spec, &old.spec, is_admin, results)?;
+        warnings.extend((is_repointed && is_used()?).then_some(warning));
+        return Ok(warnings);
     };
     Err(Denial::Forbidden(message).into())
 }
@@ -70,6 +75,35 @@ pub fn takeover_warning(policy: &Policy, write: &Write<'_>) -> Option<String> {
     let to = &policy.prospective_holder(&decode(write.object).ok()?)?.key;
     (from != to)
         .then(|| format!("these labels pass the Seed from SeedBinding {from} to {to}, the oldest that selects it"))
+}
+
+/// Checks the caller's permission on a new reference, because the platform uses it with admin access. Returns warnings.
+fn check_references(
+    new: &SeedSpec,
+    old: &SeedSpec,
+    is_admin: bool,
+    results: &LookupResults,
+) -> Result<Vec<String>, Halt> {
+    let require = |permission: Lookup, field: &str, action: String| -> Result<(), Halt> {
+        if is_admin || results.answer(permission)? {
+            return Ok(());
+        }
+        let message = format!("spec.{field}: setting it requires permission to {action}; ask an administrator");
+        Err(Denial::Forbidden(message).into())
+    };
+    if let Some(secret) = new.secret_ref.as_ref().filter(|_| new.secret_ref != old.secret_ref) {
+        let key = ObjectKey::new(secret.namespace.as_deref().unwrap_or(SYSTEM_NAMESPACE), &secret.name);
+        require(Lookup::MayGetSecret(key.clone()), "secretRef", format!("get Secret {key}"))?;
+    }
+    let Some(key) = new.cluster_ref.as_ref().filter(|_| new.cluster_ref != old.cluster_ref).map(hosting_cluster) else {
+        return Ok(Vec::new());
+    };
+    require(Lookup::MayUpdateCluster(key.clone()), "clusterRef", format!("update Cluster {key}"))?;
+    let warning = format!(
+        "spec.clusterRef: Cluster {key} has tenants, who may be able to read the CA keys of this Seed's Shoots; use \
+         a Cluster without tenants"
+    );
+    Ok(results.answer(Lookup::HasTenants(key))?.then_some(warning).into_iter().collect())
 }
 
 fn check_spec(spec: &SeedSpec) -> Vec<FieldError> {

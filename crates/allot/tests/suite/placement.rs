@@ -218,6 +218,10 @@ impl Scenario<'_> {
         let (operator, spare) = (&self.garden.operator, seed("spare"));
         operator.cannot(Merge(json!({"spec": {"provider": {"region": "a b"}}})), &spare, &["provider.region"]).await;
         operator.cannot(Merge(json!({"spec": {"secretRef": {"name": "s"}}})), &spare, &["externally managed"]).await;
+        for (field, needed) in [("clusterRef", "update Cluster"), ("secretRef", "get Secret")] {
+            let spec = json!({field: {"name": "foreign"}, "provider": {"type": "example", "region": "eu"}});
+            operator.cannot(Create, &manifest("Seed", "managed", spec), &[field, needed]).await;
+        }
         operator.can(Delete, &spare).await;
         operator.cannot(Merge(json!({"metadata": {"finalizers": null}})), &spare, &["Shoots have left"]).await;
         self.bob.cannot(Create, &pinned("garden-lab/s", "spare"), &["is being deleted"]).await;

@@ -9,6 +9,7 @@ use allotment_admission::placement::shoot::{Admitted, MigrationRoute, seed_name}
 use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, seed, shoot};
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
+use allotment_api::requests::Cluster;
 use allotment_api::tenancy::names::{PROJECT_NAMESPACE_PREFIX, TAINT_SEEDS};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::registry::Subresource;
@@ -228,6 +229,19 @@ impl Resolver for PlacementResolver<'_> {
                 let permission =
                     Permission { verb: TAINT_SEEDS, group: GROUP, resource: "seedbindings", namespace: "", name: "" };
                 is_allowed(client, user, permission).await.map(Found::Answer)
+            }
+            Lookup::MayUpdateCluster(ObjectKey { namespace, name }) => {
+                let group = allotment_api::names::GROUP;
+                let permission = Permission { verb: "update", group, resource: "clusters", namespace, name };
+                is_allowed(client, user, permission).await.map(Found::Answer)
+            }
+            Lookup::MayGetSecret(ObjectKey { namespace, name }) => {
+                let permission = Permission { verb: "get", group: "", resource: "secrets", namespace, name };
+                is_allowed(client, user, permission).await.map(Found::Answer)
+            }
+            Lookup::HasTenants(ObjectKey { namespace, name }) => {
+                let clusters = Api::<Cluster>::namespaced(client.clone(), namespace);
+                get(&clusters, name, |cluster| Found::Answer(!cluster.spec.tenants.is_empty())).await
             }
         }
     }
