@@ -13,6 +13,7 @@ use super::lookups::{Review, forbid, reject_any};
 use super::request::Change;
 use super::team::label_errors;
 use super::{BindingScope, Found, Lookup, Stop};
+use crate::Denial;
 
 /// Maximum number of original bindings in a namespace. Any user can create a group, and bindings in it.
 const MAX_BINDINGS: usize = 100;
@@ -47,6 +48,22 @@ pub(super) fn validate(
         check_reservations(review, &key, selector, &path)?;
     }
     Ok(())
+}
+
+/// Checks the selector, name and reservations of a new binding against `policy`, for a client that cannot send a dry
+/// run. It does not check permissions.
+pub fn check_new_binding(policy: &Policy, binding: &SeedBinding) -> Option<Denial> {
+    let key = ObjectKey::of(&binding.metadata);
+    let check = || {
+        reject_copy(binding)?;
+        let (selector, path) = check_selector(binding, &mut Vec::new())?;
+        if let Some(existing) = policy.name_owner(&key.name) {
+            return Err(name_taken(&existing.key));
+        }
+        let mut reserved = policy.seeds().filter(|(_, seed)| binding.is_tainting() && selects(selector, seed));
+        reserved.try_for_each(|(name, _)| check_holder(policy, name, &key, &path))
+    };
+    if let Err(Stop::Denied(denial)) = check() { Some(denial) } else { None }
 }
 
 pub(super) fn validate_deletion(review: &Review<'_>, binding: &SeedBinding) -> Result<(), Stop> {
@@ -116,8 +133,7 @@ fn check_key(review: &Review<'_>, ObjectKey { namespace, name }: &ObjectKey) -> 
     review.prefetch([named.clone(), siblings.clone()].map(Lookup::Bindings))?;
     let mut same_name = review.bindings(named)?.iter().map(|binding| ObjectKey::of(&binding.metadata));
     if let Some(existing) = same_name.find(|key| key.namespace != *namespace) {
-        let detail = format!("must be unique in all namespaces, and SeedBinding {existing} exists; choose another");
-        return Err(FieldError::invalid(&path, name.as_str(), detail).into());
+        return Err(name_taken(&existing));
     }
     if review.bindings(siblings)?.len() >= MAX_BINDINGS {
         review.require_taint_seeds(namespace, &format!("creating more than {MAX_BINDINGS} SeedBindings"))?;
@@ -136,10 +152,20 @@ fn check_reservations(review: &Review<'_>, key: &ObjectKey, selector: &SeedSelec
     for seed in seeds.iter().filter(|seed| selects(selector, seed)) {
         let name = seed.metadata.name.as_deref().unwrap_or_default();
         policy.set_seed(name, Some(seed.clone()));
-        if let Some(holder) = policy.holder(name).map(|holder| &holder.key).filter(|holder| *holder != key) {
-            let detail = format!("Seed {name:?} is already reserved by SeedBinding {holder}; select other Seeds");
-            return Err(FieldError::forbidden(path, detail).into());
-        }
+        check_holder(&policy, name, key, path)?;
     }
     Ok(())
+}
+
+fn check_holder(policy: &Policy, seed: &str, key: &ObjectKey, path: &Path) -> Result<(), Stop> {
+    let Some(holder) = policy.holder(seed).map(|holder| &holder.key).filter(|holder| *holder != key) else {
+        return Ok(());
+    };
+    let detail = format!("Seed {seed:?} is already reserved by SeedBinding {holder}; select other Seeds");
+    Err(FieldError::forbidden(path, detail).into())
+}
+
+fn name_taken(existing: &ObjectKey) -> Stop {
+    let detail = format!("must be unique in all namespaces, and SeedBinding {existing} exists; choose another");
+    FieldError::invalid(&Path::new("metadata").child("name"), existing.name.as_str(), detail).into()
 }

@@ -10,6 +10,7 @@ mod project;
 mod request;
 mod team;
 
+pub use binding::check_new_binding;
 pub use group::SHARE_ACCOUNT_PREFIX;
 pub use lookups::{BindingScope, Found, Lookup, LookupResults, Permission, Stop};
 pub use request::{Outcome, ParsedRequest};

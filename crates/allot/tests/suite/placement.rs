@@ -146,6 +146,26 @@ impl Scenario<'_> {
         check(&self.run("operator", "simulate --without-group acme"), 0, &["would be rejected", "acme-only"]);
         let new_group = self.file(&manifest("ProjectGroup", "new", json!({})));
         assert_eq!(self.json("bob", &format!("simulate -f {new_group}"))["rejections"], json!([]));
+        self.simulate_checks_the_bindings_of_a_new_group();
+    }
+
+    fn simulate_checks_the_bindings_of_a_new_group(&self) {
+        let new = |name: &str, labels| binding(&format!("gardenprojectgroup-new/{name}"), true, labels);
+        let mut misspelled = new("typo", json!({}));
+        misspelled["seedSelector"] = json!({"matchLabel": {"owner": "new"}});
+        let objects = [
+            manifest("ProjectGroup", "new", json!({})),
+            new("valid", selector_of("far")["matchLabels"].clone()),
+            new("taken", json!({"owner": "acme"})),
+            new("acme-only", json!({"owner": "new"})),
+            misspelled,
+        ];
+        let file = self.file(&json!({"apiVersion": "v1", "kind": "List", "items": objects}));
+        let rejections = self.json("operator", &format!("simulate -f {file}"))["rejections"].clone();
+        assert_eq!(items(&rejections).len(), 3, "{rejections}");
+        for (found, expected) in items(&rejections).iter().zip(["already reserved", "must be unique", "matchLabel:"]) {
+            assert!(found.to_string().contains(expected), "{found}");
+        }
     }
 
     async fn only_operators_migrate_and_only_within_the_rule(&self) {

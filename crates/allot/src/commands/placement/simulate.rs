@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
+use allotment_admission::Denial;
+use allotment_admission::tenancy::check_new_binding;
 use allotment_api::catalog::API_VERSION;
 use allotment_api::tenancy::{ProjectGroup, SeedBinding};
 use allotment_core::placement::Policy;
@@ -35,7 +37,7 @@ pub(crate) struct Changes {
 struct Simulation {
     #[serde(flatten)]
     impact: Impact,
-    /// The API server's objections to the changes.
+    /// The objections of admission to the changes.
     rejections: Vec<String>,
 }
 
@@ -69,7 +71,9 @@ impl Changes {
         }
     }
 
-    fn apply_to(&self, mut policy: Policy) -> Result<Policy> {
+    /// Returns the changed policy, and the objections to new bindings. A dry run cannot find those if the namespace does
+    /// not exist yet, or if two of the bindings conflict.
+    fn apply_to(&self, mut policy: Policy) -> Result<(Policy, BTreeMap<ObjectKey, String>)> {
         for key in &self.deleted_bindings {
             ensure!(policy.set_binding(key, None), "SeedBinding {key} does not exist, is a copy or cannot be read");
         }
@@ -82,13 +86,23 @@ impl Changes {
             policy.set_group(name, None);
         }
         self.groups.iter().for_each(|group| policy.assume_group(&group.name_any(), group));
+        let mut objections = BTreeMap::new();
         for binding in self.bindings.iter().filter(|binding| !binding.is_copy()) {
             let key = ObjectKey::of(&binding.metadata);
             let owner = policy.project_of(&key.namespace).or(policy.group_in(&key.namespace));
             ensure!(owner.is_some(), "SeedBinding {key} must be in the namespace of a Project or ProjectGroup");
+            if policy.name_owner(&key.name).is_none_or(|stored| stored.key != key)
+                && let Some(denial) = check_new_binding(&policy, binding)
+            {
+                let cause = match denial {
+                    Denial::Invalid(errors) => errors.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+                    Denial::Forbidden(message) => message,
+                };
+                objections.insert(key.clone(), format!("SeedBinding {key} is invalid: {cause}"));
+            }
             policy.assume_binding(&key, binding);
         }
-        Ok(policy)
+        Ok((policy, objections))
     }
 }
 
@@ -103,14 +117,15 @@ pub(crate) async fn run(target: &Target, arguments: &Simulate, mut changes: Chan
     if !state.is_complete {
         state.unseen.push("other projects, so the effect on them is not shown".to_owned());
     }
-    let impact = Impact::new(&state.snapshot, &changes.apply_to(state.snapshot.policy.clone())?);
+    let (policy, mut objections) = changes.apply_to(state.snapshot.policy.clone())?;
+    let impact = Impact::new(&state.snapshot, &policy);
     let mut rejections = Vec::new();
     for group in &changes.groups {
         rejections.extend(dry_run(&Api::all(platform.client.clone()), group).await?);
     }
     for binding in &changes.bindings {
         let api = Api::namespaced(platform.client.clone(), &binding.namespace().unwrap_or_default());
-        rejections.extend(dry_run(&api, binding).await?);
+        rejections.extend(dry_run(&api, binding).await?.or(objections.remove(&ObjectKey::of(&binding.metadata))));
     }
     let delete = DeleteParams::default().dry_run();
     for ObjectKey { namespace, name } in &changes.deleted_bindings {
@@ -160,7 +175,7 @@ where
 fn objection<T>(name: &str, response: kube::Result<T>) -> Result<Option<String>> {
     match response {
         Ok(_) => Ok(None),
-        // The namespace belongs to a group that the same change creates.
+        // The namespace belongs to a group that the same change creates. `Changes::apply_to` checks such a binding.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         Err(kube::Error::Api(status)) if status.code < 500 => Ok(Some(status.message)),
         Err(error) => bail!("cannot check {name}: {}", client::explain(&error)),
