@@ -6,13 +6,28 @@ mod lookups;
 pub mod seed;
 pub mod shoot;
 
+use allotment_api::tenancy::names::GROUP_NAMESPACE_PREFIX;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use serde::de::DeserializeOwned;
 
-use crate::Denial;
+use crate::{Denial, Operation, Write};
 
 pub use lookups::{Found, Halt, Lookup, LookupResults};
+
+/// Denies a new Shoot or PrivateCloudProfile in the namespace of a ProjectGroup. Any user can get such a namespace, and
+/// both kinds block the deletion of their CloudProfile.
+pub fn check_namespace(write: &Write<'_>, results: &LookupResults) -> Result<(), Halt> {
+    let Write { namespace, kind, operation, .. } = *write;
+    if operation == Operation::Create
+        && namespace.starts_with(GROUP_NAMESPACE_PREFIX)
+        && results.answer(Lookup::IsGroupNamespace)?
+    {
+        let message = format!("namespace {namespace} belongs to a ProjectGroup; create the {kind} in a project");
+        return Err(Denial::Forbidden(message).into());
+    }
+    Ok(())
+}
 
 fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, Denial> {
     serde_json::from_slice(&object.to_vec())

@@ -3,14 +3,13 @@
 use allotment_api::catalog::{Shoot, ShootSpec};
 use allotment_api::placement::{BINDING_SUBRESOURCE, SCHEDULER_CONFIG, Toleration};
 use allotment_api::reasons::PlacementReason;
-use allotment_api::tenancy::names::GROUP_NAMESPACE_PREFIX;
 use allotment_core::agent::check_migration;
 use allotment_core::placement::{Refusal, ShootEntry, global_whitelist, is_whitelisted, selector_errors, selects};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_machinery::names;
 
-use super::{Halt, Lookup, LookupResults, decode, deny_if_any, invalid};
+use super::{Halt, Lookup, LookupResults, check_namespace, decode, deny_if_any, invalid};
 use crate::{Denial, Operation, Write};
 
 /// Maximum length of a Shoot's name, which becomes a label value.
@@ -74,11 +73,7 @@ pub fn validate(write: &Write<'_>, route: MigrationRoute, results: &LookupResult
     let Some(spec) = write.object.get("spec").filter(|spec| write.old.get("spec") != Some(spec)) else {
         return Ok(Admitted::Now(Vec::new()));
     };
-    let (namespace, is_new) = (write.namespace, write.operation == Operation::Create);
-    if is_new && namespace.starts_with(GROUP_NAMESPACE_PREFIX) && results.answer(Lookup::IsGroupNamespace)? {
-        let message = format!("namespace {namespace} belongs to a ProjectGroup; create the Shoot in a project");
-        return Err(Denial::Forbidden(message).into());
-    }
+    check_namespace(write, results)?;
     // The catalog decides who may store an undecodable spec. Such a write cannot bind the Shoot.
     let Ok(new) = decode::<ShootSpec>(spec) else { return check_seed_name(write, route, results) };
     let old: ShootSpec = write.old.get("spec").and_then(|spec| decode(spec).ok()).unwrap_or_default();

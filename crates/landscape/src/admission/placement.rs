@@ -6,11 +6,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use allotment_admission::placement::shoot::{Admitted, MigrationRoute, seed_name};
-use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, seed, shoot};
+use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, check_namespace, seed, shoot};
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
 use allotment_api::requests::Cluster;
-use allotment_api::tenancy::names::{PROJECT_NAMESPACE_PREFIX, TAINT_SEEDS};
+use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, PROJECT_NAMESPACE_PREFIX, TAINT_SEEDS};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
@@ -30,7 +30,7 @@ use super::context::{Context, caller, denial_error, to_json};
 use super::locks::{self, KeyedLocks};
 use super::lookup::{LookupError, Permission, Resolver, failed, for_each_object, is_allowed, resolve_all};
 
-/// Admission for Seeds and Shoots.
+/// Admission for Seeds and Shoots. It also keeps private profiles out of the namespaces of groups.
 #[derive(Debug)]
 pub(crate) struct PlacementAdmission {
     context: Arc<Context>,
@@ -41,8 +41,9 @@ pub(crate) struct PlacementAdmission {
 
 #[async_trait]
 impl InProcessAdmission for PlacementAdmission {
-    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == GROUP && matches!(resource, "seeds" | "shoots")
+    fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
+        let is_group_profile = resource == "privatecloudprofiles" && namespace.starts_with(GROUP_NAMESPACE_PREFIX);
+        group == GROUP && (matches!(resource, "seeds" | "shoots") || is_group_profile)
     }
 
     fn subresources(&self, group: &str, resource: &str) -> Vec<Subresource> {
@@ -55,8 +56,8 @@ impl InProcessAdmission for PlacementAdmission {
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         match (request.resource, request.subresource, request.operation) {
             ("seeds", ..) => self.maintain_seed(request)?,
-            (_, BINDING_SUBRESOURCE, _) => *request.object = shoot::rebound(request.old, request.object),
-            (_, "", AdmissionOperation::Create) => self.add_default_tolerations(request).await?,
+            ("shoots", BINDING_SUBRESOURCE, _) => *request.object = shoot::rebound(request.old, request.object),
+            ("shoots", "", AdmissionOperation::Create) => self.add_default_tolerations(request).await?,
             _ => {}
         }
         Ok(Vec::new())
@@ -65,6 +66,9 @@ impl InProcessAdmission for PlacementAdmission {
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let caller = caller(request.user);
         let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
+        if request.resource == "privatecloudprofiles" {
+            return self.run(request, |results| check_namespace(&write, results)).await.map(|()| Vec::new());
+        }
         if request.resource == "seeds" {
             let mut warnings =
                 self.run(request, |results| seed::validate(&self.context.config, &write, results)).await?;
