@@ -134,6 +134,10 @@ impl Scenario<'_> {
         }
         let explained = self.run("ada", &format!("explain shoot -f {}", self.file(&shoot("garden-shop/new", "eu"))));
         check(&explained, 0, &["would be bound to Seed private", "ProjectGroup acme", "RegionMismatch"]);
+        let misspelled = shoot_with("garden-shop/new", json!({"seedSelector": {"matchLabel": {"a": "b"}}}));
+        let explain = format!("explain shoot -f {}", self.file(&misspelled));
+        check(&self.run("ada", &explain), 0, &["would be rejected: AdmissionDenied", "spec.seedSelector.matchLabel"]);
+        check(&self.run("bob", &explain), 0, &["admission was not checked: you cannot create Shoots"]);
 
         let map = self.json("operator", "placement map");
         assert_eq!(column(&map["reach"], "projects"), [json!(["lab"]), json!(["blog", "shop"])]);

@@ -35,6 +35,8 @@ string_enums! {
         RegionMismatch,
         /// The control plane's data cannot be moved to the Seed.
         DataNotMovable,
+        /// The API server rejected a dry run of the Shoot. Only `allot explain shoot` reports this reason.
+        AdmissionDenied,
     }
 
     /// Reasons for the control plane conditions of a Shoot, and for the seed agent's Events.

@@ -87,11 +87,16 @@ impl ShootReport {
             absent: Vec::new(),
             placement: None,
         };
+        // The server knows nothing of the profiles in the files.
+        let can_dry_run = !is_stored && overrides.cloud.is_empty() && overrides.private.is_empty();
         if let Ok(profile) = report.profile.clone() {
             report.load_profile(platform, &profile, overrides).await?;
         }
         let (shoot, root) = (report.shoot.clone(), report.root.as_ref());
         report.placement = PlacementReport::load(platform, namespace, shoot, root, is_stored).await?;
+        if let Some(placement) = report.placement.as_mut().filter(|_| can_dry_run) {
+            placement.check_admission(platform, namespace, &report.shoot).await;
+        }
         report.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}")));
         Ok(report)
     }

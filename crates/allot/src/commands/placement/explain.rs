@@ -1,16 +1,19 @@
 //! The placement section of `allot explain shoot`.
 
-use allotment_api::catalog::Shoot;
+use allotment_api::catalog::{GROUP, Shoot};
 use allotment_api::placement::Toleration;
 use allotment_api::reasons::PlacementReason;
 use allotment_api::tenancy::{Project, ProjectSpec};
 use allotment_core::catalog::{IndexedCloudProfile, ProfileKey};
 use allotment_core::placement::views::{Explanation, Outcome, SeedVerdict};
 use allotment_core::placement::{Refusal, ShootEntry, is_whitelisted};
+use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
+use kube::Api;
+use kube::api::{ObjectMeta, PostParams};
 
 use super::bindings;
 use super::state::{Report, Scope, VisibleState};
-use crate::client::Platform;
+use crate::client::{self, Platform};
 use crate::commands::listing::{ListError, NotServed};
 use crate::output;
 use crate::platform::system_env;
@@ -61,6 +64,26 @@ impl PlacementReport {
         Ok(Some(state.report(explanation)))
     }
 
+    /// Sends a dry run of a new Shoot, and makes a denial the outcome. If that is not possible, the outcome stays.
+    pub(crate) async fn check_admission(&mut self, platform: &Platform, namespace: &str, shoot: &Shoot) {
+        if matches!(self.view.outcome, Outcome::Rejected(_)) {
+            return;
+        }
+        let cause = match dry_run(platform, namespace, shoot).await {
+            Ok(true) => return,
+            Ok(false) => format!("you cannot create Shoots in namespace {namespace}"),
+            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
+                let refusal = Refusal { reason: PlacementReason::AdmissionDenied, message: status.message };
+                self.view.outcome = Outcome::Rejected(refusal);
+                return;
+            }
+            // The name is compared with the stored Shoots after admission.
+            Err(kube::Error::Api(status)) if status.code == 409 => return,
+            Err(error) => client::explain(&error),
+        };
+        output::note(&format!("note: admission was not checked: {cause}"));
+    }
+
     /// Returns the lines for the head of the text output.
     pub(crate) fn summary(&self) -> Vec<String> {
         let outcome = match &self.view.outcome {
@@ -95,6 +118,34 @@ impl PlacementReport {
         }
         (!rows.is_empty()).then(|| output::table(&["SEED", "REGION", "SHOOTS", "VERDICT", "DETAIL"], &rows))
     }
+}
+
+/// Creates the Shoot in a dry run. Returns false if the user lacks the permission, which says nothing about the Shoot.
+async fn dry_run(platform: &Platform, namespace: &str, shoot: &Shoot) -> kube::Result<bool> {
+    let resource_attributes = Some(ResourceAttributes {
+        verb: Some("create".to_owned()),
+        group: Some(GROUP.to_owned()),
+        resource: Some("shoots".to_owned()),
+        namespace: Some(namespace.to_owned()),
+        ..ResourceAttributes::default()
+    });
+    let spec = SelfSubjectAccessReviewSpec { resource_attributes, non_resource_attributes: None };
+    let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
+    let review =
+        Api::<SelfSubjectAccessReview>::all(platform.client.clone()).create(&PostParams::default(), &review).await;
+    if !review.is_ok_and(|review| review.status.is_some_and(|status| status.allowed)) {
+        return Ok(false);
+    }
+    // An exported file has metadata that only the server may set.
+    let ObjectMeta { name, generate_name, labels, annotations, .. } = shoot.metadata.clone();
+    let name = name.filter(|name| !name.is_empty());
+    let generate_name = generate_name.or_else(|| name.is_none().then(|| "shoot-".to_owned()));
+    let metadata = ObjectMeta { name, generate_name, labels, annotations, ..ObjectMeta::default() };
+    let (shoots, params) = (
+        Api::<Shoot>::namespaced(platform.client.clone(), namespace),
+        PostParams { dry_run: true, field_manager: None },
+    );
+    shoots.create(&params, &Shoot { metadata, spec: shoot.spec.clone(), status: None }).await.map(|_| true)
 }
 
 /// Adds the tolerations that admission would add, and returns those that the project's whitelist lacks.

@@ -39,7 +39,7 @@ pub enum Outcome {
     },
     /// No Seed is feasible.
     Unschedulable(Refusal),
-    /// Admission would reject `spec.seedName` or a toleration.
+    /// Admission would reject the Shoot.
     Rejected(Refusal),
     /// Another scheduler chooses among the feasible Seeds.
     Delegated {
